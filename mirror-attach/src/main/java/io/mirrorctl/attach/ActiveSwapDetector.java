@@ -8,7 +8,9 @@ import java.util.ArrayList;
 import java.util.List;
 
 /**
- * A detector for active swap areas on an attached array. Swapping to an attached array can deadlock the host. The processes that serve the array need memory to write a page out, and may even be swapped out themselves.
+ * A detector for active swap areas on an attached array. Swapping to an attached array can deadlock
+ * the host. The processes that serve the array need memory to write a page out, and may even be
+ * swapped out themselves.
  */
 final class ActiveSwapDetector {
   private static final Path PROC_SWAPS = Path.of("/proc/swaps");

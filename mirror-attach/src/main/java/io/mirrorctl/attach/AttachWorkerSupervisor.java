@@ -26,7 +26,8 @@ import org.jspecify.annotations.Nullable;
  * supervisor's standard input, because Java passes only the standard streams to a child process.
  *
  * <p>A new worker must not serve requests until the previous worker has exited. A reload starts the
- * new worker before it stops the old one. The new worker runs the currently installed version. If it fails to start, the old worker keeps serving the device.
+ * new worker before it stops the old one. The new worker runs the currently installed version. If
+ * it fails to start, the old worker keeps serving the device.
  *
  * <p>Threading: any thread.
  */

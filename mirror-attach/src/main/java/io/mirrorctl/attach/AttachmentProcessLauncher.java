@@ -27,7 +27,8 @@ public final class AttachmentProcessLauncher {
   private static final Duration POLL_INTERVAL = Duration.ofMillis(100);
 
   /**
-   * The JVM options of the supervisor. By default, Java starts child processes through a helper program, which an upgrade may replace. The FORK launch mechanism avoids that helper.
+   * The JVM options of the supervisor. By default, Java starts child processes through a helper
+   * program, which an upgrade may replace. The FORK launch mechanism avoids that helper.
    */
   private static final List<String> SUPERVISOR_OPTIONS =
       List.of("-XX:TieredStopAtLevel=1", "-Djdk.lang.Process.launchMechanism=FORK");

@@ -149,7 +149,9 @@ public record AttachmentStateRecord(
   }
 
   /**
-   * Returns a copy of this record. The copy omits the block device if another program has disconnected it. After a disconnect, the kernel may have given the same device to a different user.
+   * Returns a copy of this record. The copy omits the block device if another program has
+   * disconnected it. After a disconnect, the kernel may have given the same device to a different
+   * user.
    */
   AttachmentStateRecord withoutLostDevice() {
     Optional<Path> owned = device.filter(path -> via.owns(directory(name), path));
@@ -298,7 +300,8 @@ public record AttachmentStateRecord(
   }
 
   /**
-   * Flushes the kernel's cached data for the device to durable storage. The sync runs in child processes. If this process waited for its own device, it could not be killed.
+   * Flushes the kernel's cached data for the device to durable storage. The sync runs in child
+   * processes. If this process waited for its own device, it could not be killed.
    */
   void sync() throws IOException {
     if (device.isEmpty()) {

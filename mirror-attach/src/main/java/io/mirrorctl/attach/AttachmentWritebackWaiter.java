@@ -9,8 +9,8 @@ import java.util.List;
 import java.util.concurrent.CompletableFuture;
 
 /**
- * Waits for the attached block devices on this host to write back their cached data. A node or disk server uses this class
- * just before stopping.
+ * Waits for the attached block devices on this host to write back their cached data. A node or disk
+ * server uses this class just before stopping.
  */
 public final class AttachmentWritebackWaiter {
   private static final System.Logger LOG =

@@ -118,7 +118,8 @@ public final class BlockDeviceAttachment implements Closeable {
   private volatile boolean detachAnnounced;
 
   /**
-   * Whether programs that still use the device have delayed the detach for longer than {@link #DEVICE_BUSY_TIMEOUT}.
+   * Whether programs that still use the device have delayed the detach for longer than {@link
+   * #DEVICE_BUSY_TIMEOUT}.
    */
   private volatile boolean blockedByUsers;
 
@@ -392,14 +393,16 @@ public final class BlockDeviceAttachment implements Closeable {
   }
 
   /**
-   * Announces that {@link #close} is about to be called. If a node or disk server is shutting down, it then waits until the array is detached.
+   * Announces that {@link #close} is about to be called. If a node or disk server is shutting down,
+   * it then waits until the array is detached.
    */
   public void announceDetach() {
     detachAnnounced = true;
   }
 
   /**
-   * Returns a function that reports whether the writeback of cached data is still making progress. Call this method when the writeback starts.
+   * Returns a function that reports whether the writeback of cached data is still making progress.
+   * Call this method when the writeback starts.
    */
   public BooleanSupplier newProgressCheck() {
     var progress = new WritebackStallDetector(env.millis());
@@ -452,8 +455,9 @@ public final class BlockDeviceAttachment implements Closeable {
   }
 
   /**
-   * Grows the device after the array has grown. The device never shrinks, because that would silently truncate its file system. If the array has shrunk, the file system gets I/O errors beyond
-   * the new end instead.
+   * Grows the device after the array has grown. The device never shrinks, because that would
+   * silently truncate its file system. If the array has shrunk, the file system gets I/O errors
+   * beyond the new end instead.
    */
   private void grow(long newBytes) {
     if (!lifecycleLock.tryLock()) {

@@ -228,7 +228,8 @@ public enum BlockDeviceBackend {
   static final String LEGACY_SOCKET = "nbd";
 
   /**
-   * The name of the file that stores the NBD client's process ID. The kernel reports this ID for the attachment's NBD connection.
+   * The name of the file that stores the NBD client's process ID. The kernel reports this ID for
+   * the attachment's NBD connection.
    */
   static final String CLIENT_PID_FILE = "nbd-client.pid";
 

@@ -18,7 +18,8 @@ public final class ExternalProgramRunner {
   private static final String SYSTEM_PATH = "/usr/sbin:/usr/bin:/sbin:/bin";
 
   /**
-   * The systemd variables that are removed from a child's environment. If the child inherited them, systemd would attribute its status reports to the calling service.
+   * The systemd variables that are removed from a child's environment. If the child inherited them,
+   * systemd would attribute its status reports to the calling service.
    */
   private static final List<String> SERVICE_VARIABLES =
       List.of("NOTIFY_SOCKET", "WATCHDOG_USEC", "WATCHDOG_PID");

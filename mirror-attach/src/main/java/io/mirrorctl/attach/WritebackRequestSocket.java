@@ -25,7 +25,8 @@ import java.util.function.Supplier;
  * <p>The server requests a writeback simply by connecting. The attachment sends one byte per second
  * as a heartbeat, and closes the connection when the writeback has finished or stalled. The server
  * cannot call {@code sync} itself, because that call hangs uninterruptibly while the array is
- * stalled. Ending the stall may require a restart of the server, which is impossible while it hangs.
+ * stalled. Ending the stall may require a restart of the server, which is impossible while it
+ * hangs.
  */
 final class WritebackRequestSocket implements Closeable {
   private static final System.Logger LOG = System.getLogger(WritebackRequestSocket.class.getName());

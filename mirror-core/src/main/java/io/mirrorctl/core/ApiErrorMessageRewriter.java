@@ -26,7 +26,8 @@ public final class ApiErrorMessageRewriter {
               "Checksums.Verify.ALL"));
 
   /**
-   * The pattern that matches a single flag or a whole mirrorctl command line in a message. A command line is matched as a unit so that its flags stay unchanged.
+   * The pattern that matches a single flag or a whole mirrorctl command line in a message. A
+   * command line is matched as a unit so that its flags stay unchanged.
    */
   private static final Pattern FLAG = Pattern.compile("\\bmirrorctl [^;,]*|(?<![^ (])--[a-z-]+");
 

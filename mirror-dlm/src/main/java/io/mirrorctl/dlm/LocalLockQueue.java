@@ -47,7 +47,10 @@ final class LocalLockQueue {
   private final Env env;
   private final Set<LockHandle> holders = new HashSet<>();
 
-  /** The requests that are served first: mode conversions, value updates and null (NL) mode requests. */
+  /**
+   * The requests that are served first: mode conversions, value updates and null (NL) mode
+   * requests.
+   */
   private final Deque<LocalLockRequest> priority = new ArrayDeque<>();
 
   private final Deque<LocalLockRequest> waiting = new ArrayDeque<>();
@@ -63,7 +66,9 @@ final class LocalLockQueue {
   private @Nullable LockRequest submitted;
 
   /**
-   * A request that this node will retry later, because waiting for it now would deadlock. The request would wait for another process, which is itself waiting for this node to downgrade the lock.
+   * A request that this node will retry later, because waiting for it now would deadlock. The
+   * request would wait for another process, which is itself waiting for this node to downgrade the
+   * lock.
    */
   private @Nullable LockRequest deferred;
 
@@ -142,7 +147,8 @@ final class LocalLockQueue {
   }
 
   /**
-   * Returns a future that completes once other processes can see all lock releases and request cancellations made so far.
+   * Returns a future that completes once other processes can see all lock releases and request
+   * cancellations made so far.
    */
   synchronized CompletableFuture<Void> settled() {
     return settled;
@@ -288,7 +294,9 @@ final class LocalLockQueue {
   }
 
   /**
-   * Translates a local request into a request for the cluster-wide lock. The requested mode always includes the one that this node already holds. If the grant arrives after the caller has given up, a simple downgrade can therefore undo it.
+   * Translates a local request into a request for the cluster-wide lock. The requested mode always
+   * includes the one that this node already holds. If the grant arrives after the caller has given
+   * up, a simple downgrade can therefore undo it.
    */
   private LockRequest toClusterRequest(LocalLockRequest request) {
     return new LockRequest(
@@ -354,9 +362,7 @@ final class LocalLockQueue {
     schedule(DEADLOCK_RETRY_DELAY, () -> deferred = null);
   }
 
-  /**
-   * Grants a request. Compatible new requests directly behind it in the queue are granted too.
-   */
+  /** Grants a request. Compatible new requests directly behind it in the queue are granted too. */
   private void admitBatch(LocalLockRequest first, Grant grant) {
     boolean waitedItsTurn = !priority.contains(first);
     admit(first, grant);

@@ -69,7 +69,8 @@ final class LocalLockRequest {
   }
 
   /**
-   * Makes one last attempt to get the lock after the timeout. Returns false if the request is still pending. A short timeout can pass before ZooKeeper replies, but the request must still succeed
+   * Makes one last attempt to get the lock after the timeout. Returns false if the request is still
+   * pending. A short timeout can pass before ZooKeeper replies, but the request must still succeed
    * if the lock is free.
    */
   private boolean awaitLastAttempt(LocalLockQueue queue, LockWaitDeadline deadline)

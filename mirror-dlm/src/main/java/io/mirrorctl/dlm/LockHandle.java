@@ -50,9 +50,10 @@ public final class LockHandle implements AutoCloseable {
   }
 
   /**
-   * Returns the fencing token. It is greater than the token of every earlier, conflicting grant of this lock. Send the token with each request to the protected resource. The
-   * resource should reject tokens lower than the highest token that it has seen. A conversion may
-   * increase the token.
+   * Returns the fencing token. It is greater than the token of every earlier, conflicting grant of
+   * this lock. Send the token with each request to the protected resource. The resource should
+   * reject tokens lower than the highest token that it has seen. A conversion may increase the
+   * token.
    */
   public long fencingToken() {
     return token;
@@ -85,7 +86,9 @@ public final class LockHandle implements AutoCloseable {
 
   /**
    * Returns whether the lock's value is valid. The value becomes invalid if a process dies while it
-   * holds the lock in mode PW or EX, and stays invalid until the value is set again. The bytes of an invalid value are not corrupted, but the dead process may not have finished the work that they describe.
+   * holds the lock in mode PW or EX, and stays invalid until the value is set again. The bytes of
+   * an invalid value are not corrupted, but the dead process may not have finished the work that
+   * they describe.
    */
   public boolean isValueValid() {
     return value.valid();

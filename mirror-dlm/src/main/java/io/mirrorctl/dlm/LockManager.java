@@ -59,9 +59,10 @@ import org.jspecify.annotations.Nullable;
  * </ul>
  *
  * <p>All methods block and are thread-safe. Listeners, and actions chained to futures, run on
- * separate callback threads. This applies even to callbacks that are documented as running on the event loop. Callbacks start in the order of their events and normally run
- * one at a time. If a callback runs longer than 250 ms, the next callback starts without waiting
- * for it. The next callback also starts if the current one blocks on a future from this instance.
+ * separate callback threads. This applies even to callbacks that are documented as running on the
+ * event loop. Callbacks start in the order of their events and normally run one at a time. If a
+ * callback runs longer than 250 ms, the next callback starts without waiting for it. The next
+ * callback also starts if the current one blocks on a future from this instance.
  *
  * <p>If you cancel a future or it times out, its lock request, transaction or unsent message is
  * withdrawn. Lock releases, membership changes and the messages of a transaction always run to
@@ -71,7 +72,10 @@ public final class LockManager implements AutoCloseable {
   private static final System.Logger LOG = Slf4jLoggerBridge.of(LockManager.class);
   static final Duration JOIN_TIMEOUT = Duration.ofSeconds(60);
 
-  /** Tracks the I/O that nodes in this process still have in flight from earlier cluster memberships. */
+  /**
+   * Tracks the I/O that nodes in this process still have in flight from earlier cluster
+   * memberships.
+   */
   private static final PastIncarnationIoTracker PAST_INCARNATIONS = new PastIncarnationIoTracker();
 
   /**
@@ -260,7 +264,9 @@ public final class LockManager implements AutoCloseable {
 
   /**
    * Joins a lockspace together with its broadcast channel. A member that does not reply to a
-   * broadcast in time is ejected from the cluster. This node halts if it cannot apply a message. The join itself runs as a transaction. If that transaction sends a message and then fails, this node also halts.
+   * broadcast in time is ejected from the cluster. This node halts if it cannot apply a message.
+   * The join itself runs as a transaction. If that transaction sends a message and then fails, this
+   * node also halts.
    *
    * @param listener is notified when members join or leave
    * @param receiver applies the messages of other nodes, possibly before this method returns

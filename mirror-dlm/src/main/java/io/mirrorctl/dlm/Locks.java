@@ -149,7 +149,8 @@ public final class Locks implements AutoCloseable {
   }
 
   /**
-   * Releases all locks. Open handles are notified that their locks are lost. Any blocked call to {@link #acquire} throws {@link IllegalStateException}. Further calls have no effect.
+   * Releases all locks. Open handles are notified that their locks are lost. Any blocked call to
+   * {@link #acquire} throws {@link IllegalStateException}. Further calls have no effect.
    */
   @Override
   public void close() {

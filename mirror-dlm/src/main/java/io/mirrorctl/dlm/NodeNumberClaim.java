@@ -12,7 +12,8 @@ import java.io.IOException;
 import java.util.List;
 
 /**
- * The protocol by which a process reserves a node number for as long as it keeps its ZooKeeper store open.
+ * The protocol by which a process reserves a node number for as long as it keeps its ZooKeeper
+ * store open.
  *
  * <p>A process creates an ephemeral znode with a unique name, called a claim, and then lists all
  * claims. If two processes claim the same number, at least the later process sees both claims and

@@ -34,7 +34,8 @@ final class ReadLockCache {
   }
 
   /**
-   * Records the time of a reply from ZooKeeper. The gap before the next lock request is measured from this time, so a slow reply does not make the application look idle.
+   * Records the time of a reply from ZooKeeper. The gap before the next lock request is measured
+   * from this time, so a slow reply does not make the application look idle.
    */
   void onReply(long nowMillis) {
     lastActivityMillis = nowMillis;

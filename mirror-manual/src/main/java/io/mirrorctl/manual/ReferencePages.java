@@ -183,7 +183,10 @@ public final class ReferencePages {
         targetKeys("allow"));
   }
 
-  /** Returns a table that lists the configuration file key for each option of a {@code target} subcommand. */
+  /**
+   * Returns a table that lists the configuration file key for each option of a {@code target}
+   * subcommand.
+   */
   private String targetKeys(String command) {
     CommandLine target = requireNonNull(commandLine.getSubcommands().get("target"));
     return keys(

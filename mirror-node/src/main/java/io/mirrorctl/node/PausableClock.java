@@ -33,7 +33,8 @@ final class PausableClock {
   }
 
   /**
-   * Returns an environment with the system's clock, threads and randomness. Reading its time blocks while this clock is paused.
+   * Returns an environment with the system's clock, threads and randomness. Reading its time blocks
+   * while this clock is paused.
    */
   Env env() {
     return new Env(

@@ -174,7 +174,8 @@ public final class TestCluster implements AutoCloseable {
   }
 
   /**
-   * Pauses a node as SIGSTOP would. Until {@link #resume} is called, the node does nothing, and any call to it blocks. After the session timeout, the other nodes continue without the paused node.
+   * Pauses a node as SIGSTOP would. Until {@link #resume} is called, the node does nothing, and any
+   * call to it blocks. After the session timeout, the other nodes continue without the paused node.
    */
   public void pause(String name) {
     NodeHandle handle = handle(name);

@@ -38,7 +38,8 @@ public final class ClusterLunAdmissionGate implements LunAdmissionGate {
       System.getLogger(ClusterLunAdmissionGate.class.getName());
 
   /**
-   * How long each startup attempt waits for the LUN's cluster lock. Between attempts, the head checks whether it still needs the lock.
+   * How long each startup attempt waits for the LUN's cluster lock. Between attempts, the head
+   * checks whether it still needs the lock.
    */
   private static final long ATTEMPT_TIMEOUT_NANOS = TimeUnit.SECONDS.toNanos(1);
 
@@ -57,7 +58,9 @@ public final class ClusterLunAdmissionGate implements LunAdmissionGate {
    */
   private final FairTimedMutex gateMutex;
 
-  /** Whether this head still has to respond to another head's request for the LUN's cluster lock. */
+  /**
+   * Whether this head still has to respond to another head's request for the LUN's cluster lock.
+   */
   private final AtomicBoolean yieldRequested = new AtomicBoolean();
 
   private final Runnable viewListener = this::onViewChange;
@@ -78,8 +81,8 @@ public final class ClusterLunAdmissionGate implements LunAdmissionGate {
   /**
    * Adds this node to the heads that serve an array as a LUN.
    *
-   * <p>Another head may hold the LUN's cluster lock for a long time. For example, if a head dies while
-   * changing the LUN record, its lock is not released until the death is confirmed. This
+   * <p>Another head may hold the LUN's cluster lock for a long time. For example, if a head dies
+   * while changing the LUN record, its lock is not released until the death is confirmed. This
    * method returns even if the lock is unavailable or the LUN record {@linkplain
    * LunRecordAccessor#isLost is lost}. The logical unit starts admitting commands as soon as it
    * can.
@@ -181,8 +184,8 @@ public final class ClusterLunAdmissionGate implements LunAdmissionGate {
   }
 
   /**
-   * Makes one attempt to acquire the LUN's cluster lock in shared (PR) mode and load the LUN record. If the attempt
-   * succeeds, this head serves the LUN with that record.
+   * Makes one attempt to acquire the LUN's cluster lock in shared (PR) mode and load the LUN
+   * record. If the attempt succeeds, this head serves the LUN with that record.
    */
   private void tryLoadAndServe() throws IOException {
     if (store.load().isEmpty()) {
@@ -211,8 +214,8 @@ public final class ClusterLunAdmissionGate implements LunAdmissionGate {
   }
 
   /**
-   * Writes the initial LUN record if this head is the first to serve the LUN. Returns an
-   * empty result if another head uses the LUN.
+   * Writes the initial LUN record if this head is the first to serve the LUN. Returns an empty
+   * result if another head uses the LUN.
    */
   private Optional<LunRecord> startAsFirstHead(long deadline) throws IOException {
     if (!lock.acquireTurn(deadline)) {

@@ -183,7 +183,8 @@ final class ForwardedCommandExecutor {
     private volatile boolean begun;
 
     /**
-     * This head's decision on whether to serve the command. It is set only if the other head forwarded the command because it expects this head to own the affected blocks.
+     * This head's decision on whether to serve the command. It is set only if the other head
+     * forwarded the command because it expects this head to own the affected blocks.
      */
     private volatile @Nullable Visit visit;
 

@@ -34,7 +34,8 @@ record ForwardedCommandResult(
   static final ForwardedCommandResult RETRY = new ForwardedCommandResult(null, null, 0, 0, null);
 
   /**
-   * The replies that a head can give when it is asked to execute a command as the owner of the affected blocks. The list is ordered by wire code, starting at 1.
+   * The replies that a head can give when it is asked to execute a command as the owner of the
+   * affected blocks. The list is ordered by wire code, starting at 1.
    */
   private static final ImmutableList<Visit> VISITS =
       ImmutableList.of(Visit.REFUSED, Visit.SERVED, Visit.LAST);

@@ -40,8 +40,9 @@ import org.jspecify.annotations.Nullable;
  * A sender that forwards this head's commands to the other head over one connection.
  *
  * <p>Each command has a validity period, during which the initiator is certain to keep waiting for
- * it. After that period, the LUN's master refuses to start the command if it would modify the LUN. If the link goes down, this head therefore only has to wait until its forwarded commands
- * have expired.
+ * it. After that period, the LUN's master refuses to start the command if it would modify the LUN.
+ * If the link goes down, this head therefore only has to wait until its forwarded commands have
+ * expired.
  *
  * <p>Commands are sent as soon as their batch is submitted. Holding commands back to send several
  * at once would save system calls, but would increase latency. It would also cost one thread switch
@@ -68,7 +69,9 @@ final class ForwardedCommandSender {
   private static final long MAX_VALIDITY_NANOS = TimeUnit.SECONDS.toNanos(5);
 
   /**
-   * The time after which a forwarded command counts as overdue. This limit applies only to commands sent to the owner of a block range. An overdue command indicates that the other head is waiting for a stalled disk.
+   * The time after which a forwarded command counts as overdue. This limit applies only to commands
+   * sent to the owner of a block range. An overdue command indicates that the other head is waiting
+   * for a stalled disk.
    */
   private static final long VISIT_OVERDUE_NANOS = TimeUnit.SECONDS.toNanos(1);
 
@@ -89,13 +92,15 @@ final class ForwardedCommandSender {
   private final Map<NexusSession, Long> announced = new ConcurrentHashMap<>();
 
   /**
-   * Whether the other head is assumed to accept forwarded commands for the block ranges that it owns. Earlier releases do not forward such commands, but take ownership of the
-   * range instead.
+   * Whether the other head is assumed to accept forwarded commands for the block ranges that it
+   * owns. Earlier releases do not forward such commands, but take ownership of the range instead.
    */
   private volatile boolean peerSupportsVisits = true;
 
   /**
-   * Whether the other head appeared to be stalled at the last poll. It counts as stalled if a forwarded command for one of its block ranges is overdue. While this flag is set, this head locks the ranges itself instead of forwarding such commands.
+   * Whether the other head appeared to be stalled at the last poll. It counts as stalled if a
+   * forwarded command for one of its block ranges is overdue. While this flag is set, this head
+   * locks the ranges itself instead of forwarding such commands.
    */
   private volatile boolean isPeerStalled;
 
@@ -383,7 +388,10 @@ final class ForwardedCommandSender {
       return forwarded.targetsRangeOwner() && now - createdAt > VISIT_OVERDUE_NANOS;
     }
 
-    /** Notifies the other head if the command has been aborted. Otherwise, if the command modifies the LUN, reports how much longer the initiator is certain to wait. */
+    /**
+     * Notifies the other head if the command has been aborted. Otherwise, if the command modifies
+     * the LUN, reports how much longer the initiator is certain to wait.
+     */
     void sendInitiatorState() {
       if (forwarded.isAborted()) {
         InterlinkRequestResult _ = link.send(id, ProxyMessageType.ABORT::writeTo);
@@ -446,8 +454,8 @@ final class ForwardedCommandSender {
     }
 
     /**
-     * Processes the reply to a command that was forwarded because the other head was expected to own the affected blocks.
-     * Returns whether this head must execute the command itself.
+     * Processes the reply to a command that was forwarded because the other head was expected to
+     * own the affected blocks. Returns whether this head must execute the command itself.
      */
     private boolean handleVisitOutcome(ForwardedCommandResult reply) {
       if (reply.visit() == null) {

@@ -52,7 +52,8 @@ public final class IscsiHeadGroupMembership implements Closeable {
   private final Map<UUID, Restorer> restorers = new ConcurrentHashMap<>();
 
   /**
-   * The ticker time at which this head last timed out waiting for a LUN's cluster lock. The value is 0 if no wait has timed out.
+   * The ticker time at which this head last timed out waiting for a LUN's cluster lock. The value
+   * is 0 if no wait has timed out.
    */
   private volatile long lastTimeout;
 
@@ -189,8 +190,8 @@ public final class IscsiHeadGroupMembership implements Closeable {
 
   /**
    * Returns how long a head waits for a LUN's cluster lock (the gate) before it continues without
-   * it, in nanoseconds. After a recent timeout, the wait is cut to a fraction of its normal length, so that a dead head does
-   * not cause a full timeout on each of its LUNs.
+   * it, in nanoseconds. After a recent timeout, the wait is cut to a fraction of its normal length,
+   * so that a dead head does not cause a full timeout on each of its LUNs.
    */
   long gateTimeoutNanos() {
     long timedOutAt = lastTimeout;

@@ -32,8 +32,11 @@ import java.util.stream.Stream;
  * block holds the version of the LUN record.
  *
  * <p>Before a head requests the gate in EX mode, it acquires a second lock, called the turn lock.
- * The turn lock ensures that only one head at a time requests EX, in order of arrival. To let another head change the record, a head converts its lock to NL and requests PR again in the same commit. That request is granted before any further change, so the head sees every version of the LUN record. With two heads, changing the LUN record
- * takes five ZooKeeper commits: four by the head that changes it and one by the other head.
+ * The turn lock ensures that only one head at a time requests EX, in order of arrival. To let
+ * another head change the record, a head converts its lock to NL and requests PR again in the same
+ * commit. That request is granted before any further change, so the head sees every version of the
+ * LUN record. With two heads, changing the LUN record takes five ZooKeeper commits: four by the
+ * head that changes it and one by the other head.
  *
  * <p>Threading: may be used by one thread at a time. An {@link IOException} means that this head no
  * longer participates in the lockspace.
@@ -70,17 +73,17 @@ final class LunAdmissionLock {
   }
 
   /**
-   * Converts both of the LUN's cluster locks to null (NL) mode, so that this head
-   * blocks no other head. Call this method first, so that every later request converts a lock that
-   * this head already holds. The lock manager serves conversions before new requests.
+   * Converts both of the LUN's cluster locks to null (NL) mode, so that this head blocks no other
+   * head. Call this method first, so that every later request converts a lock that this head
+   * already holds. The lock manager serves conversions before new requests.
    */
   void downgradeAll() throws IOException {
     var _ = runSteps(List.of(Step.to(turn, LockMode.NL), Step.to(gate, LockMode.NL)));
   }
 
   /**
-   * Converts the admission lock to null (NL) mode, which stops this head from admitting commands. From
-   * then on, the other heads do not expect this head to have a current copy of the LUN record.
+   * Converts the admission lock to null (NL) mode, which stops this head from admitting commands.
+   * From then on, the other heads do not expect this head to have a current copy of the LUN record.
    */
   void downgradeGate() throws IOException {
     var _ = runSteps(List.of(Step.to(gate, LockMode.NL)));
@@ -138,7 +141,8 @@ final class LunAdmissionLock {
   }
 
   /**
-   * Waits for this head's turn to request exclusive (EX) mode. The heads take turns by acquiring a second cluster lock, {@code turn}.
+   * Waits for this head's turn to request exclusive (EX) mode. The heads take turns by acquiring a
+   * second cluster lock, {@code turn}.
    *
    * @return false if the turn lock was not granted by the deadline or the thread was interrupted
    */
@@ -148,8 +152,9 @@ final class LunAdmissionLock {
   }
 
   /**
-   * Acquires the lock in exclusive (EX) mode. This method waits until
-   * no other head has a command in progress. The caller must first call {@link #acquireTurn}, so that only one head at a time requests this mode.
+   * Acquires the lock in exclusive (EX) mode. This method waits until no other head has a command
+   * in progress. The caller must first call {@link #acquireTurn}, so that only one head at a time
+   * requests this mode.
    *
    * @return false if the gate was not granted by the deadline or the thread was interrupted
    */
@@ -171,10 +176,7 @@ final class LunAdmissionLock {
     return true;
   }
 
-  /**
-   * Waits for the lock to be granted, and ejects any head that blocks the request for
-   * too long.
-   */
+  /** Waits for the lock to be granted, and ejects any head that blocks the request for too long. */
   private boolean awaitOrEject(CompletableFuture<?> request, LockMode wanted, long deadline)
       throws IOException {
     boolean done = false;
@@ -215,15 +217,17 @@ final class LunAdmissionLock {
   }
 
   /**
-   * Converts the lock from exclusive (EX) to shared (PR) mode, so that all heads can execute commands again. The
-   * heads then use the given version of the LUN record. No other head may request EX mode until this head calls {@link #releaseTurn}.
+   * Converts the lock from exclusive (EX) to shared (PR) mode, so that all heads can execute
+   * commands again. The heads then use the given version of the LUN record. No other head may
+   * request EX mode until this head calls {@link #releaseTurn}.
    */
   void downgradeToShared(long version) throws IOException {
     var _ = runSteps(List.of(new Step(gate, versionedRequest(LockMode.PR, version))));
   }
 
   /**
-   * Converts the lock to shared (PR) mode like {@link #downgradeToShared}, and also lets the next head request exclusive (EX) mode.
+   * Converts the lock to shared (PR) mode like {@link #downgradeToShared}, and also lets the next
+   * head request exclusive (EX) mode.
    */
   void downgradeAndReleaseTurn(long version) throws IOException {
     var _ =
@@ -234,7 +238,8 @@ final class LunAdmissionLock {
   }
 
   /**
-   * Lets the next head request the lock in exclusive (EX) mode. This head must not be holding it in that mode.
+   * Lets the next head request the lock in exclusive (EX) mode. This head must not be holding it in
+   * that mode.
    */
   void releaseTurn() throws IOException {
     var _ = runSteps(List.of(Step.to(turn, LockMode.NL)));

@@ -33,7 +33,8 @@ final class LunAdmissionWatchdog {
   private static final long EJECT_TIMEOUT_NANOS = TimeUnit.SECONDS.toNanos(35);
 
   /**
-   * The longest pause between two waits for the lock that still lets them count as one wait. After a longer pause, the total waiting time is reset.
+   * The longest pause between two waits for the lock that still lets them count as one wait. After
+   * a longer pause, the total waiting time is reset.
    */
   private static final long IDLE_RESET_NANOS = TimeUnit.SECONDS.toNanos(10);
 
@@ -55,8 +56,8 @@ final class LunAdmissionWatchdog {
   }
 
   /**
-   * Records that this head has started to wait for a LUN's cluster lock. Returns the ticker time at which the caller should call {@link #eject} if it is
-   * still waiting.
+   * Records that this head has started to wait for a LUN's cluster lock. Returns the ticker time at
+   * which the caller should call {@link #eject} if it is still waiting.
    */
   long beginWait() {
     waitStartedAt = env.ticker().read();

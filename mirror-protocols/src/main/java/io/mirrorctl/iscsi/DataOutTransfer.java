@@ -3,7 +3,8 @@ package io.mirrorctl.iscsi;
 import io.mirrorctl.net.ProtocolViolation;
 
 /**
- * Tracks the arrival of one command's write data. The initiator may first send one unsolicited Data-Out sequence, and then sends one sequence for each R2T.
+ * Tracks the arrival of one command's write data. The initiator may first send one unsolicited
+ * Data-Out sequence, and then sends one sequence for each R2T.
  *
  * <p>Threading: used by the reader thread, except for {@link #solicit}.
  */

@@ -36,7 +36,8 @@ final class InitiatorLivenessLease {
   private final Env env;
 
   /**
-   * The start of the current lease period. When a message is known to have reached the initiator, this field advances to the time at which it was sent.
+   * The start of the current lease period. When a message is known to have reached the initiator,
+   * this field advances to the time at which it was sent.
    */
   private volatile DualClockTimestamp renewedAt;
 

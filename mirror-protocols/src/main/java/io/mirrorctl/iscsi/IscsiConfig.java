@@ -51,8 +51,8 @@ public record IscsiConfig(
   }
 
   /**
-   * The default limit on data in memory. This amount is enough to keep disks and networks busy.
-   * The array needs the same amount again to execute the requests on its disks.
+   * The default limit on data in memory. This amount is enough to keep disks and networks busy. The
+   * array needs the same amount again to execute the requests on its disks.
    */
   private static final long DEFAULT_IN_FLIGHT_BYTES = 32L << 20;
 

@@ -199,7 +199,8 @@ final class IscsiConnection
 
   /**
    * Waits for this connection to release all its resources. The wait ends early if the deadline
-   * passes. It also ends if the socket was still open after {@code later} was accepted. In that case, the initiator had not abandoned this connection.
+   * passes. It also ends if the socket was still open after {@code later} was accepted. In that
+   * case, the initiator had not abandoned this connection.
    */
   void awaitClosedOrKnownOpen(IscsiConnection later, long deadline) throws InterruptedException {
     while (!socket.wasOpenAfter(later.acceptedAt) && server.env().ticker().read() - deadline < 0) {

@@ -23,7 +23,8 @@ public final class IscsiName {
               + "|naa\\.([0-9a-f]{16}|[0-9a-f]{32})");
 
   /**
-   * The prefix of QEMU's initiator names. QEMU appends the guest's name, even if it contains invalid characters.
+   * The prefix of QEMU's initiator names. QEMU appends the guest's name, even if it contains
+   * invalid characters.
    */
   private static final String QEMU_PREFIX = "iqn.2008-11.org.linux-kvm:";
 
@@ -35,7 +36,8 @@ public final class IscsiName {
   /**
    * Validates and normalizes an initiator name, like {@link #of}. A QEMU guest name may contain
    * bytes that an iSCSI name does not allow. Each disallowed byte in a QEMU guest name is replaced
-   * by an underscore and two hex digits: "win server" becomes {@code win_20server}. The result never contains spaces, which earlier releases could not parse in a stored record.
+   * by an underscore and two hex digits: "win server" becomes {@code win_20server}. The result
+   * never contains spaces, which earlier releases could not parse in a stored record.
    */
   public static String ofInitiator(String text) {
     String name = Ascii.toLowerCase(text);

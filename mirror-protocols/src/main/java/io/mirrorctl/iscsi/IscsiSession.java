@@ -39,7 +39,8 @@ final class IscsiSession
   private static final long DATA_CHECK_INTERVAL_NANOS = TimeUnit.SECONDS.toNanos(1);
 
   /**
-   * The maximum number of queued messages that are not final responses, such as R2Ts and pings. Each command has at most two such messages queued at a time.
+   * The maximum number of queued messages that are not final responses, such as R2Ts and pings.
+   * Each command has at most two such messages queued at a time.
    */
   private static final int MAX_NOTICES = 4 * CommandWindow.SIZE;
 
@@ -83,7 +84,8 @@ final class IscsiSession
   private final AtomicLong readBytes = new AtomicLong();
 
   /**
-   * The timeout that ends a discovery session, or null in a normal session. The number of discovery sessions is limited, so one initiator must not keep its session forever.
+   * The timeout that ends a discovery session, or null in a normal session. The number of discovery
+   * sessions is limited, so one initiator must not keep its session forever.
    */
   private final @Nullable MessageTransferTimeout discoveryTimeout;
 
@@ -265,7 +267,8 @@ final class IscsiSession
   }
 
   /**
-   * Sends a message that is not a final response, such as an R2T or a ping. Terminates the session if too many such messages are queued.
+   * Sends a message that is not a final response, such as an R2T or a ping. Terminates the session
+   * if too many such messages are queued.
    */
   void sendNotice(IscsiMessage.Notice notice) {
     if (notices.incrementAndGet() > MAX_NOTICES) {

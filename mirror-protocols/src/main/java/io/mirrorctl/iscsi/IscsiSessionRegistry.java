@@ -14,9 +14,7 @@ import java.util.concurrent.atomic.AtomicInteger;
  * <p>Threading: thread-safe.
  */
 final class IscsiSessionRegistry {
-  /**
-   * How long a login waits for the session that it replaces to finish its device I/O.
-   */
+  /** How long a login waits for the session that it replaces to finish its device I/O. */
   private static final Duration REPLACEMENT_TIMEOUT = Duration.ofSeconds(5);
 
   private static final Duration CLOSE_CHECK_TIMEOUT = Duration.ofSeconds(1);

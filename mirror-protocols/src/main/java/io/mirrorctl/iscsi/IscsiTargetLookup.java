@@ -21,8 +21,9 @@ public interface IscsiTargetLookup {
   List<Offer> offersFor(String initiator);
 
   /**
-   * Returns true if this node is not currently serving the target, although the initiator is allowed to use it. If
-   * the result is true, the initiator should retry later or at another portal.
+   * Returns true if this node is not currently serving the target, although the initiator is
+   * allowed to use it. If the result is true, the initiator should retry later or at another
+   * portal.
    */
   default boolean isTemporarilyUnavailable(String target, String initiator) {
     return false;

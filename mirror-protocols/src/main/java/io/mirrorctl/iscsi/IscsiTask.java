@@ -98,7 +98,10 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
 
   private @Nullable ScsiResult result;
 
-  /** The result of the piece that was just executed, if the command is split into pieces and more will follow. */
+  /**
+   * The result of the piece that was just executed, if the command is split into pieces and more
+   * will follow.
+   */
   private @Nullable ScsiResult pieceResult;
 
   /**
@@ -108,8 +111,8 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
   private @Nullable ScsiCommand remainder;
 
   /**
-   * The number of data bytes that are ready to be returned to the initiator. If the command transfers its
-   * data in pieces, only the current piece is counted.
+   * The number of data bytes that are ready to be returned to the initiator. If the command
+   * transfers its data in pieces, only the current piece is counted.
    */
   private int available;
 
@@ -256,7 +259,8 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
   }
 
   /**
-   * Returns whether a Data-Out sequence is in progress and began less than {@link InitiatorLivenessLease#DURATION} ago.
+   * Returns whether a Data-Out sequence is in progress and began less than {@link
+   * InitiatorLivenessLease#DURATION} ago.
    */
   boolean isDataArriving() {
     DataOutTransfer sequences = dataOut;

@@ -332,7 +332,8 @@ final class LoginStateMachine {
     SUCCESS(0x0000),
     INITIATOR_ERROR(0x0200),
     /**
-     * The user name or secret is wrong, or no credentials were given. The response never reveals which of these applies.
+     * The user name or secret is wrong, or no credentials were given. The response never reveals
+     * which of these applies.
      */
     AUTHENTICATION_FAILED(0x0201),
     FORBIDDEN(0x0202),

@@ -37,8 +37,8 @@ final class TaskManagementRequest implements IscsiMessage {
   private boolean found;
 
   /**
-   * The commands to abort, all of which have already been dispatched. The list holds
-   * command objects rather than tags, because later commands may reuse the tags.
+   * The commands to abort, all of which have already been dispatched. The list holds command
+   * objects rather than tags, because later commands may reuse the tags.
    */
   private List<IscsiTask> tasks = List.of();
 

@@ -49,9 +49,9 @@ public interface ExclusiveClientAttachLock {
     public static final Claim NONE = new Claim(new Client(NO_CLIENT_ID, ""), 0);
 
     /**
-     * A placeholder that is used when an array's last client is recorded in the cluster rather than on this
-     * node. The node then cannot rule out that another client has written to the
-     * array in the meantime.
+     * A placeholder that is used when an array's last client is recorded in the cluster rather than
+     * on this node. The node then cannot rule out that another client has written to the array in
+     * the meantime.
      */
     public static final Claim ELSEWHERE = new Claim(new Client(new UUID(0, 1), "another host"), -1);
 

@@ -126,10 +126,10 @@ public final class NbdProtocolConstants {
   public static final int OPT_FENCE = 0x4d52_0002;
 
   /**
-   * A private option that requests access for a client outside any cluster. The data is a
-   * {@link DiskClientIdentity.Standalone}: a unique client ID of 16 bytes, a 32-bit access mode,
-   * and the client's name as a string. The mode is 0 for a reader, 1 for a writer, and 2 for a
-   * writer that has been connected before.
+   * A private option that requests access for a client outside any cluster. The data is a {@link
+   * DiskClientIdentity.Standalone}: a unique client ID of 16 bytes, a 32-bit access mode, and the
+   * client's name as a string. The mode is 0 for a reader, 1 for a writer, and 2 for a writer that
+   * has been connected before.
    */
   public static final int OPT_CLAIM = 0x4d52_0003;
 
@@ -141,8 +141,9 @@ public final class NbdProtocolConstants {
   public static final int OPT_ATTACH = 0x4d52_0004;
 
   /**
-   * A private option that assigns this connection to a {@link SessionId session}. The server then ends all earlier sessions of the same client device. Valid only
-   * after {@link #OPT_IDENTIFY} or {@link #OPT_CLAIM}.
+   * A private option that assigns this connection to a {@link SessionId session}. The server then
+   * ends all earlier sessions of the same client device. Valid only after {@link #OPT_IDENTIFY} or
+   * {@link #OPT_CLAIM}.
    */
   public static final int OPT_SESSION = 0x4d52_0005;
 

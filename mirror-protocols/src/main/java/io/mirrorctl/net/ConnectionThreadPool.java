@@ -51,7 +51,8 @@ public final class ConnectionThreadPool<T> {
     void execute(T work);
 
     /**
-     * Returns whether a thread outside the pool should take over reading from the socket. The pool's current reader thread calls this method before each read.
+     * Returns whether a thread outside the pool should take over reading from the socket. The
+     * pool's current reader thread calls this method before each read.
      */
     default boolean shouldHandOffReading() {
       return false;
@@ -92,7 +93,10 @@ public final class ConnectionThreadPool<T> {
 
   private int turnsLastSeen;
 
-  /** The number of threads that have been woken and have not yet tried to take over reading from the socket. */
+  /**
+   * The number of threads that have been woken and have not yet tried to take over reading from the
+   * socket.
+   */
   private final AtomicInteger pendingWakeups = new AtomicInteger();
 
   /** Guards the pool's membership. Held only briefly. */
@@ -103,7 +107,8 @@ public final class ConnectionThreadPool<T> {
   private int size;
 
   /**
-   * The number of threads in {@link #runDetached}, whose tasks may block forever. The pool can terminate without waiting for these threads.
+   * The number of threads in {@link #runDetached}, whose tasks may block forever. The pool can
+   * terminate without waiting for these threads.
    */
   private int detachedThreads;
 
@@ -262,7 +267,10 @@ public final class ConnectionThreadPool<T> {
     }
   }
 
-  /** Waits until it is this thread's turn to read from the socket. Returns false if this thread is no longer needed. */
+  /**
+   * Waits until it is this thread's turn to read from the socket. Returns false if this thread is
+   * no longer needed.
+   */
   private boolean acquireReaderRole(PoolThread self) {
     while (!shutdownRequested) {
       if (readerRoleFree.get() && readerRoleFree.compareAndSet(true, false)) {

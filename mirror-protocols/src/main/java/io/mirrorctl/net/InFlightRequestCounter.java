@@ -17,7 +17,9 @@ final class InFlightRequestCounter {
   private final AtomicInteger inFlight = new AtomicInteger();
 
   /**
-   * The number of requests whose reply is not ready yet. In contrast, {@code inFlight} is decremented only after the reply has been sent. By then, the client's next request may already have arrived.
+   * The number of requests whose reply is not ready yet. In contrast, {@code inFlight} is
+   * decremented only after the reply has been sent. By then, the client's next request may already
+   * have arrived.
    */
   private final AtomicInteger executing = new AtomicInteger();
 

@@ -42,7 +42,8 @@ public final class MultiConnectionReader
   private static final int PROCESSORS = Runtime.getRuntime().availableProcessors();
 
   /**
-   * The threshold for using the shared reader, in busy connections per processor. Up to this threshold, one thread per connection is faster.
+   * The threshold for using the shared reader, in busy connections per processor. Up to this
+   * threshold, one thread per connection is faster.
    */
   private static final int DEDICATED_CONNECTIONS_PER_CPU = 2;
 
@@ -64,9 +65,9 @@ public final class MultiConnectionReader
   private static final long ASSIST_INTERVAL_NANOS = TimeUnit.MILLISECONDS.toNanos(100);
 
   /**
-   * How long the reader expects disks to keep blocking after one submission has blocked.
-   * During this period, a thread that is about to submit a batch first wakes another thread to take
-   * over reading.
+   * How long the reader expects disks to keep blocking after one submission has blocked. During
+   * this period, a thread that is about to submit a batch first wakes another thread to take over
+   * reading.
    */
   private static final long BLOCKED_COOLDOWN_NANOS = TimeUnit.SECONDS.toNanos(1);
 

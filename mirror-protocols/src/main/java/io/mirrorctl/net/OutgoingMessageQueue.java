@@ -12,7 +12,8 @@ import java.util.concurrent.locks.ReentrantLock;
  * other threads submit in the meantime, and combines many replies into one write. If another thread
  * is already writing, the submitting thread only queues its reply.
  *
- * <p>Some writers must not block, because their threads have other connections to serve. Such a writer hands over to another thread if the socket is full or there is a lot of data to send.
+ * <p>Some writers must not block, because their threads have other connections to serve. Such a
+ * writer hands over to another thread if the socket is full or there is a lot of data to send.
  *
  * <p>Threading: thread-safe. Only {@link #send} can block, and only if the calling thread becomes
  * the writer.
@@ -65,8 +66,8 @@ public final class OutgoingMessageQueue<R> {
   }
 
   /**
-   * The approximate limit on the bytes that a non-blocking writer sends itself. A
-   * larger batch is handed to a thread that may block.
+   * The approximate limit on the bytes that a non-blocking writer sends itself. A larger batch is
+   * handed to a thread that may block.
    */
   private static final long MAX_INLINE_BYTES = 2 << 20;
 

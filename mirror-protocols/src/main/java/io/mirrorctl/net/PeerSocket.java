@@ -24,17 +24,19 @@ import org.jspecify.annotations.Nullable;
  * connected.
  *
  * <p>A socket reveals that the peer has closed its side only after all of the peer's data has been
- * read. Some callers need to know whether the peer is still connected, for example before they let a new connection replace this one. To find out, a caller calls {@link
- * #requestOpenCheck} and then polls {@link #wasOpenAfter} until the answer is certain. The
- * underlying socket is non-blocking, so that {@link #requestOpenCheck} can wake a waiting reader
- * and make it read again.
+ * read. Some callers need to know whether the peer is still connected, for example before they let
+ * a new connection replace this one. To find out, a caller calls {@link #requestOpenCheck} and then
+ * polls {@link #wasOpenAfter} until the answer is certain. The underlying socket is non-blocking,
+ * so that {@link #requestOpenCheck} can wake a waiting reader and make it read again.
  *
  * <p>Threading: one thread reads and one thread writes. Any thread may query the state or call
  * {@link #abort}. An interrupt ends a wait with {@link InterruptedIOException}.
  */
 public final class PeerSocket implements ByteChannel, GatheringByteChannel {
   /**
-   * How long a remote peer may be silent and still count as alive. A client notices a silent connection failure only after a timeout. By the time it reconnects, its old connection has therefore exceeded this limit.
+   * How long a remote peer may be silent and still count as alive. A client notices a silent
+   * connection failure only after a timeout. By the time it reconnects, its old connection has
+   * therefore exceeded this limit.
    */
   private static final long MAX_SILENCE_NANOS = TimeUnit.SECONDS.toNanos(10);
 
@@ -58,7 +60,8 @@ public final class PeerSocket implements ByteChannel, GatheringByteChannel {
   private static final int MAX_RETRANSMISSIONS = 4;
 
   /**
-   * Once in this many reads, the reader ignores {@link #setWaitBeforeRead} and reads without first waiting for data.
+   * Once in this many reads, the reader ignores {@link #setWaitBeforeRead} and reads without first
+   * waiting for data.
    */
   private static final int EAGER_READ_INTERVAL = 8;
 
@@ -199,7 +202,8 @@ public final class PeerSocket implements ByteChannel, GatheringByteChannel {
 
   /**
    * Returns whether the peer's side of the connection was certainly still open at the given time.
-   * This is certain if a later read found the socket empty but not closed. It is also certain if a later read emptied the socket and more data arrived afterwards.
+   * This is certain if a later read found the socket empty but not closed. It is also certain if a
+   * later read emptied the socket and more data arrived afterwards.
    *
    * @param time the ticker time in nanoseconds
    */

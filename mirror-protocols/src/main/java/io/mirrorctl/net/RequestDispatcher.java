@@ -124,8 +124,8 @@ public final class RequestDispatcher<Q, R>
 
   /**
    * A unit of work that a thread executes after it has stopped reading from the connection. The
-   * work is either a batch or a single request. It is never both, because submitting
-   * the batch may block and would then delay the single request.
+   * work is either a batch or a single request. It is never both, because submitting the batch may
+   * block and would then delay the single request.
    *
    * @param batch requests that start when the batch is submitted
    * @param request a request to execute
@@ -179,8 +179,9 @@ public final class RequestDispatcher<Q, R>
   private boolean unpipelined;
 
   /**
-   * The number of requests that this connection must still read on its own thread. At zero, the connection may return to the shared reader. Only the thread
-   * that is currently reading accesses this field.
+   * The number of requests that this connection must still read on its own thread. At zero, the
+   * connection may return to the shared reader. Only the thread that is currently reading accesses
+   * this field.
    */
   private int requestsUntilHandoff;
 
@@ -522,7 +523,10 @@ public final class RequestDispatcher<Q, R>
     IoCompletionGroup.defer(flushOutbox);
   }
 
-  /** Executes a request on a thread that may block, because it could not be completed asynchronously. */
+  /**
+   * Executes a request on a thread that may block, because it could not be completed
+   * asynchronously.
+   */
   public void executeOnThread(Q request) {
     env.ioWhenPossible(() -> executeAndReply(request));
   }

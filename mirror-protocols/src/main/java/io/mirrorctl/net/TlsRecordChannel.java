@@ -154,7 +154,9 @@ final class TlsRecordChannel implements ByteChannel {
   }
 
   /**
-   * Writes data. This method never blocks once {@link #handshakeComplete} is set. The TLS layer sends its own protocol replies from the reading thread, so a blocked write would also stop all reads.
+   * Writes data. This method never blocks once {@link #handshakeComplete} is set. The TLS layer
+   * sends its own protocol replies from the reading thread, so a blocked write would also stop all
+   * reads.
    */
   @Override
   public int write(ByteBuffer from) throws IOException {

@@ -30,7 +30,8 @@ public final class TlsStream extends BlockingByteStream {
   private int maxBatchBytes = TlsRecordChannel.BUFFER_BYTES - SPARE_BYTES;
 
   /**
-   * Whether the last read filled its destination buffer. If so, the TLS layer may still hold the rest of a record. Otherwise it holds no unread data.
+   * Whether the last read filled its destination buffer. If so, the TLS layer may still hold the
+   * rest of a record. Otherwise it holds no unread data.
    */
   private boolean lastReadFilledBuffer;
 

@@ -34,7 +34,8 @@ enum CommandAccessType {
   /** Commands that erase the medium. Erasing is allowed even after a failed sanitize operation. */
   SANITIZE,
   /**
-   * Commands that read and write other logical units: EXTENDED COPY. Access to each source and destination unit is checked against that unit's LUN record.
+   * Commands that read and write other logical units: EXTENDED COPY. Access to each source and
+   * destination unit is checked against that unit's LUN record.
    */
   COPY,
   /** PERSISTENT RESERVE, RESERVE(6) and RELEASE(6), which have their own rules. */

@@ -84,7 +84,10 @@ final class DefaultNexus implements Nexus {
     return unit == null ? null : stateFor(unit);
   }
 
-  /** Accepts a command that another head has forwarded; see {@link ForwardedInitiatorSession#accept}. */
+  /**
+   * Accepts a command that another head has forwarded; see {@link
+   * ForwardedInitiatorSession#accept}.
+   */
   ScsiCommand take(UUID identity, byte[] cdb, long version) {
     var task = new ScsiTask(this, unit(identity).map(this::stateFor).orElse(null), new Cdb(cdb));
     task.setForwardedVersion(version);

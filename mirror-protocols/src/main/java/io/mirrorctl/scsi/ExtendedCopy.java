@@ -22,7 +22,8 @@ import java.util.List;
 
 /**
  * The EXTENDED COPY commands, which copy blocks between units or within one unit without
- * transferring them through the initiator. A copy can use only units that are visible to the initiator.
+ * transferring them through the initiator. A copy can use only units that are visible to the
+ * initiator.
  */
 final class ExtendedCopy {
   static final List<ScsiCommandDefinition> COMMANDS =

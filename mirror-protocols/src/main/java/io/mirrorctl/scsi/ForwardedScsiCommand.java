@@ -34,7 +34,8 @@ class ForwardedScsiCommand implements LunMasterCommandForwarder.ForwardedCommand
   }
 
   /**
-   * Forwards the command to the master and waits for the result. Returns null if the initiator may have stopped waiting. The caller must confirm that it is still waiting before trying again.
+   * Forwards the command to the master and waits for the result. Returns null if the initiator may
+   * have stopped waiting. The caller must confirm that it is still waiting before trying again.
    */
   final @Nullable ScsiResult execute(LunMasterCommandForwarder master)
       throws ScsiStatusException, IOException {

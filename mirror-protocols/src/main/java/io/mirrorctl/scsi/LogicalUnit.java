@@ -63,9 +63,7 @@ public final class LogicalUnit {
   private final UnflushedLosses losses;
   private final SplitWriteRangeLock splitWriteLock;
 
-  /**
-   * The LUN record's version after the most recent change that could abort commands.
-   */
+  /** The LUN record's version after the most recent change that could abort commands. */
   private volatile long lastAbortVersion;
 
   /** Creates a unit that is served by a single head. */
@@ -162,7 +160,8 @@ public final class LogicalUnit {
 
   /**
    * Returns whether the change is a reset that another head executed. After a reset on another
-   * head, this head still has to abort the commands of the given nexus. The result is false if another head forwards the nexus's commands, because that head aborts them itself.
+   * head, this head still has to abort the commands of the given nexus. The result is false if
+   * another head forwards the nexus's commands, because that head aborts them itself.
    */
   private static boolean isRemoteReset(LunRecord.Change change, DefaultNexus nexus) {
     return change.cause() == LunRecord.Cause.RESET

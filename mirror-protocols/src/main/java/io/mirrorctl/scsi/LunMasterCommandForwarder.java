@@ -11,7 +11,8 @@ import java.util.UUID;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The path from a head to the master of a unit. A head without direct access to the medium forwards its medium access commands along this path.
+ * The path from a head to the master of a unit. A head without direct access to the medium forwards
+ * its medium access commands along this path.
  */
 public interface LunMasterCommandForwarder {
 
@@ -62,9 +63,10 @@ public interface LunMasterCommandForwarder {
     boolean isAborted();
 
     /**
-     * Returns whether the command is forwarded because the other head probably holds the locks on the addressed {@linkplain
-     * io.mirrorctl.core.block.SharedRanges block ranges}. The command's result is null if the
-     * receiving head does not own the ranges, or if the command does not succeed.
+     * Returns whether the command is forwarded because the other head probably holds the locks on
+     * the addressed {@linkplain io.mirrorctl.core.block.SharedRanges block ranges}. The command's
+     * result is null if the receiving head does not own the ranges, or if the command does not
+     * succeed.
      */
     default boolean targetsRangeOwner() {
       return false;
@@ -90,8 +92,8 @@ public interface LunMasterCommandForwarder {
     void onEnded(@Nullable ScsiResult result);
 
     /**
-     * Reports the failure of an asynchronous command. The cause is the
-     * exception that {@link LunMasterCommandForwarder#execute} would have thrown.
+     * Reports the failure of an asynchronous command. The cause is the exception that {@link
+     * LunMasterCommandForwarder#execute} would have thrown.
      */
     void onFailed(DeviceException cause);
   }

@@ -37,7 +37,8 @@ final class LunNexusState {
   private final LostWriteReporter lostWrites;
 
   /**
-   * How many reports of lost writes the initiator has certainly received. A report counts as received once the initiator sends its next flush.
+   * How many reports of lost writes the initiator has certainly received. A report counts as
+   * received once the initiator sends its next flush.
    */
   private volatile long acknowledgedLosses;
 
@@ -141,10 +142,9 @@ final class LunNexusState {
   }
 
   /**
-   * Tracks how often a logical unit has lost unflushed writes. When a session ends,
-   * the tracker remembers how many of these losses were reported to its initiator. The count must
-   * outlive the session, because the initiator still relies on its earlier writes after it
-   * reconnects.
+   * Tracks how often a logical unit has lost unflushed writes. When a session ends, the tracker
+   * remembers how many of these losses were reported to its initiator. The count must outlive the
+   * session, because the initiator still relies on its earlier writes after it reconnects.
    *
    * <p>Threading: safe to call from any thread.
    */
@@ -159,7 +159,10 @@ final class LunNexusState {
 
     private final BlockDevice device;
 
-    /** How many times the device had already lost unflushed writes when the logical unit was created. */
+    /**
+     * How many times the device had already lost unflushed writes when the logical unit was
+     * created.
+     */
     private final long initialLosses;
 
     /** The departed initiators, with the most recent departure last. */
@@ -183,7 +186,8 @@ final class LunNexusState {
     }
 
     /**
-     * Returns how many losses of unflushed writes count as already reported to a connecting initiator.
+     * Returns how many losses of unflushed writes count as already reported to a connecting
+     * initiator.
      *
      * @param hasWritten whether the initiator may have written to the unit through this head, even
      *     if this tracker has no entry for the initiator

@@ -37,7 +37,7 @@ final class OversizedCommandSplitter implements ScsiCommand {
   /**
    * Creates a command that runs in pieces.
    *
-   * @param wholeTask a command that was refused only because it {@linkplain ScsiTask#oversized is
+   * @param wholeTask a command that was refused only because it {@linkplain ScsiTask#isOversized is
    *     long}
    */
   OversizedCommandSplitter(ScsiTask wholeTask) {

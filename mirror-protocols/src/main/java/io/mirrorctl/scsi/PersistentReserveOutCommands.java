@@ -120,7 +120,9 @@ final class PersistentReserveOutCommands {
   }
 
   /**
-   * Returns whether two sessions connect the same initiator port and target port. A pair of ports has only one session at a time. A new session therefore proves that the old one has ended, even if that has not been reported yet.
+   * Returns whether two sessions connect the same initiator port and target port. A pair of ports
+   * has only one session at a time. A new session therefore proves that the old one has ended, even
+   * if that has not been reported yet.
    */
   private static boolean isSameNexus(NexusSession holder, NexusSession session) {
     return holder.registrant().equals(session.registrant());

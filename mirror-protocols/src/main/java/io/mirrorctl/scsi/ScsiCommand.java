@@ -25,8 +25,9 @@ public interface ScsiCommand {
     boolean mayBegin();
 
     /**
-     * Returns how many more nanoseconds the initiator is certain to wait for the command, even if it sends nothing further. The result is zero or negative if the
-     * initiator may already have stopped waiting.
+     * Returns how many more nanoseconds the initiator is certain to wait for the command, even if
+     * it sends nothing further. The result is zero or negative if the initiator may already have
+     * stopped waiting.
      */
     long remainingValidityNanos();
 
@@ -66,7 +67,8 @@ public interface ScsiCommand {
 
   /**
    * Returns the number of bytes that this piece of the command transfers. The transport needs
-   * memory only for this many bytes. A long command is split into pieces, and {@link #remainder} returns the next one.
+   * memory only for this many bytes. A long command is split into pieces, and {@link #remainder}
+   * returns the next one.
    */
   long pieceLength();
 
@@ -85,7 +87,9 @@ public interface ScsiCommand {
 
   /**
    * Decides whether this head executes a command that another head has forwarded to it. This head
-   * can accept the command if it holds the locks on the command's block ranges. After this call, the command never waits for a multi-piece write to the same blocks; {@link #execute} returns null instead.
+   * can accept the command if it holds the locks on the command's block ranges. After this call,
+   * the command never waits for a multi-piece write to the same blocks; {@link #execute} returns
+   * null instead.
    */
   default SharedRanges.Visit admitAsRangeOwner() {
     return SharedRanges.Visit.REFUSED;

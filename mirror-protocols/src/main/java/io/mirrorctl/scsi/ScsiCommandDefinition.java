@@ -58,7 +58,8 @@ final class ScsiCommandDefinition {
     TransferLength BLOCKS = ScsiTask::bytes;
 
     /**
-     * Wraps a transfer length so that it is an error for the initiator to offer more data than the command needs.
+     * Wraps a transfer length so that it is an error for the initiator to offer more data than the
+     * command needs.
      */
     static TransferLength exactly(TransferLength amount) {
       return new TransferLength() {

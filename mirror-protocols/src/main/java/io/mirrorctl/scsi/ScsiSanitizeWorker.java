@@ -30,7 +30,8 @@ import java.util.concurrent.locks.ReentrantLock;
  * specifies the wipe to perform. The worker has its own thread, because the initiator that
  * requested the wipe may have disconnected. Nothing else uses the device during the wipe, because
  * the LUN record blocks all other access and only the master head wipes. The worker flushes the
- * wiped blocks before storing the progress in the LUN record. Another head can then resume the wipe, and so can this head after a restart.
+ * wiped blocks before storing the progress in the LUN record. Another head can then resume the
+ * wipe, and so can this head after a restart.
  *
  * <p>Limits: erased blocks are deallocated and read as zeroes, but the disks may retain the old
  * data. Only an overwrite destroys the old data, and only on disks that write in place.

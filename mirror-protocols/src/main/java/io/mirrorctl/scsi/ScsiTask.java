@@ -26,7 +26,9 @@ import org.jspecify.annotations.Nullable;
  * request and its data, and checks whether the LUN record allows the command. {@link
  * ScsiTaskDispatcher} executes the task.
  *
- * <p>A running task first registers with its {@link TaskSet}, so that aborts can wait for it. It then registers with the {@link LunRecordAccessor}, so that changes to the LUN record wait too. It removes both registrations before its result is reported.
+ * <p>A running task first registers with its {@link TaskSet}, so that aborts can wait for it. It
+ * then registers with the {@link LunRecordAccessor}, so that changes to the LUN record wait too. It
+ * removes both registrations before its result is reported.
  */
 final class ScsiTask extends ScsiRequest {
   private static final byte READ_16 = (byte) 0x88;
@@ -46,7 +48,8 @@ final class ScsiTask extends ScsiRequest {
   private final UnitAttentions attentions;
 
   /**
-   * If this task is one piece of a larger write, the block range that is locked for the whole write. Otherwise null.
+   * If this task is one piece of a larger write, the block range that is locked for the whole
+   * write. Otherwise null.
    */
   private final SplitWriteRangeLock.@Nullable Range lockRange;
 
@@ -358,7 +361,8 @@ final class ScsiTask extends ScsiRequest {
   }
 
   /**
-   * Signals that a command has waited too long to start, so its caller may no longer expect it to run.
+   * Signals that a command has waited too long to start, so its caller may no longer expect it to
+   * run.
    */
   static final class CommandExpiredException extends ScsiStatusException {
     private static final long serialVersionUID = 1L;
@@ -371,7 +375,8 @@ final class ScsiTask extends ScsiRequest {
   // ---- overlapping long writes
 
   /**
-   * Returns whether the command can proceed without waiting for a multi-piece write to the same blocks.
+   * Returns whether the command can proceed without waiting for a multi-piece write to the same
+   * blocks.
    */
   boolean isRangeFree() {
     return refusal != null

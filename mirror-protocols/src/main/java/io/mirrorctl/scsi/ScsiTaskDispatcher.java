@@ -199,7 +199,8 @@ final class ScsiTaskDispatcher implements ScsiCommand {
   }
 
   /**
-   * Returns whether this command could deadlock by waiting for a long (multi-piece) write. The risk arises for a forwarded command when two heads forward writes to each other. The cycle would be:
+   * Returns whether this command could deadlock by waiting for a long (multi-piece) write. The risk
+   * arises for a forwarded command when two heads forward writes to each other. The cycle would be:
    *
    * <ol>
    *   <li>The command waits for a long write on this head.
@@ -223,7 +224,8 @@ final class ScsiTaskDispatcher implements ScsiCommand {
   }
 
   /**
-   * Runs the command. Returns null if the caller must first confirm that the initiator is still alive.
+   * Runs the command. Returns null if the caller must first confirm that the initiator is still
+   * alive.
    */
   private @Nullable ScsiResult run() {
     try {

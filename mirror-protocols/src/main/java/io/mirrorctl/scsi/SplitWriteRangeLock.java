@@ -43,7 +43,8 @@ final class SplitWriteRangeLock {
   private final Set<ScsiTask> forwardedWrites = ConcurrentHashMap.newKeySet();
 
   /**
-   * The ordinary writes that had to wait for a multi-piece write. Each write stays in this set until {@link #endTurn} is called.
+   * The ordinary writes that had to wait for a multi-piece write. Each write stays in this set
+   * until {@link #endTurn} is called.
    */
   private final Set<ScsiTask> queued = ConcurrentHashMap.newKeySet();
 
@@ -109,7 +110,8 @@ final class SplitWriteRangeLock {
 
   /**
    * Waits until no other write blocks the command, or the command is aborted. The caller must call
-   * {@link #endTurn} afterwards. Until then, no new multi-piece write starts in the command's range.
+   * {@link #endTurn} afterwards. Until then, no new multi-piece write starts in the command's
+   * range.
    *
    * @return false if the command may not wait any longer
    */

@@ -164,7 +164,9 @@ final class TargetPortGroupCommands {
   }
 
   /**
-   * Returns whether all port groups requested as optimized are already active. If so, SET TARGET PORT GROUPS succeeds even when the master cannot change yet. Returning BUSY would stall the host, which suspends all I/O to the disk until the command completes.
+   * Returns whether all port groups requested as optimized are already active. If so, SET TARGET
+   * PORT GROUPS succeeds even when the master cannot change yet. Returning BUSY would stall the
+   * host, which suspends all I/O to the disk until the command completes.
    */
   private static boolean alreadyActive(List<PortGroup> now, List<RequestedState> requested) {
     return now.stream()

@@ -38,7 +38,10 @@ final class VitalProductDataPages {
 
   private static final int PORT_BYTES = 256;
 
-  /** The length in bytes of the Extended INQUIRY, Block Limits and Block Device Characteristics pages, excluding the header. */
+  /**
+   * The length in bytes of the Extended INQUIRY, Block Limits and Block Device Characteristics
+   * pages, excluding the header.
+   */
   private static final int FIXED_PAGE_BYTES = 0x3c;
 
   private static final int BINARY = 1;

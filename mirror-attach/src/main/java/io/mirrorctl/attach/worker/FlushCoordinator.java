@@ -34,7 +34,8 @@ final class FlushCoordinator {
   private final Env env;
 
   /**
-   * The flush requests that arrived after the current flush started. They must wait for the next one.
+   * The flush requests that arrived after the current flush started. They must wait for the next
+   * one.
    */
   private final List<Waiter> nextWaiters = new ArrayList<>();
 
@@ -133,9 +134,7 @@ final class FlushCoordinator {
     replayReason = null;
   }
 
-  /**
-   * Returns the request timeout. It grows when the disks are slow to flush.
-   */
+  /** Returns the request timeout. It grows when the disks are slow to flush. */
   Duration timeout() {
     return timeout;
   }

@@ -75,9 +75,7 @@ final class KernelRequest {
 
   long firstRefusalMillis = NEVER;
 
-  /**
-   * How many times this request has hung for several seconds and then lost its connection.
-   */
+  /** How many times this request has hung for several seconds and then lost its connection. */
   int stalls;
 
   long stalledMillis;

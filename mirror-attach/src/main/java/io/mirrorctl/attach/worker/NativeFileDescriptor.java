@@ -79,8 +79,8 @@ public record NativeFileDescriptor(int descriptor) implements Closeable {
   }
 
   /**
-   * Returns the descriptor of a socket without taking ownership of it. The JVM must have been started with {@link
-   * Worker#JAVA_OPTIONS}.
+   * Returns the descriptor of a socket without taking ownership of it. The JVM must have been
+   * started with {@link Worker#JAVA_OPTIONS}.
    */
   static NativeFileDescriptor of(SocketChannel socket) {
     try {

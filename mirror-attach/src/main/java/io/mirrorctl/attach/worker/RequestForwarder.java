@@ -350,7 +350,8 @@ final class RequestForwarder {
   }
 
   /**
-   * Records that a connection was lost with this request in flight. Returns whether the request seems to cause the repeated connection failures, as a read of a bad sector can.
+   * Records that a connection was lost with this request in flight. Returns whether the request
+   * seems to cause the repeated connection failures, as a read of a bad sector can.
    */
   private boolean recordStall(KernelRequest request) {
     long waited = env.millis() - request.sentMillis;
@@ -371,8 +372,8 @@ final class RequestForwarder {
   }
 
   /**
-   * Reports the device's size to the kernel. This is the largest size that the array has had.
-   * This method must be called before the block device is resized.
+   * Reports the device's size to the kernel. This is the largest size that the array has had. This
+   * method must be called before the block device is resized.
    */
   void announceSize() throws IOException {
     kernel.growTo(log.deviceBytes());

@@ -252,7 +252,8 @@ public final class RequestLog {
   }
 
   /**
-   * Returns the offset of the message area in the request's slot. These 120 bytes are reserved for the {@link KernelBlockRequestChannel}.
+   * Returns the offset of the message area in the request's slot. These 120 bytes are reserved for
+   * the {@link KernelBlockRequestChannel}.
    */
   int messageStart(KernelRequest request) {
     return slotStart(request.slot) + MESSAGE;

@@ -18,7 +18,8 @@ import java.util.function.Consumer;
  *       durable, all older changes to the same bytes are therefore durable too.
  *   <li>Changes are removed from the request log oldest first. However, a change may be removed
  *       early if a newer change in the log overwrites it completely.
- *   <li>If the array refuses a write, newer changes do not have to wait for that write. Instead, they copy their data into the overlapping part of the refused write.
+ *   <li>If the array refuses a write, newer changes do not have to wait for that write. Instead,
+ *       they copy their data into the overlapping part of the refused write.
  * </ol>
  */
 final class UnflushedWriteQueue {
@@ -191,8 +192,9 @@ final class UnflushedWriteQueue {
   }
 
   /**
-   * Copies the data of overlapping acknowledged writes into a read's buffer, and returns those writes. The disks alone may return stale data, because a loss of
-   * unflushed writes stays undetected until the next flush.
+   * Copies the data of overlapping acknowledged writes into a read's buffer, and returns those
+   * writes. The disks alone may return stale data, because a loss of unflushed writes stays
+   * undetected until the next flush.
    */
   List<KernelRequest> overlay(KernelRequest read) {
     List<KernelRequest> writes = all.isEmpty() ? List.of() : index.overlapping(read);
@@ -205,7 +207,8 @@ final class UnflushedWriteQueue {
 
   /**
    * Returns a counter that increases whenever a replayed write is removed from the request log. If
-   * the counter changes during a read, the read must be repeated. The read may have reached the disks before the write was replayed, and the log can no longer supply the missing data.
+   * the counter changes during a read, the read must be repeated. The read may have reached the
+   * disks before the write was replayed, and the log can no longer supply the missing data.
    */
   long generation() {
     return generation;

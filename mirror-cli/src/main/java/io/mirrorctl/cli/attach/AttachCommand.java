@@ -270,7 +270,8 @@ public final class AttachCommand extends DiskSubcommand {
   }
 
   /**
-   * Returns the options to pass to the systemd service, so that it attaches the array as this command would.
+   * Returns the options to pass to the systemd service, so that it attaches the array as this
+   * command would.
    */
   private List<String> serviceOptions() {
     List<String> options = new ArrayList<>();

@@ -83,7 +83,8 @@ record DiscoveredNodes(List<NbdUri> nodes, NbdClientTls tls) {
 
   /**
    * Returns the cluster topology that the node reports. Returns empty if the node runs an earlier
-   * release. For a non-clustered array, also returns empty if the node is currently out of its cluster.
+   * release. For a non-clustered array, also returns empty if the node is currently out of its
+   * cluster.
    */
   private static Optional<KnownServerAddresses> topology(NodeClient node, String array)
       throws IOException, InterruptedException {

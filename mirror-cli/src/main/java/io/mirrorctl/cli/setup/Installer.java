@@ -144,7 +144,8 @@ final class Installer {
   }
 
   /**
-   * Returns whether the file is a copy of the cluster file and may therefore be overwritten. The operator may have saved the {@code --join} file at the same path that setup writes to.
+   * Returns whether the file is a copy of the cluster file and may therefore be overwritten. The
+   * operator may have saved the {@code --join} file at the same path that setup writes to.
    */
   private boolean isCopyOfClusterFile(String file, HostSetupSettings settings) throws IOException {
     Optional<ClusterDefinition> cluster = settings.cluster().filter(own -> own.file().equals(file));
@@ -174,8 +175,9 @@ final class Installer {
   }
 
   /**
-   * Checks that a manually edited file already contains the change that setup would make. The check compares values instead of lines, because the operator may have extended a list
-   * such as {@code allow}.
+   * Checks that a manually edited file already contains the change that setup would make. The check
+   * compares values instead of lines, because the operator may have extended a list such as {@code
+   * allow}.
    */
   private static void checkEditsIncludeChange(
       String file, String before, String after, String edited) throws CommandException {

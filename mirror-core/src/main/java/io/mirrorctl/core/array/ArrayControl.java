@@ -16,9 +16,9 @@ import java.util.UUID;
  * message from another node.
  *
  * <p>Threading: {@link #halt}, {@link #expect}, {@link #diskWithOutstandingRequests} and {@link
- * #mayChange} may be called from any thread at any time. The other methods are called one at a
- * time, in the order in which the corresponding messages arrived. All methods may block. Only
- * {@link #adopt} may wait for anything other than this node's own I/O.
+ * #mayChange} may be called from any thread at any time. Unless documented otherwise, the other
+ * methods are called one at a time, in the order in which the corresponding messages arrived. All
+ * methods may block. Only {@link #adopt} may wait for anything other than this node's own I/O.
  */
 public interface ArrayControl {
 
@@ -88,7 +88,9 @@ public interface ArrayControl {
   void probe(int number) throws IOException;
 
   /**
-   * Returns whether a member has recovered from a timeout on this node. The timeout must be the only reason for its failure, and all its requests must have completed. The call may take several seconds.
+   * Returns whether a member has recovered from a timeout on this node. The timeout must be the
+   * only reason for its failure, and all its requests must have completed. The call may take
+   * several seconds.
    */
   boolean isBack(int number);
 
@@ -108,9 +110,9 @@ public interface ArrayControl {
   boolean canDoWithout(Set<Integer> numbers);
 
   /**
-   * Returns the numbers of the members that this node has stopped waiting for, although writes to them are still in flight.
-   * Only members that still receive writes are included, because other nodes may rely on their
-   * data.
+   * Returns the numbers of the members that this node has stopped waiting for, although writes to
+   * them are still in flight. Only members that still receive writes are included, because other
+   * nodes may rely on their data.
    */
   Set<Integer> withAbandonedWrites();
 
@@ -157,8 +159,8 @@ public interface ArrayControl {
   record Held(Set<Integer> failing, boolean missed) {}
 
   /**
-   * Applies a change of the array's disks or size, once that change is durable. This node reads the superblocks,
-   * adopts their state, and makes its own bitmap slot durable on any new members.
+   * Applies a change of the array's disks or size, once that change is durable. This node reads the
+   * superblocks, adopts their state, and makes its own bitmap slot durable on any new members.
    *
    * @param events the event count in the superblocks
    * @throws IOException if this node cannot apply the change and must stop using the array
@@ -166,7 +168,8 @@ public interface ArrayControl {
   void settle(long events) throws IOException;
 
   /**
-   * Ends the I/O pause begun by {@link #hold}, after all nodes have applied the change of member disks. I/O resumes unless {@link #quiesce} has stopped it.
+   * Ends the I/O pause begun by {@link #hold}, after all nodes have applied the change of member
+   * disks. I/O resumes unless {@link #quiesce} has stopped it.
    */
   void resume();
 
@@ -183,7 +186,9 @@ public interface ArrayControl {
   Optional<ClusterPort.Committed> agree(Set<Integer> failing) throws IOException;
 
   /**
-   * Finishes an interrupted change of member disks. It records the excluded disks in the superblocks, like {@link ClusterPort.SetChange#conclude}. Call this method after {@link #agree}.
+   * Finishes an interrupted change of member disks. It records the excluded disks in the
+   * superblocks, like {@link ClusterPort.SetChange#conclude}. Call this method after {@link
+   * #agree}.
    */
   Optional<ClusterPort.Committed> conclude() throws IOException;
 
@@ -221,8 +226,9 @@ public interface ArrayControl {
   void expect();
 
   /**
-   * Rewrites this node's bitmap slot durably on all members. Their metadata may have been overwritten by a delayed write from a node that was declared dead. No node changes the set of members during the
-   * call.
+   * Rewrites this node's bitmap slot durably on all members. Their metadata may have been
+   * overwritten by a delayed write from a node that was declared dead. No node changes the set of
+   * members during the call.
    *
    * @param superblockWriterSlot the slot of the node that must also rewrite the superblocks,
    *     without changing them

@@ -55,8 +55,8 @@ public final class ArrayNote {
   private final ReentrantLock writeLock = new ReentrantLock();
 
   /**
-   * Whether this node has read or written the note on the member disks. The
-   * note causes no disk I/O until it is first used.
+   * Whether this node has read or written the note on the member disks. The note causes no disk I/O
+   * until it is first used.
    */
   private volatile boolean used;
 
@@ -92,8 +92,9 @@ public final class ArrayNote {
   }
 
   /**
-   * Removes the event count that the last clean stop stored in the note. Call this method after assembly. Otherwise, the outdated count would make the note look stale after a crash. A note that is
-   * already stale remains so until it is replaced.
+   * Removes the event count that the last clean stop stored in the note. Call this method after
+   * assembly. Otherwise, the outdated count would make the note look stale after a crash. A note
+   * that is already stale remains so until it is replaced.
    */
   public void maintain() throws IOException {
     if (access.isReadOnly()) {

@@ -53,16 +53,18 @@ public interface ClusterPort {
   long deaths();
 
   /**
-   * Returns whether the cluster probes a member disk before failing it on all nodes. An error on one node may only mean that this node has lost its path to the disk. The member
-   * is listed in {@link SetChange#suspects} until its failure is {@link SetChange#confirm
-   * confirmed}.
+   * Returns whether the cluster probes a member disk before failing it on all nodes. An error on
+   * one node may only mean that this node has lost its path to the disk. The member is listed in
+   * {@link SetChange#suspects} until its failure is {@link SetChange#confirm confirmed}.
    */
   default boolean checksPaths() {
     return false;
   }
 
   /**
-   * Reports that a client request failed on every in-sync member. The array marks none of them faulty. The cause may be that this node has lost its paths to the disks. This method returns immediately.
+   * Reports that a client request failed on every in-sync member. The array marks none of them
+   * faulty. The cause may be that this node has lost its paths to the disks. This method returns
+   * immediately.
    */
   default void allFailed() {}
 
@@ -101,7 +103,8 @@ public interface ClusterPort {
   void transact(SetChange change) throws IOException;
 
   /**
-   * Prevents the first node from starting the array if all available disks are known to be stale. This method is called before anything is written to the disks.
+   * Prevents the first node from starting the array if all available disks are known to be stale.
+   * This method is called before anything is written to the disks.
    *
    * @throws ArrayException if the cluster knows that none of the disks is current
    */
@@ -118,8 +121,8 @@ public interface ClusterPort {
   default void recordPeerChange(InSyncMembers members) throws IOException {}
 
   /**
-   * Runs an action under the array's cluster-wide lock. During the action, other nodes
-   * cannot join, leave or change the set of members.
+   * Runs an action under the array's cluster-wide lock. During the action, other nodes cannot join,
+   * leave or change the set of members.
    */
   void exclusively(Work work) throws IOException;
 
@@ -208,8 +211,9 @@ public interface ClusterPort {
   }
 
   /**
-   * Acquires the exclusive right to copy data, for a short repair on behalf of a waiting client request. This method works like {@link #beginResync}. For as long as the repair
-   * waits, {@link Permit#isWanted} returns true on the node that holds the permit.
+   * Acquires the exclusive right to copy data, for a short repair on behalf of a waiting client
+   * request. This method works like {@link #beginResync}. For as long as the repair waits, {@link
+   * Permit#isWanted} returns true on the node that holds the permit.
    */
   Permit beginRepair() throws IOException, InterruptedException;
 
@@ -231,8 +235,9 @@ public interface ClusterPort {
   }
 
   /**
-   * Returns what this node's delayed writes may have damaged. Writes issued before the node rejoined may have reached a disk after the node was declared dead. This method is called
-   * during assembly.
+   * Returns what this node's delayed writes may have damaged. Writes issued before the node
+   * rejoined may have reached a disk after the node was declared dead. This method is called during
+   * assembly.
    */
   default Optional<LateWriteImpact> late() {
     return Optional.empty();
@@ -290,7 +295,8 @@ public interface ClusterPort {
     /**
      * Returns the numbers of the suspect members, which failed on this node but may work on other
      * nodes. Suspect members exist only if {@link ClusterPort#checksPaths path checking} is
-     * enabled. Before the change, the cluster decides whether each fault is in the disk itself or only in this node's path.
+     * enabled. Before the change, the cluster decides whether each fault is in the disk itself or
+     * only in this node's path.
      */
     Set<Integer> suspects();
 
@@ -348,7 +354,8 @@ public interface ClusterPort {
     void alsoFailing(Set<Integer> numbers);
 
     /**
-     * Reports that another node has had a write error on a member disk since the last change of members. The other node may be marking the affected member as faulty, or may have returned
+     * Reports that another node has had a write error on a member disk since the last change of
+     * members. The other node may be marking the affected member as faulty, or may have returned
      * the error to its client. After this call, the change in progress must not mark any member as
      * in sync, because that member might lack the failed write. This method is called between
      * {@link #hold} and {@link #commit}.
@@ -367,7 +374,8 @@ public interface ClusterPort {
     /**
      * Records in the superblocks which members are excluded. This method is called after all nodes
      * have adopted the change and before they resume I/O. Until this method has run, the
-     * superblocks indicate that the excluded members may have newer data. Starting the array without them would then produce a warning about missing data.
+     * superblocks indicate that the excluded members may have newer data. Starting the array
+     * without them would then produce a warning about missing data.
      *
      * @return empty on success. If a member failed in the meantime, the result is a new state. All
      *     nodes must adopt the new state before this method is called again

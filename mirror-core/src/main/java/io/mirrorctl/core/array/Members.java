@@ -196,7 +196,8 @@ public final class Members {
   }
 
   /**
-   * Checks that another in-sync member responds before the given one is failed. Otherwise, the array could lose its only working disk and be left with one that hangs.
+   * Checks that another in-sync member responds before the given one is failed. Otherwise, the
+   * array could lose its only working disk and be left with one that hangs.
    */
   private void checkOthersRespond(Member failing) throws IOException {
     List<Member> others =

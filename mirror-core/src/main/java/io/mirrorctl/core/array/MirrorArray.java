@@ -828,7 +828,8 @@ public final class MirrorArray implements Closeable {
   }
 
   /**
-   * Prepares for {@link #close} by shortening the disk timeout. Call this method before stopping other work, so that a hung disk does not block that work for long.
+   * Prepares for {@link #close} by shortening the disk timeout. Call this method before stopping
+   * other work, so that a hung disk does not block that work for long.
    */
   public void aboutToClose() {
     watchdog.markClosing();

@@ -9,7 +9,10 @@ package io.mirrorctl.core.array;
  * <em>settled</em> when it is identical on all in-sync members. A block cannot be settled while it
  * is being written, or while any of its chunks needs a resync.
  *
- * <p>Each policy has its own rule for choosing the source member of a resync. Changing the policy of a dirty array can therefore make a resync roll back data that clients have already read. This can happen if a cluster leaves an array dirty, and a single node or Linux then assembles it by force. It can also happen if a cluster starts an array that Linux left dirty.
+ * <p>Each policy has its own rule for choosing the source member of a resync. Changing the policy
+ * of a dirty array can therefore make a resync roll back data that clients have already read. This
+ * can happen if a cluster leaves an array dirty, and a single node or Linux then assembles it by
+ * force. It can also happen if a cluster starts an array that Linux left dirty.
  */
 public enum ReadPolicy {
   /**

@@ -128,7 +128,8 @@ public final class Scrubbing {
   }
 
   /**
-   * Returns an upcoming range to check. It may be longer than requested, because its end is rounded up as in {@link #next}.
+   * Returns an upcoming range to check. It may be longer than requested, because its end is rounded
+   * up as in {@link #next}.
    */
   public Optional<SectorRange> ahead(long from, long sectors) {
     long size = sizeSectors();

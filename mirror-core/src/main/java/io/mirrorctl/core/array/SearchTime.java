@@ -9,7 +9,8 @@ import java.time.Duration;
 @FunctionalInterface
 public interface SearchTime {
   /**
-   * The default time that other nodes have to find a newly announced disk. It is long enough for a script or a waiting operator to react.
+   * The default time that other nodes have to find a newly announced disk. It is long enough for a
+   * script or a waiting operator to react.
    */
   Duration LIMIT = Duration.ofSeconds(30);
 

@@ -174,7 +174,8 @@ final class BitmapPageBatchWriter {
   }
 
   /**
-   * Starts the thread that writes batches. The caller must already have set {@link #running}, for example through a call to {@code requestWrite} that returned true.
+   * Starts the thread that writes batches. The caller must already have set {@link #running}, for
+   * example through a call to {@code requestWrite} that returned true.
    *
    * @throws RejectedExecutionException if no thread is available; the pages stay scheduled
    */
@@ -214,7 +215,8 @@ final class BitmapPageBatchWriter {
   }
 
   /**
-   * Writes the given pages, and returns when they are durable. Changes made during the wait may be written too.
+   * Writes the given pages, and returns when they are durable. Changes made during the wait may be
+   * written too.
    */
   void write(BitSet pages) throws IOException {
     pages.stream().forEach(this::schedule);

@@ -96,8 +96,8 @@ final class BitmapSlotBits {
   }
 
   /**
-   * Returns the next chunk whose bit is set, starting the search at the given chunk. Returns the total number
-   * of chunks if no set bit is found.
+   * Returns the next chunk whose bit is set, starting the search at the given chunk. Returns the
+   * total number of chunks if no set bit is found.
    */
   long nextSet(long chunk) {
     return nextWith(chunk, 0);
@@ -145,9 +145,7 @@ final class BitmapSlotBits {
     return true;
   }
 
-  /**
-   * Returns whether all set bits in the given word are certain to survive a crash.
-   */
+  /** Returns whether all set bits in the given word are certain to survive a crash. */
   boolean isStableWord(int word) {
     return (bits[word] & ~stable[word]) == 0;
   }
@@ -165,7 +163,8 @@ final class BitmapSlotBits {
   }
 
   /**
-   * Writes the bits of a page into the buffer in their on-disk layout, and pads the page with zeroes.
+   * Writes the bits of a page into the buffer in their on-disk layout, and pads the page with
+   * zeroes.
    */
   void encode(int page, ByteBuffer into) {
     into.order(LITTLE_ENDIAN);
@@ -182,7 +181,8 @@ final class BitmapSlotBits {
   }
 
   /**
-   * Encodes a page like {@link #encode}, but changes no state. A bit that is known to be set on disk stays set in the copy, even if it was cleared in memory.
+   * Encodes a page like {@link #encode}, but changes no state. A bit that is known to be set on
+   * disk stays set in the copy, even if it was cleared in memory.
    */
   void copy(int page, ByteBuffer into) {
     into.order(LITTLE_ENDIAN);

@@ -19,7 +19,8 @@ public interface BitmapStorage {
    * superblocks record the failure, that member still appears to be in sync, but its bitmap is
    * incomplete. An implementation must guard against an incomplete bitmap in one of two ways. One
    * way is to record the failure in the superblocks before any data is written to the newly marked
-   * chunks. The other is to merge the bitmaps of all apparently in-sync members when assembling the array or re-adding a disk.
+   * chunks. The other is to merge the bitmaps of all apparently in-sync members when assembling the
+   * array or re-adding a disk.
    *
    * <p>This method is never called concurrently. It always runs on a thread of {@link
    * io.mirrorctl.core.env.Env#io}, which is never interrupted. This method must not wait for the

@@ -13,11 +13,13 @@ import java.lang.invoke.VarHandle;
  * A periodic task, the sweep, lowers the count of an idle chunk from 2 to 1, and clears the bit on
  * its next pass. The count is also 1 if the chunk's bit was set {@linkplain
  * SequentialWritePredictor ahead of a predicted write}. While a chunk is flagged as needing or
- * undergoing a resync, its count is at least 2. A write or resync thus leaves a count of at least 2, which takes two sweeps to reach 0.
+ * undergoing a resync, its count is at least 2. A write or resync thus leaves a count of at least
+ * 2, which takes two sweeps to reach 0.
  *
  * <p>Threading: a thread must hold the bitmap's lock to change a counter to zero or from zero. Any
  * thread may change a counter from one nonzero value to another, using compare-and-set. A page is
- * discarded only when all its counters are zero. A stale reference to a discarded page is harmless, because lock-free updates never change a zero counter.
+ * discarded only when all its counters are zero. A stale reference to a discarded page is harmless,
+ * because lock-free updates never change a zero counter.
  */
 final class ChunkCounterPage {
   static final int CHUNKS = 2048;
@@ -41,7 +43,8 @@ final class ChunkCounterPage {
 
   /**
    * Whether this page may contain an idle chunk, so that the next sweep must scan it for bits to
-   * clear. An idle chunk has its bit set, but has no writer and needs no resync. Its count is 1 or 2.
+   * clear. An idle chunk has its bit set, but has no writer and needs no resync. Its count is 1 or
+   * 2.
    */
   private volatile boolean sweepPending;
 
@@ -180,8 +183,8 @@ final class ChunkCounterPage {
   }
 
   /**
-   * Clears the flag that tells the sweep to scan this page. Must be called before the counters are scanned, so that a later change
-   * is not missed.
+   * Clears the flag that tells the sweep to scan this page. Must be called before the counters are
+   * scanned, so that a later change is not missed.
    */
   void beginSweep() {
     sweepPending = false;

@@ -10,13 +10,16 @@ import java.util.concurrent.locks.ReentrantLock;
  *
  * <p>Each chunk has a counter, which is 2 when the chunk becomes idle. One pass of the sweep lowers
  * the counter to 1, and a later pass lowers it to 0 and clears the bit. Only the sweep ever lowers
- * a counter to 1. A write or copy raises it to at least 2. So if a counter is 1 both before and after a flush, its chunk did not change in between. The flush has then made the chunk's data durable on all
- * members. A counter can also rise from 0 to 1 during the flush, when the bitmap sets a bit
- * {@linkplain SequentialWritePredictor ahead of a predicted write}. Clearing a bit that was set in
- * advance is safe too, because the predicted write has not happened yet.
+ * a counter to 1. A write or copy raises it to at least 2. So if a counter is 1 both before and
+ * after a flush, its chunk did not change in between. The flush has then made the chunk's data
+ * durable on all members. A counter can also rise from 0 to 1 during the flush, when the bitmap
+ * sets a bit {@linkplain SequentialWritePredictor ahead of a predicted write}. Clearing a bit that
+ * was set in advance is safe too, because the predicted write has not happened yet.
  *
  * <p>The sweep also updates the trace, a counter that reveals a disk restored from a snapshot
- * ({@link io.mirrorctl.core.format.RollbackDetectionCounter}). It writes a new value if any data write has ended since the previous pass. It also writes one before clearing bits. A restored disk thus has an outdated counter if it lacks any data from before the last pass.
+ * ({@link io.mirrorctl.core.format.RollbackDetectionCounter}). It writes a new value if any data
+ * write has ended since the previous pass. It also writes one before clearing bits. A restored disk
+ * thus has an outdated counter if it lacks any data from before the last pass.
  *
  * <p>Threading: the caller ensures that one pass runs at a time. A pass holds the bitmap's lock for
  * one page of counters at a time.
@@ -92,8 +95,9 @@ final class IdleBitmapBitCleaner {
   }
 
   /**
-   * Prepares to clear bits: flushes the members, and updates the rollback detection counter and the bitmap header. Returns the event count at which bits may be cleared, or empty
-   * if clearing is not allowed.
+   * Prepares to clear bits: flushes the members, and updates the rollback detection counter and the
+   * bitmap header. Returns the event count at which bits may be cleared, or empty if clearing is
+   * not allowed.
    */
   private OptionalLong prepareToClear() throws IOException {
     OptionalLong events = clearableAtEvents();

@@ -47,19 +47,21 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
   private RollbackDetectionCounter durableTrace = RollbackDetectionCounter.NONE;
 
   /**
-   * The rollback detection counter as this slot last wrote it to all members. It is {@link RollbackDetectionCounter#NONE} before the first write. Any thread may read
-   * this field.
+   * The rollback detection counter as this slot last wrote it to all members. It is {@link
+   * RollbackDetectionCounter#NONE} before the first write. Any thread may read this field.
    */
   private volatile RollbackDetectionCounter ownTrace = RollbackDetectionCounter.NONE;
 
   /**
-   * The lower bound for the next value of the rollback detection counter, or 0 if the counter is not used.
+   * The lower bound for the next value of the rollback detection counter, or 0 if the counter is
+   * not used.
    */
   private long minTraceNumber;
 
   /**
    * Whether the slot has been idle for a while. In an idle slot, the rollback detection counter
-   * (trace) does not advance. Even an old snapshot of a member may therefore contain the current value.
+   * (trace) does not advance. Even an old snapshot of a member may therefore contain the current
+   * value.
    */
   private volatile boolean idle;
 
@@ -87,7 +89,8 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
   }
 
   /**
-   * Enables the rollback detection counter, which reveals members restored from a snapshot. Counting continues from the value that was found on the members.
+   * Enables the rollback detection counter, which reveals members restored from a snapshot.
+   * Counting continues from the value that was found on the members.
    *
    * @param atLeast the sequence number of the next trace, unless {@code found} requires a higher
    *     number
@@ -105,16 +108,14 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
   }
 
   /**
-   * Returns the rollback detection counter as this slot last wrote it to all members. Returns {@link RollbackDetectionCounter#NONE} before the first write. Any thread
-   * may call this method.
+   * Returns the rollback detection counter as this slot last wrote it to all members. Returns
+   * {@link RollbackDetectionCounter#NONE} before the first write. Any thread may call this method.
    */
   RollbackDetectionCounter ownTrace() {
     return ownTrace;
   }
 
-  /**
-   * Returns the newest value of the rollback detection counter, whether or not it is durable.
-   */
+  /** Returns the newest value of the rollback detection counter, whether or not it is durable. */
   RollbackDetectionCounter trace() {
     return trace;
   }
@@ -156,14 +157,18 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
   }
 
   /**
-   * Increments the rollback detection counter, and returns when the new value is durable on all members.
+   * Increments the rollback detection counter, and returns when the new value is durable on all
+   * members.
    */
   void advanceTrace() throws IOException {
     pageWriter.write(tracePage());
   }
 
   /**
-   * Records in the rollback detection counter that bitmap bits are being cleared. The counter's {@code cleared} field is set to the latest durable sequence number, and reaches the disks with the next update. Any member that has reached this number holds current data in the cleared chunks.
+   * Records in the rollback detection counter that bitmap bits are being cleared. The counter's
+   * {@code cleared} field is set to the latest durable sequence number, and reaches the disks with
+   * the next update. Any member that has reached this number holds current data in the cleared
+   * chunks.
    */
   void recordClearInTrace() {
     trace = new RollbackDetectionCounter(trace.number(), trace.before(), durableTrace.number());
@@ -261,7 +266,8 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
   }
 
   /**
-   * Changes the header, and returns when page 0 and the incremented rollback detection counter are durable.
+   * Changes the header, and returns when page 0 and the incremented rollback detection counter are
+   * durable.
    */
   void updateHeader(UnaryOperator<BitmapHeader> change) throws IOException {
     header = change.apply(header);
@@ -279,8 +285,8 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
   }
 
   /**
-   * Returns whether bits may be cleared at the given event count. Clearing is allowed once the updates to the bitmap header and the rollback detection counter are durable
-   * on all members.
+   * Returns whether bits may be cleared at the given event count. Clearing is allowed once the
+   * updates to the bitmap header and the rollback detection counter are durable on all members.
    */
   boolean mayClearAt(long events) {
     return durableHeader != null

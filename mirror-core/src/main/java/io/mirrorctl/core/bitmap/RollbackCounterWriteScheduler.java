@@ -15,7 +15,8 @@ import java.util.concurrent.locks.ReentrantLock;
  */
 final class RollbackCounterWriteScheduler {
   /**
-   * The factor that limits how often a flush updates the rollback detection counter. After an update that took time T, flushes skip the update for T times this factor.
+   * The factor that limits how often a flush updates the rollback detection counter. After an
+   * update that took time T, flushes skip the update for T times this factor.
    */
   private static final int INTERVAL_FACTOR = 20;
 
@@ -25,13 +26,12 @@ final class RollbackCounterWriteScheduler {
   private final AtomicBoolean flushing = new AtomicBoolean();
 
   /**
-   * Whether the rollback detection counter needs an update. The flag is set when a data write completes, and cleared when an update begins.
+   * Whether the rollback detection counter needs an update. The flag is set when a data write
+   * completes, and cleared when an update begins.
    */
   private volatile boolean writtenSinceTrace;
 
-  /**
-   * The earliest ticker time at which a flush may update the rollback detection counter again.
-   */
+  /** The earliest ticker time at which a flush may update the rollback detection counter again. */
   private volatile long dueAt;
 
   RollbackCounterWriteScheduler(ReentrantLock lock, PersistedBitmapSlot slot, Ticker ticker) {
@@ -49,15 +49,16 @@ final class RollbackCounterWriteScheduler {
   }
 
   /**
-   * Returns whether the rollback detection counter needs an update. It does if a data write has completed since the last update started.
+   * Returns whether the rollback detection counter needs an update. It does if a data write has
+   * completed since the last update started.
    */
   boolean isDue() {
     return writtenSinceTrace;
   }
 
   /**
-   * Updates the rollback detection counter after a client's flush, if an update is due.
-   * The flush completes when this method returns.
+   * Updates the rollback detection counter after a client's flush, if an update is due. The flush
+   * completes when this method returns.
    */
   void onFlushCompleted() {
     if (writtenSinceTrace && ticker.read() - dueAt >= 0 && flushing.compareAndSet(false, true)) {
@@ -72,7 +73,9 @@ final class RollbackCounterWriteScheduler {
   }
 
   /**
-   * Advances the rollback detection counter, and returns when the new value is durable. Any snapshot that lacks the last completed write then has an outdated counter, so restoring it can be detected.
+   * Advances the rollback detection counter, and returns when the new value is durable. Any
+   * snapshot that lacks the last completed write then has an outdated counter, so restoring it can
+   * be detected.
    *
    * @return false if no data was written since the last trace
    */

@@ -8,9 +8,10 @@ import java.util.concurrent.locks.ReentrantLock;
  * chunk.
  *
  * <p>The predictor looks for runs of consecutive chunks that were all written since the last sweep
- * (the periodic pass that clears idle bits). It assumes that each run will continue. After a client has written N consecutive chunks, the
- * predictor sets the bits of the next N chunks, up to 64 MiB. Wrong predictions enlarge the resync
- * after a crash, but by no more than the amount that clients had recently written.
+ * (the periodic pass that clears idle bits). It assumes that each run will continue. After a client
+ * has written N consecutive chunks, the predictor sets the bits of the next N chunks, up to 64 MiB.
+ * Wrong predictions enlarge the resync after a crash, but by no more than the amount that clients
+ * had recently written.
  *
  * <p>A chunk whose bit was set in advance has a counter of 1 until a client writes to it. A counter
  * of 1 is never confused with a recent write, because a write leaves the counter above 1 until the

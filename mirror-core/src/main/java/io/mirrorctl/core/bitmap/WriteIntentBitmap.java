@@ -28,20 +28,22 @@ import java.util.function.UnaryOperator;
  * differ.
  *
  * <p>Contract: between {@link #startWrite} and {@link #endWrite}, the bits that cover the write are
- * durably set on every member. The bits can be cleared only after a later flush of all members. The array must be fully in sync during that flush. A bit on disk may be set unnecessarily, but it is never clear
- * when it should be set. If a client writes sequentially, the bitmap sets the bits of the following
- * chunks in advance. A chunk that has to be copied is called <em>needed</em>, and keeps its bit
- * until the copy has succeeded.
+ * durably set on every member. The bits can be cleared only after a later flush of all members. The
+ * array must be fully in sync during that flush. A bit on disk may be set unnecessarily, but it is
+ * never clear when it should be set. If a client writes sequentially, the bitmap sets the bits of
+ * the following chunks in advance. A chunk that has to be copied is called <em>needed</em>, and
+ * keeps its bit until the copy has succeeded.
  *
  * <p>Units: ranges are in 512-byte sectors from the start of the array's data, and chunks are
  * numbered from 0. A range that extends past the end of the array is rejected with {@link
  * IllegalArgumentException}.
  *
  * <p>Threading: thread-safe. A write takes no lock if the bits of its chunks are already durable.
- * Only {@link #startWrite}, {@link #markNeeded}, {@link #markMissed}, {@link #onFlushCompleted}, {@link #sweep}, {@link #flushClean}, {@link
- * #updateHeader}, {@link #rewriteAll} and {@link #resize} perform I/O. If a thread is interrupted
- * during a wait for bitmap I/O, it gets {@link InterruptedIOException} and its interrupt status is
- * set. Page writes in flight still run to completion after an interrupt.
+ * Only {@link #startWrite}, {@link #markNeeded}, {@link #markMissed}, {@link #onFlushCompleted},
+ * {@link #sweep}, {@link #flushClean}, {@link #updateHeader}, {@link #rewriteAll} and {@link
+ * #resize} perform I/O. If a thread is interrupted during a wait for bitmap I/O, it gets {@link
+ * InterruptedIOException} and its interrupt status is set. Page writes in flight still run to
+ * completion after an interrupt.
  *
  * <p>Failure: if a page write fails, the waiting threads get an {@link IOException}. The next
  * thread that needs the bitmap retries the page write.
@@ -385,7 +387,8 @@ public final class WriteIntentBitmap {
   }
 
   /**
-   * Marks every dirty chunk for copying to a re-added member. Call this method after that member has started to receive all new writes.
+   * Marks every dirty chunk for copying to a re-added member. Call this method after that member
+   * has started to receive all new writes.
    */
   public void markDirtyNeeded() {
     markDirtyChunksNeeded(true);
@@ -431,8 +434,8 @@ public final class WriteIntentBitmap {
   }
 
   /**
-   * Clears all eligible bits without the usual delay, and writes the changed pages. Used for a clean
-   * shutdown.
+   * Clears all eligible bits without the usual delay, and writes the changed pages. Used for a
+   * clean shutdown.
    */
   public void flushClean() throws IOException {
     sweepWith(IdleBitmapBitCleaner::sweepFully);
@@ -614,7 +617,8 @@ public final class WriteIntentBitmap {
   }
 
   /**
-   * Resumes this slot's rollback detection counter from the value found on the members. This method must be called before anything is written.
+   * Resumes this slot's rollback detection counter from the value found on the members. This method
+   * must be called before anything is written.
    *
    * @param atLeast the sequence number of the next trace, unless the trace on the members requires
    *     a higher number
@@ -624,7 +628,10 @@ public final class WriteIntentBitmap {
   }
 
   /**
-   * Returns the newest value of the rollback detection counter that has reached all members. Each member stores it at the end of the slot's last page. Returns {@link RollbackDetectionCounter#NONE} if this bitmap has not written the counter yet or does not use it.
+   * Returns the newest value of the rollback detection counter that has reached all members. Each
+   * member stores it at the end of the slot's last page. Returns {@link
+   * RollbackDetectionCounter#NONE} if this bitmap has not written the counter yet or does not use
+   * it.
    */
   public RollbackDetectionCounter trace() {
     return slot.ownTrace();

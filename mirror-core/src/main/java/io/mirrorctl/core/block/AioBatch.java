@@ -63,7 +63,8 @@ final class AioBatch implements Batch {
   private int count;
 
   /**
-   * Whether the requests have different values in {@link #blockers}. If so, one blocked file system or disk can delay the other requests.
+   * Whether the requests have different values in {@link #blockers}. If so, one blocked file system
+   * or disk can delay the other requests.
    */
   private boolean hasMultipleBlockers;
 
@@ -87,7 +88,8 @@ final class AioBatch implements Batch {
   private int callsAtLastCheck;
 
   /**
-   * The number of batches for which the submitting thread stops polling after a timeout. Another thread delivers the completions of those batches.
+   * The number of batches for which the submitting thread stops polling after a timeout. Another
+   * thread delivers the completions of those batches.
    */
   private static final int POLL_BACKOFF_BATCHES = 16;
 
@@ -384,7 +386,8 @@ final class AioBatch implements Batch {
     }
 
     /**
-     * Checks the result of a non-blocking request to learn whether the disk supports RWF_NOWAIT. The answer affects later calls of {@link #blockerOf}.
+     * Checks the result of a non-blocking request to learn whether the disk supports RWF_NOWAIT.
+     * The answer affects later calls of {@link #blockerOf}.
      */
     void recordNonBlockingResult(Transfer transfer, int result) {
       // For a durable write, the unsupported flag may be RWF_DSYNC instead.

@@ -34,7 +34,10 @@ final class AioContext {
   /** The lock that a thread holds while it fetches and delivers completions. */
   private final ReentrantLock completionLock = new ReentrantLock();
 
-  /** The task that delivers fetched completions. It is allocated in advance, because it must run even if memory is exhausted. */
+  /**
+   * The task that delivers fetched completions. It is allocated in advance, because it must run
+   * even if memory is exhausted.
+   */
   private final Runnable deliveryTask = this::deliverFetched;
 
   private int fetchedCount;

@@ -37,7 +37,8 @@ public final class AioEngine implements Closeable {
   private static final long COALESCE_NANOS = 200_000;
 
   /**
-   * How long a thread waits for its own requests before another thread takes over. Most requests complete within this time.
+   * How long a thread waits for its own requests before another thread takes over. Most requests
+   * complete within this time.
    */
   private static final long OWN_WAIT_NANOS = 20_000_000;
 
@@ -148,9 +149,10 @@ public final class AioEngine implements Closeable {
   }
 
   /**
-   * Finds threads that are blocked on a disk, and hands their work to helper threads. A thread counts as
-   * blocked if it has been waiting for the same disk since the previous call of this method. A
-   * helper thread submits the blocked thread's remaining requests and delivers the completions.
+   * Finds threads that are blocked on a disk, and hands their work to helper threads. A thread
+   * counts as blocked if it has been waiting for the same disk since the previous call of this
+   * method. A helper thread submits the blocked thread's remaining requests and delivers the
+   * completions.
    */
   public void assistBlockedThreads() {
     for (AioBatch batch : submittingBatches) {
@@ -363,14 +365,16 @@ public final class AioEngine implements Closeable {
    * A policy that decides how many I/O completions to collect in each wait. A mirrored write
    * produces two completions at about the same time. If many requests are in flight, delivering
    * several completions together costs no more than delivering one. Waiting for several completions
-   * can take a long time if one of the disks is slow. After a timeout, the policy temporarily delivers completions one by one. With each further timeout, the policy
-   * waits longer before it tries to combine completions again.
+   * can take a long time if one of the disks is slow. After a timeout, the policy temporarily
+   * delivers completions one by one. With each further timeout, the policy waits longer before it
+   * tries to combine completions again.
    *
    * <p>Threading: confined to one thread.
    */
   static final class CompletionCoalescer {
     /**
-     * The limit of the backoff, as a number of waits. After a timeout, the engine backs off by waiting for one completion at a time.
+     * The limit of the backoff, as a number of waits. After a timeout, the engine backs off by
+     * waiting for one completion at a time.
      */
     private static final int MAX_SKIPPED_WAITS = 1023;
 

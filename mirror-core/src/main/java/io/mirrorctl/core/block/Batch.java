@@ -34,19 +34,19 @@ public interface Batch {
   void submit();
 
   /**
-   * Submits the batch like {@link #submit}. Use this method if the thread has nothing to do until the transfers
-   * complete. If the transfers complete soon, the calling thread delivers their completions before
-   * returning.
+   * Submits the batch like {@link #submit}. Use this method if the thread has nothing to do until
+   * the transfers complete. If the transfers complete soon, the calling thread delivers their
+   * completions before returning.
    */
   default void submitAndDeliver() {
     submit();
   }
 
   /**
-   * Submits the batch like {@link #submit}. Use this method if the thread keeps many transfers in flight. The
-   * calling thread runs the completion callbacks of some transfers now, and the rest in later calls
-   * of this method. If no transfer completes in time, another thread takes over running the
-   * callbacks.
+   * Submits the batch like {@link #submit}. Use this method if the thread keeps many transfers in
+   * flight. The calling thread runs the completion callbacks of some transfers now, and the rest in
+   * later calls of this method. If no transfer completes in time, another thread takes over running
+   * the callbacks.
    *
    * @param timeoutNanos how long to wait for a completion
    * @return whether the caller must call this method again, because no other thread delivers the

@@ -6,13 +6,15 @@ import static com.google.common.base.Preconditions.checkArgument;
  * The mode in which a file or block device is opened, which determines who else may use it at the
  * same time.
  *
- * <p>Opening a device for writing places a lock on it, called a claim. Every local process that uses this class sees the lock, even through another path to the file. On
- * network file systems with locking, other hosts see it too. The lock is released when the
- * device is closed or its process dies. Closing another descriptor of the same file does not release it. A block device is locked through its device file. One device can have several device
- * files, for example if a container has its own {@code /dev}. Only exclusive access covers all
- * device files of a device.
+ * <p>Opening a device for writing places a lock on it, called a claim. Every local process that
+ * uses this class sees the lock, even through another path to the file. On network file systems
+ * with locking, other hosts see it too. The lock is released when the device is closed or its
+ * process dies. Closing another descriptor of the same file does not release it. A block device is
+ * locked through its device file. One device can have several device files, for example if a
+ * container has its own {@code /dev}. Only exclusive access covers all device files of a device.
  *
- * <p>This class also detects QEMU programs that are writing to an image. QEMU, in turn, sees a locked file as being in use.
+ * <p>This class also detects QEMU programs that are writing to an image. QEMU, in turn, sees a
+ * locked file as being in use.
  */
 public sealed interface DeviceAccess {
 
@@ -23,7 +25,9 @@ public sealed interface DeviceAccess {
   record ReadOnly() implements DeviceAccess {}
 
   /**
-   * Exclusive read-write access. Opening fails with {@link IoFailure#BUSY} if another writer has locked the device. It also fails if a block device is mounted, used for swap, or part of another device.
+   * Exclusive read-write access. Opening fails with {@link IoFailure#BUSY} if another writer has
+   * locked the device. It also fails if a block device is mounted, used for swap, or part of
+   * another device.
    */
   record Exclusive() implements DeviceAccess {}
 

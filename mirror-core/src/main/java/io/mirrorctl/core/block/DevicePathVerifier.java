@@ -6,9 +6,9 @@ import java.nio.file.Path;
 import java.util.Optional;
 
 /**
- * Checks that an open file or block device can still be reached by its original path. An open file keeps working
- * after being deleted, renamed or hidden by a mount. The path must be checked separately to find
- * out whether the file could be reopened after a restart.
+ * Checks that an open file or block device can still be reached by its original path. An open file
+ * keeps working after being deleted, renamed or hidden by a mount. The path must be checked
+ * separately to find out whether the file could be reopened after a restart.
  *
  * <p>Threading: thread-safe. If the file system blocks, the check blocks too.
  */

@@ -12,7 +12,8 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * Finds out what is using a file or disk, so that an error message can explain why locking it failed.
+ * Finds out what is using a file or disk, so that an error message can explain why locking it
+ * failed.
  *
  * <p>All information comes from {@code /proc} and {@code /sys}, which show only what this user and
  * this container may see. If no user is listed there, the file or disk may still be in use.

@@ -14,8 +14,9 @@ import java.util.Set;
 import java.util.function.BooleanSupplier;
 
 /**
- * The discard and zeroing operations for a block device that can free space only through its discard command. Deallocated ranges of the device read as zeroes. The device's zeroing
- * commands, if it has any, do not deallocate storage.
+ * The discard and zeroing operations for a block device that can free space only through its
+ * discard command. Deallocated ranges of the device read as zeroes. The device's zeroing commands,
+ * if it has any, do not deallocate storage.
  *
  * <p>A discard is only advisory: the device chooses which parts of the range to deallocate. For
  * example, the device may silently skip partly covered blocks of a thin pool, or ranges that

@@ -34,8 +34,9 @@ final class DiskReservations {
   private static final int SCSI_STATUS = 0xff;
 
   /**
-   * The SCSI host status codes that indicate a lost path. They are: no connection, bus busy, timeout, bad target, and a disrupted, failed or marginal transport. The host status is the third byte of a result. The
-   * path failures of {@code enum pr_status} use the same encoding.
+   * The SCSI host status codes that indicate a lost path. They are: no connection, bus busy,
+   * timeout, bad target, and a disrupted, failed or marginal transport. The host status is the
+   * third byte of a result. The path failures of {@code enum pr_status} use the same encoding.
    */
   private static final ImmutableSet<Integer> PATH_FAILURES =
       ImmutableSet.of(0x01, 0x02, 0x03, 0x04, 0x0e, 0x0f, 0x14);
@@ -217,7 +218,9 @@ final class DiskReservations {
         || (nvme.isPresent() && NvmeReservationKeys.isUnreachable(result));
   }
 
-  /** Returns the exception for a command that did not reach the disk, or whose response was lost. */
+  /**
+   * Returns the exception for a command that did not reach the disk, or whose response was lost.
+   */
   static DeviceException unreachable(String operation, String cause) {
     return new DeviceException(
         IoFailure.GONE, "%s: the disk is unreachable (%s)".formatted(operation, cause));

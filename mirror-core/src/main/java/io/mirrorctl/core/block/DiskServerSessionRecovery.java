@@ -21,8 +21,9 @@ public interface DiskServerSessionRecovery {
   Optional<LostSession> lostSession();
 
   /**
-   * Makes the server terminate another node's session. All earlier sessions of the same client device are terminated too. After this method returns, no request of the terminated
-   * sessions reaches the disk. Later sessions are not affected. Blocks for at most a few seconds.
+   * Makes the server terminate another node's session. All earlier sessions of the same client
+   * device are terminated too. After this method returns, no request of the terminated sessions
+   * reaches the disk. Later sessions are not affected. Blocks for at most a few seconds.
    *
    * @throws IOException if the termination is not confirmed; thrown immediately if this device has
    *     no connection

@@ -4,7 +4,8 @@ import java.io.IOException;
 import java.util.Map;
 
 /**
- * A device that may support fencing, in which the storage rejects all further requests from a dead node. This works only if the storage can identify the sender of each request.
+ * A device that may support fencing, in which the storage rejects all further requests from a dead
+ * node. This works only if the storage can identify the sender of each request.
  */
 public interface FenceableDevice extends BlockDevice {
 

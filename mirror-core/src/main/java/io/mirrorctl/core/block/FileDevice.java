@@ -177,7 +177,10 @@ public final class FileDevice implements KernelDisk {
     return inMemory;
   }
 
-  /** Measures how much a writable sparse file can still grow, and the free space on its file system. This can block on the file system. */
+  /**
+   * Measures how much a writable sparse file can still grow, and the free space on its file system.
+   * This can block on the file system.
+   */
   public Optional<SparseFileSpaceUsage> space() throws IOException {
     return pathVerifier.space();
   }

@@ -101,9 +101,9 @@ final class FileLockHolderFinder {
   }
 
   /**
-   * Returns whether a line of the kernel's lock table describes a mirrorctl or QEMU lock on
-   * the file. An example of a line is {@code 1: OFDLCK ADVISORY WRITE -1 fe:00:1234
-   * 4611686018427387904 EOF}.
+   * Returns whether a line of the kernel's lock table describes a mirrorctl or QEMU lock on the
+   * file. An example of a line is {@code 1: OFDLCK ADVISORY WRITE -1 fe:00:1234 4611686018427387904
+   * EOF}.
    */
   private boolean isClaim(String line) {
     if (!line.contains(inode)) {

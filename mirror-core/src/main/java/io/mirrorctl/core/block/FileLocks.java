@@ -22,7 +22,10 @@ import java.nio.charset.StandardCharsets;
  *
  * <p>QEMU announces its use of an image with read locks. QEMU numbers its permissions: 0 for
  * consistent reads, 1 for writes, and 3 for resizing. QEMU locks byte 100 + p if it uses permission
- * p, and byte 200 + p if it denies permission p to others. When mirrorctl opens a file for writing, it locks the bytes that deny writes and resizing. The open fails if QEMU already has the file open for writing. An exclusive open also locks the byte that announces writes, and fails if QEMU denies writes to others.
+ * p, and byte 200 + p if it denies permission p to others. When mirrorctl opens a file for writing,
+ * it locks the bytes that deny writes and resizing. The open fails if QEMU already has the file
+ * open for writing. An exclusive open also locks the byte that announces writes, and fails if QEMU
+ * denies writes to others.
  */
 final class FileLocks {
   private static final long REGION_START = 1L << 62;
@@ -79,9 +82,9 @@ final class FileLocks {
   }
 
   /**
-   * Acquires a mutex shared by all nodes that use the file, waiting if necessary. A process
-   * holds this lock for only two system calls. The wait is noticeable only if another process is
-   * stopped while it holds the lock.
+   * Acquires a mutex shared by all nodes that use the file, waiting if necessary. A process holds
+   * this lock for only two system calls. The wait is noticeable only if another process is stopped
+   * while it holds the lock.
    */
   static void lockMutex(int fd, String name) throws DeviceException {
     check(Libc.waitForLock(fd, Libc.LOCK_WRITE, REGION_START, 1), name);
@@ -104,9 +107,9 @@ final class FileLocks {
   }
 
   /**
-   * Returns the offset of the byte to lock for the given cluster. The offset is relative
-   * to the start of the lock region. The first two bytes and the last byte of the region are never
-   * chosen, so the locked byte has neighbors on both sides.
+   * Returns the offset of the byte to lock for the given cluster. The offset is relative to the
+   * start of the lock region. The first two bytes and the last byte of the region are never chosen,
+   * so the locked byte has neighbors on both sides.
    */
   private static long lockOffsetOf(String cluster) {
     long hash = Hashing.sha256().hashString(cluster, StandardCharsets.UTF_8).asLong();

@@ -52,7 +52,8 @@ public interface IoLease {
   default void onAbandonedCompleted() {}
 
   /**
-   * Reports a write that completed after the lease had ended permanently. The other nodes may already have taken over, assuming that this node could no longer write.
+   * Reports a write that completed after the lease had ended permanently. The other nodes may
+   * already have taken over, assuming that this node could no longer write.
    */
   void reportLateWrite(String device, SectorRange range);
 }

@@ -14,7 +14,8 @@ import java.util.Optional;
  */
 public final class LeaseCheckedWrite {
   /**
-   * The maximum number of bytes that one step modifies. The limit applies to operations such as zeroing, which can take as long as writing every byte.
+   * The maximum number of bytes that one step modifies. The limit applies to operations such as
+   * zeroing, which can take as long as writing every byte.
    */
   static final int MAX_STEP_BYTES = 1 << 20;
 

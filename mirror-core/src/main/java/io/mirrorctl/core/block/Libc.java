@@ -339,7 +339,8 @@ final class Libc {
 
   /**
    * Returns memory pages to the operating system. Only pages that lie entirely within the given
-   * memory are released. The released pages stay mapped and read as zeroes. I/O that is still in flight continues to use the old physical pages.
+   * memory are released. The released pages stay mapped and read as zeroes. I/O that is still in
+   * flight continues to use the old physical pages.
    */
   static int discardMemory(MemorySegment memory) {
     // Round to whole pages, because the kernel would otherwise also discard the rest of the last

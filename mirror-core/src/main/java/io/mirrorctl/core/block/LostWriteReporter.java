@@ -40,7 +40,8 @@ public final class LostWriteReporter {
   }
 
   /**
-   * Returns how many of the device's write-loss events need no further report to this user. They were either reported already or excluded when the tracker was created.
+   * Returns how many of the device's write-loss events need no further report to this user. They
+   * were either reported already or excluded when the tracker was created.
    */
   public long reportedLosses() {
     return reportedLosses.get();

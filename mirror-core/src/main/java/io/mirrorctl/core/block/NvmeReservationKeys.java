@@ -13,7 +13,9 @@ import java.util.Optional;
 import java.util.Set;
 
 /**
- * A helper that lists the keys registered with an NVMe disk and removes this host's key. It uses passthrough commands, because Linux cannot list the keys before version 6.19, or remove a key before 7.3.
+ * A helper that lists the keys registered with an NVMe disk and removes this host's key. It uses
+ * passthrough commands, because Linux cannot list the keys before version 6.19, or remove a key
+ * before 7.3.
  */
 final class NvmeReservationKeys {
   static final long ID = 0x4e40;

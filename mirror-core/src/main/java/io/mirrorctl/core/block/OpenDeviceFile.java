@@ -13,7 +13,8 @@ import java.time.Duration;
 import java.util.Optional;
 
 /**
- * An open regular file or block device, with its detected properties. It holds the locks that its access mode requires.
+ * An open regular file or block device, with its detected properties. It holds the locks that its
+ * access mode requires.
  *
  * @param sizeBytes the size, rounded down to a multiple of {@code minBlockBytes} bytes
  * @param memoryAlign the required alignment of a buffer's address
@@ -91,7 +92,8 @@ record OpenDeviceFile(
   }
 
   /**
-   * Opens a disk exclusively, and retries briefly if the disk is busy. A process that used Linux AIO can keep a disk busy for a moment after closing it.
+   * Opens a disk exclusively, and retries briefly if the disk is busy. A process that used Linux
+   * AIO can keep a disk busy for a moment after closing it.
    *
    * @param pause waits between two attempts
    */
@@ -276,11 +278,14 @@ record OpenDeviceFile(
   }
 
   /**
-   * The file systems that are known to honor requests such as hole punching, instead of treating them as hints. Each file system is identified by its statfs(2) magic number.
+   * The file systems that are known to honor requests such as hole punching, instead of treating
+   * them as hints. Each file system is identified by its statfs(2) magic number.
    *
    * <p>FUSE, network file systems and others pass requests to a server, which may carry them out
    * only in part. For example, QEMU's FUSE export treats hole punching as a hint and keeps the
-   * data. A FUSE server may also ignore the flag that marks a write as durable. On a file system not listed here, the device writes zeroes explicitly and flushes with separate calls. It also reports every range as allocated.
+   * data. A FUSE server may also ignore the flag that marks a write as durable. On a file system
+   * not listed here, the device writes zeroes explicitly and flushes with separate calls. It also
+   * reports every range as allocated.
    */
   enum FileSystem {
     EXT(0xef53, true),

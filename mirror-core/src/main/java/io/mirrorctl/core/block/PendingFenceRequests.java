@@ -5,7 +5,8 @@ import java.util.concurrent.ConcurrentHashMap;
 
 /**
  * The fence requests that have not been delivered to a disk yet. They are delivered before the disk
- * receives any other request. Each request maps a node number to the highest incarnation that must be fenced.
+ * receives any other request. Each request maps a node number to the highest incarnation that must
+ * be fenced.
  *
  * <p>Threading: thread-safe.
  */

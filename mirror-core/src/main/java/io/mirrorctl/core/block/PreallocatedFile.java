@@ -16,7 +16,8 @@ import java.nio.file.StandardOpenOption;
  * <p>Each new version overwrites the blocks of a spare file, {@code NAME.new}, and the previous
  * version becomes the new spare file. No blocks are ever freed in the process, so another program
  * that fills the file system cannot take them. A copy-on-write file system does not overwrite
- * blocks in place. On such a file system, the spare file only reserves space, which can be freed when needed.
+ * blocks in place. On such a file system, the spare file only reserves space, which can be freed
+ * when needed.
  *
  * <p>Threading: one thread at a time.
  */

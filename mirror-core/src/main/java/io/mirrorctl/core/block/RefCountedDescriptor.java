@@ -64,7 +64,9 @@ class RefCountedDescriptor {
   }
 
   /**
-   * Records the end of a system call. Even after the last call, closing the file is left to the thread waiting in {@link #close}. The reason is that closing can block for a long time on a failing disk. This method may run on the I/O completion thread, which must never block.
+   * Records the end of a system call. Even after the last call, closing the file is left to the
+   * thread waiting in {@link #close}. The reason is that closing can block for a long time on a
+   * failing disk. This method may run on the I/O completion thread, which must never block.
    */
   void leave() {
     if (refCount.decrementAndGet() == CLOSED) {

@@ -210,7 +210,9 @@ public final class ReservationFencedDisk implements FenceableDevice {
 
   /**
    * Tries to remove this node's reservation key from the disk, and returns false if the attempt
-   * must be repeated. After a node has been fenced, one key must stay registered to preserve the reservation. The surviving nodes record this by setting the {@code guards} flag in their keys. They unregister one at a time, so that the last flagged key is never removed.
+   * must be repeated. After a node has been fenced, one key must stay registered to preserve the
+   * reservation. The surviving nodes record this by setting the {@code guards} flag in their keys.
+   * They unregister one at a time, so that the last flagged key is never removed.
    */
   private boolean tryUnregister(DiskReservations closingDisk) throws DeviceException {
     ReservationKey leaving = ownKey.busy(true);

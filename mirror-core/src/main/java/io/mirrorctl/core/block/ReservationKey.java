@@ -6,9 +6,9 @@ import java.util.Map;
 import java.util.UUID;
 
 /**
- * The persistent reservation key that a node registers with a disk
- * (docs/reference/formats.md). A node gets a new key each time it joins the cluster, so fencing an earlier
- * incarnation does not affect a later one.
+ * The persistent reservation key that a node registers with a disk (docs/reference/formats.md). A
+ * node gets a new key each time it joins the cluster, so fencing an earlier incarnation does not
+ * affect a later one.
  *
  * @param cluster 19 bits of the cluster's ID, which distinguish its keys from those of other
  *     clusters

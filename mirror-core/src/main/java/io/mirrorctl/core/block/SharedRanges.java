@@ -3,7 +3,8 @@ package io.mirrorctl.core.block;
 /**
  * The ranges of a device that several nodes share. The nodes serialize their requests within each
  * range. The node that owns a range executes requests in that range immediately. A node that does
- * not own the range has to wait for a transfer of ownership. That wait is longer than a small request itself takes.
+ * not own the range has to wait for a transfer of ownership. That wait is longer than a small
+ * request itself takes.
  *
  * <p>The methods of this interface return only hints and grant no ownership, so a later request may
  * still have to wait.
@@ -35,7 +36,8 @@ public interface SharedRanges {
     REFUSED,
     SERVED,
     /**
-     * This node serves the forwarded request, and asks the sender to take ownership of the affected ranges.
+     * This node serves the forwarded request, and asks the sender to take ownership of the affected
+     * ranges.
      */
     LAST
   }

@@ -17,8 +17,9 @@ public record SparseFileSpaceUsage(long fileSystem, long unallocatedBytes, long 
   private static final Path BOOT_ID = Path.of("/proc/sys/kernel/random/boot_id");
 
   /**
-   * Measures how much an open file can still grow, and the free space on its file system. Returns empty if the path now refers to a different file
-   * or to none, or if the file system reports no size.
+   * Measures how much an open file can still grow, and the free space on its file system. Returns
+   * empty if the path now refers to a different file or to none, or if the file system reports no
+   * size.
    */
   static Optional<SparseFileSpaceUsage> of(Path path, FileStatus opened) throws IOException {
     long host = Files.isReadable(BOOT_ID) ? Files.readString(BOOT_ID).hashCode() : 0;

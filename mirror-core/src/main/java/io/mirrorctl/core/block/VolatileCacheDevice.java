@@ -9,7 +9,8 @@ import java.util.Optional;
  *
  * <p>If the connection is lost before all writes have been flushed, every request fails with {@link
  * IoFailure#VOLATILE_LOSS}, even after the device reconnects. Requests keep failing until the
- * caller invokes {@link #acknowledgeLoss}. That call means that the caller no longer trusts any data written since the last flush.
+ * caller invokes {@link #acknowledgeLoss}. That call means that the caller no longer trusts any
+ * data written since the last flush.
  */
 public interface VolatileCacheDevice extends BlockDevice {
 

@@ -130,7 +130,8 @@ public final class BlockChecksums {
   }
 
   /**
-   * Returns whether any whole block of the data fails to match its recorded checksum; see {@link #of}.
+   * Returns whether any whole block of the data fails to match its recorded checksum; see {@link
+   * #of}.
    */
   public boolean contradicts(long offset, ByteBuffer data) {
     return !isEmpty() && contradicts(of(offset, data));

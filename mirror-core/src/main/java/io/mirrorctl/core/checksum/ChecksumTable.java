@@ -43,7 +43,10 @@ import org.jspecify.annotations.Nullable;
  * <p>The missing checksums of stale blocks and unknown pages are computed later by reading the
  * data.
  *
- * <p>Contract: only the {@link #markStored} method removes a page's out-of-date mark. The page cache and the unstored checksums have separate memory budgets. When the unstored checksums exceed theirs, the table drops the changes to some pages and treats those pages as invalid. Their blocks lose their checksums, but never get incorrect ones.
+ * <p>Contract: only the {@link #markStored} method removes a page's out-of-date mark. The page
+ * cache and the unstored checksums have separate memory budgets. When the unstored checksums exceed
+ * theirs, the table drops the changes to some pages and treats those pages as invalid. Their blocks
+ * lose their checksums, but never get incorrect ones.
  *
  * <p>Threading: thread-safe. No method performs I/O.
  */
@@ -55,8 +58,8 @@ public final class ChecksumTable {
   private static final int MAX_GAP_BLOCKS = 32;
 
   /**
-   * The divisor that converts the memory budget into the maximum number of entries in {@link #gapCounts}. At this
-   * ratio, the map uses at most a sixteenth of the budget.
+   * The divisor that converts the memory budget into the maximum number of entries in {@link
+   * #gapCounts}. At this ratio, the map uses at most a sixteenth of the budget.
    */
   private static final int BUDGET_BYTES_PER_GAP_ENTRY = 1024;
 
@@ -80,7 +83,8 @@ public final class ChecksumTable {
   private final BitSet agingPages = new BitSet();
 
   /**
-   * The pages that have been waiting for their checksums during two consecutive calls of {@link #age}. They were already in {@link #agingPages} at the second call.
+   * The pages that have been waiting for their checksums during two consecutive calls of {@link
+   * #age}. They were already in {@link #agingPages} at the second call.
    */
   private final BitSet overduePages = new BitSet();
 
@@ -97,8 +101,8 @@ public final class ChecksumTable {
   private final BitSet uncountedGaps = new BitSet();
 
   /**
-   * The bitmap blocks that need to be written. The bitmap records which checksum pages are out of date. A block is in
-   * this set if it has changed since {@link #takeMarkBlocks} last returned it.
+   * The bitmap blocks that need to be written. The bitmap records which checksum pages are out of
+   * date. A block is in this set if it has changed since {@link #takeMarkBlocks} last returned it.
    */
   private final BitSet changedMarkBlocks = new BitSet();
 
@@ -174,9 +178,7 @@ public final class ChecksumTable {
     }
   }
 
-  /**
-   * Returns whether this node may have written the block without storing its new checksum yet.
-   */
+  /** Returns whether this node may have written the block without storing its new checksum yet. */
   public synchronized boolean mayBeWritten(long block) {
     int page = area.pageOf(block);
     int index = (int) (block % area.valuesPerPage());
@@ -501,9 +503,7 @@ public final class ChecksumTable {
     uncountedGaps.clear(page);
   }
 
-  /**
-   * Schedules the computation of the checksums that are missing from a stored page.
-   */
+  /** Schedules the computation of the checksums that are missing from a stored page. */
   public synchronized void invalidateGaps(int page, Page stored) {
     gapsIn(page, stored).stream().forEach(index -> invalidate(page, index, index + 1));
     clearGapCount(page);
@@ -523,14 +523,16 @@ public final class ChecksumTable {
   }
 
   /**
-   * Returns the next page with changes to store, or -1 if there is none. The search starts at the given page.
+   * Returns the next page with changes to store, or -1 if there is none. The search starts at the
+   * given page.
    */
   public synchronized int nextPendingPage(int from) {
     return pendingPages.nextSetBit(from);
   }
 
   /**
-   * Returns the next page with checksums left to compute, or -1 if there is none. The search starts at the given page.
+   * Returns the next page with checksums left to compute, or -1 if there is none. The search starts
+   * at the given page.
    */
   public synchronized int nextPageToCompute(int from) {
     return uncomputedPages.nextSetBit(from);
@@ -580,7 +582,8 @@ public final class ChecksumTable {
   }
 
   /**
-   * Records which pages are still waiting for their checksums. Any of them that is still waiting at the next call {@linkplain #isOverdue becomes overdue}.
+   * Records which pages are still waiting for their checksums. Any of them that is still waiting at
+   * the next call {@linkplain #isOverdue becomes overdue}.
    */
   public synchronized void age() {
     overduePages.or(agingPages);
@@ -588,7 +591,8 @@ public final class ChecksumTable {
   }
 
   /**
-   * Returns whether the page has waited too long for its missing checksums. If so, they should be computed even while clients are writing nearby.
+   * Returns whether the page has waited too long for its missing checksums. If so, they should be
+   * computed even while clients are writing nearby.
    */
   public synchronized boolean isOverdue(int page) {
     return overduePages.get(page);

@@ -48,9 +48,7 @@ final class PendingChecksumUpdates {
     this.amendsStoredPage = amends;
   }
 
-  /**
-   * Returns whether the checksum page on disk is still valid apart from these changes.
-   */
+  /** Returns whether the checksum page on disk is still valid apart from these changes. */
   boolean amendsStoredPage() {
     return amendsStoredPage;
   }
@@ -118,7 +116,10 @@ final class PendingChecksumUpdates {
     return stale != null && stale.get(index);
   }
 
-  /** Returns the next block that was written without a known checksum, or -1. The search starts at the given index. */
+  /**
+   * Returns the next block that was written without a known checksum, or -1. The search starts at
+   * the given index.
+   */
   int nextStale(int from) {
     return stale == null ? -1 : stale.nextSetBit(from);
   }
@@ -128,7 +129,9 @@ final class PendingChecksumUpdates {
   }
 
   /**
-   * Returns whether the checksum page should be stored now. The page on disk must still be valid, or every block must have a new checksum. A page may be stored with some checksums missing, but not if its only changes are invalidations.
+   * Returns whether the checksum page should be stored now. The page on disk must still be valid,
+   * or every block must have a new checksum. A page may be stored with some checksums missing, but
+   * not if its only changes are invalidations.
    */
   boolean isReadyToStore() {
     return isComplete() && (count > 0 || stale == null);

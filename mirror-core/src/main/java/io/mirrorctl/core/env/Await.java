@@ -66,8 +66,8 @@ public final class Await {
   }
 
   /**
-   * Returns a future's result, waiting without a timeout. The future must be certain to complete, at the latest when this node leaves the cluster. The thread's interrupt status is
-   * preserved.
+   * Returns a future's result, waiting without a timeout. The future must be certain to complete,
+   * at the latest when this node leaves the cluster. The thread's interrupt status is preserved.
    */
   public static <T> T uninterruptibly(Future<T> future, String what) throws IOException {
     try {

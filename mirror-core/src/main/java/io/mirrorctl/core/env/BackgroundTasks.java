@@ -6,7 +6,8 @@ import java.util.function.BiConsumer;
 import java.util.function.Consumer;
 
 /**
- * Helpers for background work, for which no caller is waiting. Failures of such work never go unreported.
+ * Helpers for background work, for which no caller is waiting. Failures of such work never go
+ * unreported.
  *
  * <ul>
  *   <li><b>Logged.</b> If a task on {@link Env#io} or {@link Env#timer} throws an exception, the

@@ -101,9 +101,7 @@ public record Env(
     }
   }
 
-  /**
-   * Runs a task on {@link #io} as soon as a thread is available. The caller never blocks.
-   */
+  /** Runs a task on {@link #io} as soon as a thread is available. The caller never blocks. */
   public void ioWhenPossible(Runnable task) {
     try {
       io.execute(task);

@@ -53,7 +53,10 @@ public final class Timeouts {
 
   /**
    * Returns how long requests wait for a disconnected disk server before the nodes probe the disk.
-   * The wait has to suit two kinds of failure. First, a host that runs both the disk server and a node may die. The probes should then end just as that node's ZooKeeper session expires. Second, a single node may be cut off from the disk server. It should then have time to leave the array before the probes start.
+   * The wait has to suit two kinds of failure. First, a host that runs both the disk server and a
+   * node may die. The probes should then end just as that node's ZooKeeper session expires. Second,
+   * a single node may be cut off from the disk server. It should then have time to leave the array
+   * before the probes start.
    */
   public static Duration unreachableDisk(Duration sessionTimeout) {
     Duration beforeProbes = sessionTimeout.minus(PATH_PROBE);

@@ -15,9 +15,10 @@ import java.util.Optional;
 import java.util.UUID;
 
 /**
- * The area on a member disk that stores a note, which is text supplied by the array's user. See docs/reference/formats.md. The area is located before the array's data, just ahead of the
- * space reserved for the ownership records (claim blocks). The area has two locations for the note,
- * which are written alternately, so the previous note survives a power failure during a write.
+ * The area on a member disk that stores a note, which is text supplied by the array's user. See
+ * docs/reference/formats.md. The area is located before the array's data, just ahead of the space
+ * reserved for the ownership records (claim blocks). The area has two locations for the note, which
+ * are written alternately, so the previous note survives a power failure during a write.
  *
  * @param startSector the device sector of the first location
  */
@@ -65,8 +66,8 @@ public record ArrayNoteArea(long startSector) {
     }
 
     /**
-     * Returns a copy of this note that records the array's event count at a clean stop. On disk, the copy differs from the original only in the
-     * first sector.
+     * Returns a copy of this note that records the array's event count at a clean stop. On disk,
+     * the copy differs from the original only in the first sector.
      */
     public Note withSeal(long events) {
       return new Note(number, text, attributes, events);
@@ -101,7 +102,8 @@ public record ArrayNoteArea(long startSector) {
   }
 
   /**
-   * Reads the array's current note, or returns empty if there is none. If a bad sector destroys one of the two stored versions, the other is used.
+   * Reads the array's current note, or returns empty if there is none. If a bad sector destroys one
+   * of the two stored versions, the other is used.
    */
   public Optional<Note> read(BlockDevice device, UUID array) throws IOException {
     var reader = AlignedReader.ignoringBadSectors(device);

@@ -205,8 +205,8 @@ public record BadBlockLog(ImmutableList<SectorRange> ranges) {
   }
 
   /**
-   * Converts a range from sectors to the block size that the log uses on disk. The range is rounded outwards, because marking too much
-   * is safe and marking too little is not.
+   * Converts a range from sectors to the block size that the log uses on disk. The range is rounded
+   * outwards, because marking too much is safe and marking too little is not.
    */
   private static SectorRange toUnits(SectorRange range, int shift) {
     return new SectorRange(range.start() >>> shift, ((range.end() - 1) >>> shift) + 1);

@@ -13,10 +13,10 @@ import java.util.Optional;
  * matches its superblock.
  *
  * <p>A clustered array that was created without a log can still get a <em>temporary</em> log. A
- * member gets a temporary log if its rebuild finds sectors that are unreadable on all members. The log is removed once it is empty. A temporary log is recognized by its
- * position, just before the space that a permanent log would occupy. Like a permanent log, a
- * temporary log alternates between two locations. Earlier releases treat a temporary log like any
- * other log.
+ * member gets a temporary log if its rebuild finds sectors that are unreadable on all members. The
+ * log is removed once it is empty. A temporary log is recognized by its position, just before the
+ * space that a permanent log would occupy. Like a permanent log, a temporary log alternates between
+ * two locations. Earlier releases treat a temporary log like any other log.
  *
  * <p>When mdadm adds a disk to a clustered array, it also creates a log on that disk, always a
  * short distance after the superblock. A log that mdadm created must stay empty, because Linux
@@ -33,7 +33,8 @@ public final class BadBlockLogLayout {
   private BadBlockLogLayout() {}
 
   /**
-   * Returns the initial offset of the bad-block log on a new member. Updates alternate between this location and a second one.
+   * Returns the initial offset of the bad-block log on a new member. Updates alternate between this
+   * location and a second one.
    */
   static long firstOffset(long dataOffset, int slots) {
     long end = dataOffset - OwnershipClaimArea.sectors(slots) - Superblock.SUPER_OFFSET;

@@ -62,7 +62,10 @@ public final class BitmapSlotImage {
     return count;
   }
 
-  /** Returns the ranges of dirty chunks in ascending order. Adjacent chunks are merged into one range. */
+  /**
+   * Returns the ranges of dirty chunks in ascending order. Adjacent chunks are merged into one
+   * range.
+   */
   public ImmutableList<ChunkRange> dirtyRanges() {
     var ranges = ImmutableList.<ChunkRange>builder();
     long chunks = geometry.chunks();

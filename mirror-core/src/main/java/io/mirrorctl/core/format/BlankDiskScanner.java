@@ -71,8 +71,9 @@ public final class BlankDiskScanner {
   }
 
   /**
-   * Returns the ranges that may contain data, omitting those that the device reports as zero. In a file with thousands of extents, the scan stops early and treats the rest of the
-   * file as a single range.
+   * Returns the ranges that may contain data, omitting those that the device reports as zero. In a
+   * file with thousands of extents, the scan stops early and treats the rest of the file as a
+   * single range.
    */
   private List<ByteRange> nonZeroRanges(long from, long to) throws IOException {
     var ranges = new ArrayList<ByteRange>();

@@ -23,7 +23,8 @@ import io.mirrorctl.core.block.SectorRange;
  */
 public record ChecksumArea(long arrayBytes, int slots, int valuesPerPage) {
   /**
-   * The number of data bytes that one checksum covers. This is also the size of the area's label, checksum pages and bitmap blocks.
+   * The number of data bytes that one checksum covers. This is also the size of the area's label,
+   * checksum pages and bitmap blocks.
    */
   public static final int BLOCK_BYTES = 4096;
 

@@ -13,8 +13,8 @@ import java.util.UUID;
 import java.util.stream.IntStream;
 
 /**
- * A persistent record of the damage found while checking, reading or recovering an array. All positions are
- * sectors of the array.
+ * A persistent record of the damage found while checking, reading or recovering an array. All
+ * positions are sectors of the array.
  *
  * <p>The record has a bounded size. If a list exceeds {@link #MAX_RANGES}, the closest ranges are
  * merged, so a list may include intact sectors but never omits an affected one.
@@ -96,7 +96,10 @@ public record DamageRecord(
     return new DamageRecord(damaged, differing, uncertain, wrongBlocks, sector);
   }
 
-  /** Returns the sector lists in their on-disk order: {@code damaged}, {@code differing} and {@code uncertain}. */
+  /**
+   * Returns the sector lists in their on-disk order: {@code damaged}, {@code differing} and {@code
+   * uncertain}.
+   */
   public List<BadBlockLog> lists() {
     return List.of(damaged, differing, uncertain);
   }

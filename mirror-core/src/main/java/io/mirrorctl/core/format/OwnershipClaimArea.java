@@ -14,16 +14,17 @@ import java.util.Optional;
 import java.util.Set;
 
 /**
- * The location of the ownership record on a member. The record has one block for each bitmap slot, in which a node claims the array. These blocks are stored immediately before the data, in the gap after the bitmap. Linux and
- * mdadm do not use this gap.
+ * The location of the ownership record on a member. The record has one block for each bitmap slot,
+ * in which a node claims the array. These blocks are stored immediately before the data, in the gap
+ * after the bitmap. Linux and mdadm do not use this gap.
  *
  * @param startSector the device sector at which slot 0's block starts
  * @param slots the number of slots
  */
 public record OwnershipClaimArea(long startSector, int slots) {
   /**
-   * The size of each node's block in the ownership record. With this size, one node's write never touches another node's block,
-   * even on disks with large sectors.
+   * The size of each node's block in the ownership record. With this size, one node's write never
+   * touches another node's block, even on disks with large sectors.
    */
   public static final int BLOCK_BYTES = 4096;
 

@@ -10,8 +10,9 @@ import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
 
 /**
- * The encoder and decoder of the disk block that holds a node's ownership record; see docs/reference/formats.md. All content is in the
- * first 512 bytes, which every disk writes atomically.
+ * The encoder and decoder of the disk block that holds a node's ownership record; see
+ * docs/reference/formats.md. All content is in the first 512 bytes, which every disk writes
+ * atomically.
  */
 public final class OwnershipClaimCodec {
   /** The size of the content; the rest of the block is zero. */

@@ -11,8 +11,8 @@ import java.nio.ByteOrder;
  * <p>The counter is stored at the end of the slot's last page, in bytes that neither the bitmap nor
  * Linux uses. The counter increases with every write of that page. Each page write reaches all
  * members before the next write begins. A crash can therefore leave a member's counter at most one
- * write behind the others. A member that lags by more than one write holds
- * an older state of the array.
+ * write behind the others. A member that lags by more than one write holds an older state of the
+ * array.
  *
  * @param number the sequence number of the page write; 0 if the slot has no trace
  * @param before the sequence number that every member had when this write began

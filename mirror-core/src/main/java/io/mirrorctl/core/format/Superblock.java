@@ -130,8 +130,10 @@ public record Superblock(
   /**
    * The flag for {@link #keepsRedo}. It is bit 60 of {@code utime}, just above the bits that hold
    * the microseconds. Linux clears the upper bits of {@code utime} whenever it writes the
-   * superblock. A flag that has disappeared therefore reveals such a write. No other field can serve this purpose. The padding cannot hold the flag, because Linux rejects a disk with nonzero padding. The event count cannot reveal a write
-   * by Linux, because the count can rise and then fall back to its old value.
+   * superblock. A flag that has disappeared therefore reveals such a write. No other field can
+   * serve this purpose. The padding cannot hold the flag, because Linux rejects a disk with nonzero
+   * padding. The event count cannot reveal a write by Linux, because the count can rise and then
+   * fall back to its old value.
    */
   private static final long KEEPS_REDO = 1L << 60;
 
@@ -247,9 +249,9 @@ public record Superblock(
   /**
    * Returns whether the given member is leaving, which means that it is being removed. This
    * superblock records the removal, but the superblocks on other disks may not record it yet. A
-   * leaving member keeps its role. No node has used the array without that member yet. The leaving members are stored in {@code recoveryOffset}, as one bit for each
-   * device number below 64. Linux reads and preserves {@code recoveryOffset} only on a disk that is
-   * being rebuilt.
+   * leaving member keeps its role. No node has used the array without that member yet. The leaving
+   * members are stored in {@code recoveryOffset}, as one bit for each device number below 64. Linux
+   * reads and preserves {@code recoveryOffset} only on a disk that is being rebuilt.
    */
   public boolean isLeaving(int number) {
     return !isSettled() && number < Long.SIZE && (recoveryOffset >>> number & 1) != 0;
@@ -259,7 +261,9 @@ public record Superblock(
    * Returns whether this member has all data. The result depends on how far the member's event
    * count lags behind the freshest superblock. A member lags by one event if a node died in the
    * middle of a change to the array. A member lags by two events if two nodes in a row died while
-   * trying to remove it. This lag is accepted only if the freshest superblock marks the member's device number as being removed. The mark cannot refer to a newer disk with the same number. Reassigning the number and starting another removal would take more than two events.
+   * trying to remove it. This lag is accepted only if the freshest superblock marks the member's
+   * device number as being removed. The mark cannot refer to a newer disk with the same number.
+   * Reassigning the number and starting another removal would take more than two events.
    */
   public boolean keepsUpWith(Superblock freshest) {
     long behind = freshest.events() - events;
@@ -275,8 +279,8 @@ public record Superblock(
   }
 
   /**
-   * Returns a copy of this superblock that completes all pending removals by marking those members as faulty. The
-   * copy is written once all nodes have applied the removal.
+   * Returns a copy of this superblock that completes all pending removals by marking those members
+   * as faulty. The copy is written once all nodes have applied the removal.
    */
   public Superblock settled() {
     if (isSettled()) {

@@ -18,9 +18,7 @@ public final class SuperblockArrayName {
 
   private static final int MAX_CLUSTER_BYTES = 63;
 
-  /**
-   * The pattern of a valid name. Nodes accept every name that matches it.
-   */
+  /** The pattern of a valid name. Nodes accept every name that matches it. */
   private static final Pattern ALLOWED = Pattern.compile("[A-Za-z0-9][A-Za-z0-9_.-]*");
 
   private SuperblockArrayName() {}

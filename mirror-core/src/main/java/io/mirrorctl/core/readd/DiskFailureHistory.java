@@ -74,7 +74,8 @@ public record DiskFailureHistory(
 
   /**
    * Returns whether the disk is flapping, which means that it has become unreachable too often.
-   * Flapping matters because clients stall until the disk times out. A planned restart or a full disk causes no timeout, so neither is treated as flapping.
+   * Flapping matters because clients stall until the disk times out. A planned restart or a full
+   * disk causes no timeout, so neither is treated as flapping.
    */
   private boolean isFlapping() {
     return cause() == DiskFailureCause.UNREACHABLE && failureTimes.size() > MAX_RE_ADDS;
@@ -122,7 +123,9 @@ public record DiskFailureHistory(
   }
 
   /**
-   * Returns a copy that extends the failure's range of event counts up to {@code events}. An interrupted re-add may leave that count in the disk's superblock. Without the wider range, the disk would appear to have been used since it failed.
+   * Returns a copy that extends the failure's range of event counts up to {@code events}. An
+   * interrupted re-add may leave that count in the disk's superblock. Without the wider range, the
+   * disk would appear to have been used since it failed.
    */
   public DiskFailureHistory extendedTo(long events) {
     return with(failure.combinedWith(new DiskFailure(cause(), failure.before(), events)));

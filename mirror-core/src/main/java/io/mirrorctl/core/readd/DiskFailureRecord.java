@@ -85,7 +85,8 @@ public record DiskFailureRecord(
   }
 
   /**
-   * Applies a change to a disk's entry. Does nothing if the entry's failure or cause has changed since the caller read it.
+   * Applies a change to a disk's entry. Does nothing if the entry's failure or cause has changed
+   * since the caller read it.
    */
   public DiskFailureRecord update(
       DiskFailureHistory seen, UnaryOperator<DiskFailureHistory> change) {

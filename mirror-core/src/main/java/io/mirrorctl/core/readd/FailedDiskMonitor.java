@@ -8,8 +8,9 @@ import java.util.concurrent.CompletableFuture;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A monitor that watches one disk after it has failed. Each failure has its own monitor. It tracks how long the disk has been readable again, and when the next re-add attempt is due. Probes run in the background, one at a time, so that a hung disk does
- * not delay other disks.
+ * A monitor that watches one disk after it has failed. Each failure has its own monitor. It tracks
+ * how long the disk has been readable again, and when the next re-add attempt is due. Probes run in
+ * the background, one at a time, so that a hung disk does not delay other disks.
  *
  * <p>Threading: one thread at a time. No method blocks.
  */
@@ -20,8 +21,8 @@ public final class FailedDiskMonitor {
   private static final Backoff BACKOFF = new Backoff(Duration.ofSeconds(1), Duration.ofSeconds(60));
 
   /**
-   * The backoff for a full disk. It is retried more often than other failed disks, because nothing signals that
-   * space was freed.
+   * The backoff for a full disk. It is retried more often than other failed disks, because nothing
+   * signals that space was freed.
    */
   private static final Backoff NO_SPACE_BACKOFF =
       new Backoff(Duration.ofSeconds(1), Duration.ofSeconds(10));

@@ -23,7 +23,9 @@ final class ChecksumComputeAction implements SyncThread.Action {
   static final String NAME = "checksums";
 
   /**
-   * How long this node may hold the cluster's resync lock to compute checksums. Other nodes need the same lock for their own checksums, and cannot interrupt this node to get it. Without a limit, they would starve.
+   * How long this node may hold the cluster's resync lock to compute checksums. Other nodes need
+   * the same lock for their own checksums, and cannot interrupt this node to get it. Without a
+   * limit, they would starve.
    */
   private static final long MAX_TURN_NANOS = TimeUnit.SECONDS.toNanos(10);
 

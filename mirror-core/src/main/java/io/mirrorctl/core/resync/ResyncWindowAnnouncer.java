@@ -13,14 +13,15 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeUnit;
 
 /**
- * Notifies the other nodes of each resync window as a sync action advances through the array. A resync window
- * is the range that this node is copying, and other nodes do not write in it. While the current
- * window is being copied, the next window is announced in advance (decision 9).
+ * Notifies the other nodes of each resync window as a sync action advances through the array. A
+ * resync window is the range that this node is copying, and other nodes do not write in it. While
+ * the current window is being copied, the next window is announced in advance (decision 9).
  *
  * <p>Contract: other nodes do not write in the ranges that {@link #enter} returns, until the next
- * call to the announcer. This guarantee holds even if the advance announcement failed or named different ranges. As soon as this node starts on one window, a background task
- * announces the next one. Any further announcement waits for that background task, so at most one
- * announcement is in flight.
+ * call to the announcer. This guarantee holds even if the advance announcement failed or named
+ * different ranges. As soon as this node starts on one window, a background task announces the next
+ * one. Any further announcement waits for that background task, so at most one announcement is in
+ * flight.
  *
  * <p>Threading: confined to one thread.
  */
@@ -46,7 +47,8 @@ sealed interface ResyncWindowAnnouncer {
 
   /**
    * Prepares for a pause that the rate limiter requires, and returns how long to pause. After the
-   * pause, copying continues at {@code position}. The resync window is released before a pause, so that it does not block other nodes' writes while nothing is being copied.
+   * pause, copying continues at {@code position}. The resync window is released before a pause, so
+   * that it does not block other nodes' writes while nothing is being copied.
    */
   long prepareToPause(long nanos, long position) throws IOException;
 
@@ -104,7 +106,8 @@ sealed interface ResyncWindowAnnouncer {
     private boolean consecutive = true;
 
     /**
-     * The announcement in flight, or null if there is none. The future returns how many nanoseconds it took.
+     * The announcement in flight, or null if there is none. The future returns how many nanoseconds
+     * it took.
      */
     private CompletableFuture<Long> pendingAnnouncement;
 

@@ -10,7 +10,8 @@ import java.util.concurrent.TimeUnit;
  * moves past it. In the worst case, a write waits for as long as it takes to announce one window
  * and to copy two.
  *
- * <p>The target time for copying one window is at least a quarter of {@code MAX_WRITE_DELAY_NANOS}. With smaller windows, the resync could spend nearly all of its time announcing them. If
+ * <p>The target time for copying one window is at least a quarter of {@code MAX_WRITE_DELAY_NANOS}.
+ * With smaller windows, the resync could spend nearly all of its time announcing them. If
  * announcing a window takes more than half of {@code MAX_WRITE_DELAY_NANOS}, a write can be delayed
  * beyond that bound.
  *

@@ -35,7 +35,8 @@ public final class SyncThread implements AutoCloseable {
   private static final long RETRY_DELAY_NANOS = TimeUnit.SECONDS.toNanos(30);
 
   /**
-   * How often a throttled sync thread wakes up to check whether it is holding up a repair on any node.
+   * How often a throttled sync thread wakes up to check whether it is holding up a repair on any
+   * node.
    */
   private static final long POLL_INTERVAL_NANOS = TimeUnit.MILLISECONDS.toNanos(200);
 

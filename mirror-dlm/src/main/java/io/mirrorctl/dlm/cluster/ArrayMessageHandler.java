@@ -42,7 +42,8 @@ import java.util.stream.Collectors;
  * one event at a time, on threads that may block.
  *
  * <p>Known limitation: this node cannot mark a disk as failed while another node is waiting for its
- * answer. If it alone loses its connection to a disk server at that moment, it keeps waiting for the server. It then fails to answer and is ejected after 35 s.
+ * answer. If it alone loses its connection to a disk server at that moment, it keeps waiting for
+ * the server. It then fails to answer and is ejected after 35 s.
  */
 final class ArrayMessageHandler implements MessageListener {
   private static final System.Logger LOG = Slf4jLoggerBridge.of(ArrayMessageHandler.class);
@@ -77,12 +78,15 @@ final class ArrayMessageHandler implements MessageListener {
   private int holderSlot = -1;
 
   /**
-   * Whether this node is no longer a cluster member. A halted node may still have I/O in flight. It answers no messages, because an answer could be taken to mean that its I/O has stopped.
+   * Whether this node is no longer a cluster member. A halted node may still have I/O in flight. It
+   * answers no messages, because an answer could be taken to mean that its I/O has stopped.
    */
   private volatile boolean halted;
 
   /**
-   * Whether all nodes have learned that this node's writes may have missed a disk. After this node closes the array, they learn it during the next change of member disks. Accessed only on the sequential executor.
+   * Whether all nodes have learned that this node's writes may have missed a disk. After this node
+   * closes the array, they learn it during the next change of member disks. Accessed only on the
+   * sequential executor.
    */
   private boolean lossReported;
 

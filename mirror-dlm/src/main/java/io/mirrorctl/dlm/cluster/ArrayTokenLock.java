@@ -22,9 +22,10 @@ import java.util.function.Supplier;
  * change the array. No broadcast message arrives while this node holds the token. The token also
  * keeps other nodes from joining, leaving, changing the members or taking over a slot.
  *
- * <p>Threads of this node share the token if they need it concurrently. Otherwise they could deadlock, because the holder may be waiting for another thread to change the members, which also requires the token.
- * Only one thread at a time may change the members; {@link Handle#memberChangeLock} enforces this
- * rule.
+ * <p>Threads of this node share the token if they need it concurrently. Otherwise they could
+ * deadlock, because the holder may be waiting for another thread to change the members, which also
+ * requires the token. Only one thread at a time may change the members; {@link
+ * Handle#memberChangeLock} enforces this rule.
  *
  * <p>Threading: may be called from any thread except the event loop; all methods may block.
  */
@@ -73,8 +74,8 @@ final class ArrayTokenLock {
   }
 
   /**
-   * Acquires the array's cluster-wide lock, like {@link #acquire}. Until the returned
-   * handle is closed, no other thread of this node can change the array's members.
+   * Acquires the array's cluster-wide lock, like {@link #acquire}. Until the returned handle is
+   * closed, no other thread of this node can change the array's members.
    */
   Handle acquireForMemberChange() throws IOException {
     Handle held = acquire();

@@ -21,8 +21,9 @@ import java.util.TreeSet;
 import java.util.concurrent.CompletableFuture;
 
 /**
- * The locks of an array's slots. A node holds the lock of its slot in PW mode for as long as it belongs to the array's lockspace. A lock's value block shows whether the slot's node uses the array and which ranges the
- * node is copying.
+ * The locks of an array's slots. A node holds the lock of its slot in PW mode for as long as it
+ * belongs to the array's lockspace. A lock's value block shows whether the slot's node uses the
+ * array and which ranges the node is copying.
  *
  * <p>Threading: may be called from any thread except the event loop. The methods that throw checked
  * exceptions block.
@@ -87,7 +88,8 @@ final class BitmapSlotLocks implements ArrayTokenLock.ActivePeerSource {
   }
 
   /**
-   * Returns the slots that are waiting for a takeover. Each entry names the former owner, and the lockspace generation in which it died or left.
+   * Returns the slots that are waiting for a takeover. Each entry names the former owner, and the
+   * lockspace generation in which it died or left.
    */
   Map<Integer, SlotState.NeedsTakeover> slotsAwaitingTakeover() {
     return lockspace.view().slotsIn(SlotState.NeedsTakeover.class);

@@ -18,13 +18,14 @@ import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 
 /**
- * Encodes and handles the messages that nodes exchange about checksums; see docs/reference/formats.md.
+ * Encodes and handles the messages that nodes exchange about checksums; see
+ * docs/reference/formats.md.
  *
- * <p>They are sent as {@link Application} messages, because earlier releases can decode
- * and refuse that message type. A new message type would be unsafe in a cluster that still has
- * nodes of an earlier release. If a sender dies, any node may have to finish delivering its
- * message, and an older node would halt on an unknown type. The reply to a query is encoded as a
- * refusal, because only a refusal can carry data.
+ * <p>They are sent as {@link Application} messages, because earlier releases can decode and refuse
+ * that message type. A new message type would be unsafe in a cluster that still has nodes of an
+ * earlier release. If a sender dies, any node may have to finish delivering its message, and an
+ * older node would halt on an unknown type. The reply to a query is encoded as a refusal, because
+ * only a refusal can carry data.
  */
 final class ChecksumMessages {
   /**

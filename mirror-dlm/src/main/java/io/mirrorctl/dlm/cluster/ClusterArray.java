@@ -50,7 +50,8 @@ public final class ClusterArray implements Mirror {
   private static final Duration STOP_TIMEOUT = Duration.ofMinutes(2);
 
   /**
-   * How long a stopping node waits for the cluster's resync lock, which it needs to store its checksums.
+   * How long a stopping node waits for the cluster's resync lock, which it needs to store its
+   * checksums.
    */
   private static final Duration PERMIT_TIMEOUT = Duration.ofSeconds(10);
 
@@ -172,7 +173,8 @@ public final class ClusterArray implements Mirror {
   /**
    * Waits until the {@link #lockspace} shows which nodes use the array. On return, the lockspace no
    * longer lists nodes that stopped the array before this call. If no other node uses the array,
-   * this method first tries to take over the slots of departed nodes. Otherwise it does not wait for the takeover, which one of the remaining nodes could hold up.
+   * this method first tries to take over the slots of departed nodes. Otherwise it does not wait
+   * for the takeover, which one of the remaining nodes could hold up.
    */
   public void catchUp() throws IOException {
     var _ =
@@ -246,7 +248,8 @@ public final class ClusterArray implements Mirror {
 
   /**
    * Returns whether the array has stopped on this node without losing client writes. Client writes
-   * are safe if they are all on stable storage. A weaker test applies if this node has abandoned the array to the other nodes: no disk may have lost data so far.
+   * are safe if they are all on stable storage. A weaker test applies if this node has abandoned
+   * the array to the other nodes: no disk may have lost data so far.
    */
   public boolean stoppedWithoutLoss() {
     return pathLoss.isDone() ? !array().hasLost() : array().hasKeptAll();
@@ -476,10 +479,10 @@ public final class ClusterArray implements Mirror {
   }
 
   /**
-   * Waits for a fixed safety margin, so that the storage can complete outstanding requests. The cluster waits for the same length of time after a lease expires. The wait is
-   * needed because a disk may still execute requests that were sent over a broken path. If the disk
-   * behind a disk server delays a write for longer than the margin, that write can overwrite newer
-   * data.
+   * Waits for a fixed safety margin, so that the storage can complete outstanding requests. The
+   * cluster waits for the same length of time after a lease expires. The wait is needed because a
+   * disk may still execute requests that were sent over a broken path. If the disk behind a disk
+   * server delays a write for longer than the margin, that write can overwrite newer data.
    */
   private void awaitIoMargin() {
     try {

@@ -286,7 +286,8 @@ final class ClusterArrayDevice implements BlockDevice {
   }
 
   /**
-   * Returns the number of times that writes were lost. The count rises immediately, although the failed flush may not return until the disks have been probed.
+   * Returns the number of times that writes were lost. The count rises immediately, although the
+   * failed flush may not return until the disks have been probed.
    */
   @Override
   public long losses() {

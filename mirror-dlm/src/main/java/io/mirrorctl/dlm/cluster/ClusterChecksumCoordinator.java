@@ -162,8 +162,8 @@ final class ClusterChecksumCoordinator {
   }
 
   /**
-   * Returns whether a proposed change would reach every node in the lockspace. A node that has
-   * just joined starts to receive proposals only after it has held the {@code token} lock once.
+   * Returns whether a proposed change would reach every node in the lockspace. A node that has just
+   * joined starts to receive proposals only after it has held the {@code token} lock once.
    */
   private boolean allMembersListen(ArrayTokenLock.Handle held) throws IOException {
     var _ = Await.uninterruptibly(lockspace.catchUp(), "reading the nodes of the array");

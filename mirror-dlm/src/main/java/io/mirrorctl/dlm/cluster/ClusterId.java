@@ -15,9 +15,10 @@ import java.util.Optional;
 import java.util.UUID;
 
 /**
- * The UUID that identifies a cluster in on-disk records. It lets a node recognize the records of its own cluster. The first node
- * creates the UUID and stores it in ZooKeeper. A node therefore gets a different UUID if it uses
- * other ZooKeeper servers, or if the servers have lost their data. The methods of this class block.
+ * The UUID that identifies a cluster in on-disk records. It lets a node recognize the records of
+ * its own cluster. The first node creates the UUID and stores it in ZooKeeper. A node therefore
+ * gets a different UUID if it uses other ZooKeeper servers, or if the servers have lost their data.
+ * The methods of this class block.
  */
 final class ClusterId {
   static final String PATH = "/ensemble";

@@ -18,9 +18,10 @@ import java.util.function.UnaryOperator;
 
 /**
  * A counter of how often nodes have joined the cluster. A join is counted only if the joining node
- * maintains the {@link InSyncDisksRecord}. Every join, counted or not, increments the cluster's incarnation number. The gap between that number and the count therefore reveals uncounted joins. An uncounted join may
- * come from a node that runs an earlier release. Earlier releases can change an array's members
- * without updating the record of in-sync disks.
+ * maintains the {@link InSyncDisksRecord}. Every join, counted or not, increments the cluster's
+ * incarnation number. The gap between that number and the count therefore reveals uncounted joins.
+ * An uncounted join may come from a node that runs an earlier release. Earlier releases can change
+ * an array's members without updating the record of in-sync disks.
  *
  * <p>Threading: any thread except the event loop. Methods block while ZooKeeper is unreachable.
  */
@@ -46,7 +47,8 @@ final class ClusterJoinCounter {
     }
 
     /**
-     * Decodes a node's stored join count. A damaged entry is treated as empty, as if the node had only ever run an earlier release.
+     * Decodes a node's stored join count. A damaged entry is treated as empty, as if the node had
+     * only ever run an earlier release.
      */
     static JoinCount decode(ClusterTextRecord stored) {
       try {

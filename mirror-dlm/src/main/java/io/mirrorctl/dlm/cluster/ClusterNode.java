@@ -408,7 +408,8 @@ public final class ClusterNode implements AutoCloseable {
   }
 
   /**
-   * Stops all arrays, and then announces this node's departure through the given membership call. Returns the failure, if there was one.
+   * Stops all arrays, and then announces this node's departure through the given membership call.
+   * Returns the failure, if there was one.
    */
   private Optional<IOException> depart(
       Supplier<CompletableFuture<ServiceResult>> service, String what) throws IOException {
@@ -465,7 +466,9 @@ public final class ClusterNode implements AutoCloseable {
     fencers.remove(fence);
   }
 
-  /** Returns the registry of writes that completed after an earlier lease of this node had expired. */
+  /**
+   * Returns the registry of writes that completed after an earlier lease of this node had expired.
+   */
   LateWriteRegistry lateWriteRegistry() {
     return context.lateWrites();
   }

@@ -142,8 +142,8 @@ final class ClusterRangeLock {
   }
 
   /**
-   * Obtains access to the range if that is possible without waiting. If this method returns true, the caller
-   * must call {@link #exit}.
+   * Obtains access to the range if that is possible without waiting. If this method returns true,
+   * the caller must call {@link #exit}.
    */
   boolean tryEnter(LockMode mode, long bytes) {
     guard.lock();
@@ -215,7 +215,10 @@ final class ClusterRangeLock {
     }
   }
 
-  /** Returns whether a request can access the range immediately. The caller must hold the {@code guard} lock. */
+  /**
+   * Returns whether a request can access the range immediately. The caller must hold the {@code
+   * guard} lock.
+   */
   private boolean canEnter(LockMode mode) {
     return requestedMode.isEmpty()
         && blockedPeerMode.isEmpty()
@@ -281,7 +284,8 @@ final class ClusterRangeLock {
   }
 
   /**
-   * Called when a dead node's slot has been taken over. Lets waiting threads proceed if the range no longer contains an unfinished atomic write.
+   * Called when a dead node's slot has been taken over. Lets waiting threads proceed if the range
+   * no longer contains an unfinished atomic write.
    */
   void onSlotTakenOver() {
     guard.lock();
@@ -308,7 +312,8 @@ final class ClusterRangeLock {
   }
 
   /**
-   * Requests the next change of lock mode, or lets the waiting threads proceed if the current mode is sufficient. The caller must hold the {@code guard} lock.
+   * Requests the next change of lock mode, or lets the waiting threads proceed if the current mode
+   * is sufficient. The caller must hold the {@code guard} lock.
    */
   private void advance() {
     if (requestedMode.isPresent()) {

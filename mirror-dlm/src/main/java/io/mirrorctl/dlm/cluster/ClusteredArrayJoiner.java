@@ -50,8 +50,8 @@ final class ClusteredArrayJoiner {
   private static final System.Logger LOG = Slf4jLoggerBridge.of(ClusteredArrayJoiner.class);
 
   /**
-   * The protocol version. It covers both the messages between nodes and the data that they share on disk. Different versions
-   * are incompatible.
+   * The protocol version. It covers both the messages between nodes and the data that they share on
+   * disk. Different versions are incompatible.
    */
   private static final String PROTOCOL = "2";
 
@@ -179,7 +179,8 @@ final class ClusteredArrayJoiner {
   }
 
   /**
-   * Leaves the lockspace and waits until that has completed. This node stays in the cluster and may join the lockspace again, which is allowed only after it has fully left.
+   * Leaves the lockspace and waits until that has completed. This node stays in the cluster and may
+   * join the lockspace again, which is allowed only after it has fully left.
    */
   private void leave() {
     try {

@@ -15,10 +15,11 @@ import java.util.Set;
 import java.util.UUID;
 
 /**
- * A check that an array's {@link InSyncDisksRecord} has not missed any change of the members. If the check passes, the array may start degraded without an operator's consent. A disk can be
- * out of date even if its superblock matches the record of in-sync disks. For example, another
- * program may have failed one disk and written to the others without updating the record. The check
- * covers three cases:
+ * A check that an array's {@link InSyncDisksRecord} has not missed any change of the members. If
+ * the check passes, the array may start degraded without an operator's consent. A disk can be out
+ * of date even if its superblock matches the record of in-sync disks. For example, another program
+ * may have failed one disk and written to the others without updating the record. The check covers
+ * three cases:
  *
  * <ul>
  *   <li>The {@link ClusterJoinCounter} detects whether a node of an earlier release has joined the

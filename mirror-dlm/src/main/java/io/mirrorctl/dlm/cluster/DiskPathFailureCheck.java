@@ -30,14 +30,16 @@ import java.util.concurrent.ConcurrentMap;
  * (docs/protocols/array.md, A lost path). If this node is the only one that uses the array, it has
  * no other node to ask and keeps using the array.
  *
- * <p>The check misses a path that fails later, while this node is writing the superblocks. In that case, the member is marked as failed on all nodes.
+ * <p>The check misses a path that fails later, while this node is writing the superblocks. In that
+ * case, the member is marked as failed on all nodes.
  *
  * <p>Threading: may be called from any thread except the event loop. Methods block, but not for
  * much longer than the probe timeout.
  */
 final class DiskPathFailureCheck {
   /**
-   * The reply that means "this node can still reach the disk". A node sends it by refusing the query, with this text as the reason.
+   * The reply that means "this node can still reach the disk". A node sends it by refusing the
+   * query, with this text as the reason.
    */
   static final String REACHABLE_REASON = "reached";
 
@@ -64,7 +66,8 @@ final class DiskPathFailureCheck {
   private final MemberDiskPathProber prober;
 
   /**
-   * The members that this node has just failed to reach, each with the cause of the failure. Each entry remains until the disk's failure has been processed.
+   * The members that this node has just failed to reach, each with the cause of the failure. Each
+   * entry remains until the disk's failure has been processed.
    */
   private final ConcurrentMap<Integer, String> unreachable = new ConcurrentHashMap<>();
 
@@ -113,7 +116,8 @@ final class DiskPathFailureCheck {
   }
 
   /**
-   * Returns the members that {@link #probeSuspects} could not reach. A member is listed only until its failure has been processed.
+   * Returns the members that {@link #probeSuspects} could not reach. A member is listed only until
+   * its failure has been processed.
    */
   Set<Integer> unreachableMembers() {
     return Set.copyOf(unreachable.keySet());
@@ -155,7 +159,8 @@ final class DiskPathFailureCheck {
   }
 
   /**
-   * Asks the other nodes whether they can reach the members that this node cannot reach. The check covers every member that receives writes, not just those whose I/O has failed.
+   * Asks the other nodes whether they can reach the members that this node cannot reach. The check
+   * covers every member that receives writes, not just those whose I/O has failed.
    *
    * @return the members that no node can reach
    * @throws IOException if another node can reach a member that this node cannot; this node then

@@ -26,7 +26,9 @@ import java.util.concurrent.RejectedExecutionException;
 final class DiskPathFailureDiagnoser {
   private static final System.Logger LOG = Slf4jLoggerBridge.of(DiskPathFailureDiagnoser.class);
 
-  /** How long a diagnosis is cached. Nothing is cached if every disk responded on the first attempt. */
+  /**
+   * How long a diagnosis is cached. Nothing is cached if every disk responded on the first attempt.
+   */
   private static final Duration RESULT_TTL = Duration.ofSeconds(2);
 
   /**
@@ -161,7 +163,8 @@ final class DiskPathFailureDiagnoser {
   }
 
   /**
-   * Records the end of a probe. If a queued probe can reuse the result, returns that probe's future for the caller to complete.
+   * Records the end of a probe. If a queued probe can reuse the result, returns that probe's future
+   * for the caller to complete.
    */
   private synchronized Optional<CompletableFuture<RetryDiagnosis>> finishProbe(
       Optional<RetryDiagnosis> diagnosis) {

@@ -53,7 +53,8 @@ final class DiskServerNodeFencer {
   }
 
   /**
-   * Registers a new disk before its first use, and makes it reject all nodes that have left the cluster.
+   * Registers a new disk before its first use, and makes it reject all nodes that have left the
+   * cluster.
    *
    * @throws IOException if the nodes could not be fenced yet
    */
@@ -116,7 +117,8 @@ final class DiskServerNodeFencer {
 
   /**
    * Fences every node incarnation that has ended, including those that were fenced before. Fencing
-   * is repeated because a disk may have been unreachable the first time. The node that should have retried on that disk may itself have left the cluster.
+   * is repeated because a disk may have been unreachable the first time. The node that should have
+   * retried on that disk may itself have left the cluster.
    */
   void fenceEndedIncarnations() throws IOException {
     awaitView();

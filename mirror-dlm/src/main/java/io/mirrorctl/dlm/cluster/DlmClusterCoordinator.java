@@ -236,8 +236,8 @@ final class DlmClusterCoordinator implements ClusterPort {
   }
 
   /**
-   * Records what late writes may have damaged. A late write is a write that completed after
-   * this node's lease had expired. Must be called before the array is assembled.
+   * Records what late writes may have damaged. A late write is a write that completed after this
+   * node's lease had expired. Must be called before the array is assembled.
    */
   void late(LateWriteImpact effects) {
     lateWriteImpact = Optional.of(effects);

@@ -99,8 +99,10 @@ final class InSyncDiskRecordStore {
   }
 
   /**
-   * Records the members that this node uses to start the array. It also marks the record as reliable enough for an automatic degraded start. The mark is omitted if any node runs an earlier release, which would not keep the record up to date.
-   * The caller must hold the array's cluster-wide lock (the token).
+   * Records the members that this node uses to start the array. It also marks the record as
+   * reliable enough for an automatic degraded start. The mark is omitted if any node runs an
+   * earlier release, which would not keep the record up to date. The caller must hold the array's
+   * cluster-wide lock (the token).
    */
   void recordStart(InSyncMembers members) throws IOException {
     record(members);
@@ -111,7 +113,9 @@ final class InSyncDiskRecordStore {
   }
 
   /**
-   * Marks the record as possibly out of date, which rules out an automatic degraded start. The mark lasts until the array is started again. The caller does not have to hold the array's cluster-wide lock.
+   * Marks the record as possibly out of date, which rules out an automatic degraded start. The mark
+   * lasts until the array is started again. The caller does not have to hold the array's
+   * cluster-wide lock.
    */
   void unseal() throws IOException {
     replace(existing -> existing.map(record -> record.withSeal(OptionalLong.empty())));
@@ -126,8 +130,8 @@ final class InSyncDiskRecordStore {
   }
 
   /**
-   * Records another node's change to the member disks, but only if its event count is higher
-   * than the stored one.
+   * Records another node's change to the member disks, but only if its event count is higher than
+   * the stored one.
    */
   void recordIfNewer(InSyncMembers members) throws IOException {
     update(members, existing -> existing.members().events() >= members.events());

@@ -41,9 +41,9 @@ record InSyncDisksRecord(
   private static final int MAX_NAME_LENGTH = 1024;
 
   /**
-   * How far an up-to-date disk's event count can lag behind this record.
-   * A crash can leave a member one event behind the other members. In addition, when the array
-   * starts, the record is one event ahead of the superblocks.
+   * How far an up-to-date disk's event count can lag behind this record. A crash can leave a member
+   * one event behind the other members. In addition, when the array starts, the record is one event
+   * ahead of the superblocks.
    */
   private static final int MAX_LAG = 2;
 
@@ -95,10 +95,11 @@ record InSyncDisksRecord(
   }
 
   /**
-   * Returns whether starting the array from these disks would serve stale data. This record is ignored if all disks are present and each has a lower event count than the record.
-   * The record can be newer than all disks if a start of the array failed, or if the whole array
-   * was restored from a backup. In both cases, no newer disk exists, so
-   * the superblocks determine which disks are current.
+   * Returns whether starting the array from these disks would serve stale data. This record is
+   * ignored if all disks are present and each has a lower event count than the record. The record
+   * can be newer than all disks if a start of the array failed, or if the whole array was restored
+   * from a backup. In both cases, no newer disk exists, so the superblocks determine which disks
+   * are current.
    */
   boolean forbidsStartFrom(AvailableDisks disks) {
     boolean obsolete =

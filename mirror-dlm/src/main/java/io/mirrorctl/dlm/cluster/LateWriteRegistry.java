@@ -24,7 +24,10 @@ import java.util.UUID;
  *       Both a rebuild and a takeover may copy from the damaged member.
  *   <li>A late superblock write may undo a more recent change. The node does not repair the
  *       superblock if it notices the late write only after all other nodes have left.
- *   <li>A late write of a bitmap page may hit a slot that now belongs to another node. The stale page makes the disk look as if it had been restored from an old snapshot. If the slot's new owner checks the disk before the repair, the disk is marked as faulty and has to be re-added.
+ *   <li>A late write of a bitmap page may hit a slot that now belongs to another node. The stale
+ *       page makes the disk look as if it had been restored from an old snapshot. If the slot's new
+ *       owner checks the disk before the repair, the disk is marked as faulty and has to be
+ *       re-added.
  *   <li>A late write to the redo area (the journal for atomic writes) is not repaired. If the
  *       slot's next owner dies before its first atomic write, the stale journal record is replayed
  *       over newer data.

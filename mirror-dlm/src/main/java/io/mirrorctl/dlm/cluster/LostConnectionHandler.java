@@ -32,16 +32,18 @@ import java.util.concurrent.atomic.AtomicBoolean;
  * other nodes can still reach. If requests are waiting for such a server, this node abandons the
  * array within seconds (see "A lost path" in docs/protocols/array.md).
  *
- * <p>Invariant P4: a waiting request is not failed until the disk server has terminated this node's session. Its range stays locked in the meantime. Because this node cannot reach the server,
+ * <p>Invariant P4: a waiting request is not failed until the disk server has terminated this node's
+ * session. Its range stays locked in the meantime. Because this node cannot reach the server,
  * another node requests the termination on its behalf. As a result, no request takes effect after
  * it has been reported as failed.
  *
  * <p>If no node can reach the server, {@link #confirmUnreachable} allows the disk to be marked as
  * failed.
  *
- * <p>In three cases, no other node can have the session terminated. First, this node may not know the
- * server's name. Second, the server or a node may be running an earlier release. Third, the node
- * that holds the array's token lock may itself be waiting for the blocked requests. The requests then wait until the member counts as unresponsive.
+ * <p>In three cases, no other node can have the session terminated. First, this node may not know
+ * the server's name. Second, the server or a node may be running an earlier release. Third, the
+ * node that holds the array's token lock may itself be waiting for the blocked requests. The
+ * requests then wait until the member counts as unresponsive.
  *
  * <p>Threading: safe to call from any thread.
  */

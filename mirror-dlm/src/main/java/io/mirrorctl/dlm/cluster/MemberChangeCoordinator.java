@@ -39,7 +39,8 @@ import java.util.function.Supplier;
 final class MemberChangeCoordinator {
   /**
    * The timeout for disk I/O during a change of members. It equals the timeout for replies from
-   * other nodes. Without it, a node with hung I/O could keep the array's cluster-wide lock indefinitely.
+   * other nodes. Without it, a node with hung I/O could keep the array's cluster-wide lock
+   * indefinitely.
    */
   private static final Duration IO_TIMEOUT = ClusteredArrayJoiner.REPLY_TIMEOUT;
 
@@ -258,9 +259,11 @@ final class MemberChangeCoordinator {
   }
 
   /**
-   * Pauses I/O on the other nodes and returns when those nodes have no requests in flight. A node whose requests are stuck on an unresponsive disk may report that disk without waiting for them. The unresponsive disk may have to stay in the array, so its requests
-   * cannot simply be ignored. This method therefore repeats the pause request until no node reports
-   * another unresponsive disk.
+   * Pauses I/O on the other nodes and returns when those nodes have no requests in flight. A node
+   * whose requests are stuck on an unresponsive disk may report that disk without waiting for them.
+   * The unresponsive disk may have to stay in the array, so its requests cannot simply be ignored.
+   * This method therefore repeats the pause request until no node reports another unresponsive
+   * disk.
    */
   private static void pausePeers(
       ArrayTokenLock.Handle held, Supplier<Hold> message, Consumer<MemberFailureReport> listener)
@@ -275,8 +278,9 @@ final class MemberChangeCoordinator {
   }
 
   /**
-   * Agrees with the other nodes on which disks remain members of the array. If no other in-sync member would remain, the
-   * failing members stay in the array, and all nodes must wait for them to respond.
+   * Agrees with the other nodes on which disks remain members of the array. If no other in-sync
+   * member would remain, the failing members stay in the array, and all nodes must wait for them to
+   * respond.
    */
   private Committed agree(ArrayTokenLock.Handle held, ArrayControl array, Set<Integer> failing)
       throws IOException {
@@ -299,7 +303,8 @@ final class MemberChangeCoordinator {
   }
 
   /**
-   * Returns the given members if the array can run without them, and an empty set otherwise. If the array needs an unresponsive disk, the nodes keep waiting for it.
+   * Returns the given members if the array can run without them, and an empty set otherwise. If the
+   * array needs an unresponsive disk, the nodes keep waiting for it.
    */
   private static Set<Integer> expendable(ArrayControl array, Set<Integer> members) {
     return array.canDoWithout(members) ? Set.copyOf(members) : Set.of();

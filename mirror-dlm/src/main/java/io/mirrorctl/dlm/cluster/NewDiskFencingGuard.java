@@ -38,9 +38,7 @@ final class NewDiskFencingGuard {
   /** The maximum time for which the search for a disk may stall the whole array. */
   private static final Duration SEARCH_TIMEOUT = Duration.ofSeconds(1);
 
-  /**
-   * How long the result of a disk search is kept, in case the requesting node asks again.
-   */
+  /** How long the result of a disk search is kept, in case the requesting node asks again. */
   private static final Duration RESULT_RETENTION = Duration.ofMinutes(1);
 
   private final String array;
@@ -49,7 +47,8 @@ final class NewDiskFencingGuard {
   private final PeerAddedDiskFinder finder;
 
   /**
-   * The disk searches that exceeded their timeout. Each is either still running or has a result that has not been collected yet. The key is the disk's UUID.
+   * The disk searches that exceeded their timeout. Each is either still running or has a result
+   * that has not been collected yet. The key is the disk's UUID.
    */
   private final ConcurrentMap<UUID, CompletableFuture<PeerAddedDiskFinder.Result>> searches =
       new ConcurrentHashMap<>();
@@ -77,7 +76,8 @@ final class NewDiskFencingGuard {
   }
 
   /**
-   * Wraps a disk so that every access requires a valid lease. Once the wrapper is closed, dead nodes are no longer fenced on this disk.
+   * Wraps a disk so that every access requires a valid lease. Once the wrapper is closed, dead
+   * nodes are no longer fenced on this disk.
    */
   LeasedDevice withLease(BlockDevice disk) {
     return new LeasedDevice(

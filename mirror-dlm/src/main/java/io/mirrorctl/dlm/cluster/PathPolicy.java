@@ -6,7 +6,8 @@ import io.mirrorctl.core.env.Timeouts;
 import java.time.Duration;
 
 /**
- * Determines what a node does when it can no longer access a disk of a clustered array (docs/protocols/array.md, A lost path).
+ * Determines what a node does when it can no longer access a disk of a clustered array
+ * (docs/protocols/array.md, A lost path).
  *
  * @param leaves whether this node first asks if another node can reach the member. If another node
  *     can reach the member, this node stops using the array instead of failing the member for all
@@ -17,9 +18,7 @@ public record PathPolicy(boolean leaves, Duration limit) {
 
   private static final Duration MAX_LIMIT = Duration.ofSeconds(10);
 
-  /**
-   * If a node cannot reach a disk but another node can, the first node stops using the array.
-   */
+  /** If a node cannot reach a disk but another node can, the first node stops using the array. */
   public static final PathPolicy LEAVE = new PathPolicy(true, Timeouts.PATH_PROBE);
 
   /**

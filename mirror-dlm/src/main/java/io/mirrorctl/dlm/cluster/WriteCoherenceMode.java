@@ -12,10 +12,10 @@ public enum WriteCoherenceMode {
   CLIENTS,
   /**
    * The nodes serialize their requests by locking ranges of the array. Each request takes effect
-   * between its start and its response. If two concurrent requests from the same node overlap, their order may differ from block to block. Moving a lock to another node costs
-   * one or two ZooKeeper commits. A node that writes to a range takes the range's lock over from
-   * its current holder. A node also takes the lock over when it reads a range that another node has
-   * written.
+   * between its start and its response. If two concurrent requests from the same node overlap,
+   * their order may differ from block to block. Moving a lock to another node costs one or two
+   * ZooKeeper commits. A node that writes to a range takes the range's lock over from its current
+   * holder. A node also takes the lock over when it reads a range that another node has written.
    */
   RANGE_LOCKS
 }

@@ -6,8 +6,11 @@ import java.util.Map;
 import java.util.Optional;
 
 /**
- * An exclusive (EX) grant that a node may cache after the application has released the lock. The cache is called <em>open</em> while it can be used. For that, the stored lock record must show this node as the exclusive holder, with no waiters. While the cache is open, any thread may acquire and release the
- * lock without accessing the store. To the other nodes, the lock appears to be held continuously.
+ * An exclusive (EX) grant that a node may cache after the application has released the lock. The
+ * cache is called <em>open</em> while it can be used. For that, the stored lock record must show
+ * this node as the exclusive holder, with no waiters. While the cache is open, any thread may
+ * acquire and release the lock without accessing the store. To the other nodes, the lock appears to
+ * be held continuously.
  *
  * <p>Threading: any thread may call {@link #convert}, {@link #beginBypass} and {@link #isIdle}. The
  * other methods run on the event loop. Threads other than the event loop can change the lock's mode
@@ -43,8 +46,8 @@ final class CachedExclusiveLockGrant {
   private long version = NO_VERSION;
 
   /**
-   * The version of the lock record after this node's last commit. The value is {@link #NO_VERSION} if
-   * that commit was not confirmed, or if it granted the lock to another node.
+   * The version of the lock record after this node's last commit. The value is {@link #NO_VERSION}
+   * if that commit was not confirmed, or if it granted the lock to another node.
    */
   private long writtenVersion = NO_VERSION;
 
@@ -199,7 +202,8 @@ final class CachedExclusiveLockGrant {
   }
 
   /**
-   * Returns what {@link #isReacquired} would return if the lock were granted in exclusive (EX) mode now.
+   * Returns what {@link #isReacquired} would return if the lock were granted in exclusive (EX) mode
+   * now.
    */
   boolean wouldBeReacquired(LockRecord record, int recordVersion) {
     return isExclusive(record) ? reacquired : isWithinReuseWindow(recordVersion);

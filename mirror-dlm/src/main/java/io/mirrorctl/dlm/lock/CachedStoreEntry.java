@@ -14,9 +14,10 @@ import java.util.concurrent.CompletableFuture;
 
 /**
  * This node's cached copy of one store entry. The cache also tracks whether the copy may be stale.
- * Every change increments the entry's version, so counting change notifications gives a lower bound for the stored version. The copy is stale if it is older than that bound. This node need not reread the entry
- * after its own commits, because it knows which versions they produce. If an entry is deleted and
- * recreated, its version starts again at 0; see {@link LockRecordCleaner}.
+ * Every change increments the entry's version, so counting change notifications gives a lower bound
+ * for the stored version. The copy is stale if it is older than that bound. This node need not
+ * reread the entry after its own commits, because it knows which versions they produce. If an entry
+ * is deleted and recreated, its version starts again at 0; see {@link LockRecordCleaner}.
  */
 final class CachedStoreEntry<T> {
   /** The version of an entry that does not exist. A newly created entry has version 0. */

@@ -14,11 +14,11 @@ import java.util.Optional;
 import java.util.Set;
 
 /**
- * The component that removes the locks of dead nodes from a lockspace. A purge has three steps: freeze the
- * lockspace by committing a new view, rewrite the lock records that contain dead members, and thaw
- * the lockspace. The member that freezes the lockspace performs the remaining steps immediately.
- * Another member takes over the purge if the view stays unchanged for too long. Every step is
- * idempotent.
+ * The component that removes the locks of dead nodes from a lockspace. A purge has three steps:
+ * freeze the lockspace by committing a new view, rewrite the lock records that contain dead
+ * members, and thaw the lockspace. The member that freezes the lockspace performs the remaining
+ * steps immediately. Another member takes over the purge if the view stays unchanged for too long.
+ * Every step is idempotent.
  */
 final class DeadMemberLockPurger {
   private static final int BATCH_SIZE = 32;
@@ -33,7 +33,8 @@ final class DeadMemberLockPurger {
   private Optional<Loop.Timer> timer = Optional.empty();
 
   /**
-   * The version of the lockspace view that this node committed to start a purge. That view suspends all lock grants.
+   * The version of the lockspace view that this node committed to start a purge. That view suspends
+   * all lock grants.
    */
   private long ownFreezeVersion = NO_VERSION;
 

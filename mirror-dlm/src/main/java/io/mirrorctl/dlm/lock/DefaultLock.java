@@ -12,7 +12,8 @@ import java.util.concurrent.CompletableFuture;
 import java.util.function.Consumer;
 
 /**
- * The implementation of {@link Lock}, which holds the lock's local state and a cached copy of its stored record.
+ * The implementation of {@link Lock}, which holds the lock's local state and a cached copy of its
+ * stored record.
  */
 final class DefaultLock implements Lock {
   private final DefaultLockspace lockspace;
@@ -76,7 +77,8 @@ final class DefaultLock implements Lock {
   }
 
   /**
-   * Returns the mode that was last granted. This method does not check whether the lease is valid. A lock that was released but is still cached counts as released.
+   * Returns the mode that was last granted. This method does not check whether the lease is valid.
+   * A lock that was released but is still cached counts as released.
    */
   Optional<LockMode> mode() {
     return granted;
@@ -287,7 +289,8 @@ final class DefaultLock implements Lock {
   }
 
   /**
-   * Re-enables the callback that tells the holder when its lock blocks another owner. Called when a lock without waiters starts to be granted from this node's cache.
+   * Re-enables the callback that tells the holder when its lock blocks another owner. Called when a
+   * lock without waiters starts to be granted from this node's cache.
    */
   void rearmBlockingCallback() {
     notifiedMode = Optional.empty();
@@ -415,8 +418,8 @@ final class DefaultLock implements Lock {
 
   /**
    * Reacts to the cached lock record: reports a request that was granted, updates the lock cache
-   * and runs the blocking callback. Does nothing while grants are suspended, for
-   * example during recovery.
+   * and runs the blocking callback. Does nothing while grants are suspended, for example during
+   * recovery.
    */
   void evaluateRecord() {
     if (closed || !record.isFresh() || !lockspace.mayDeliver(record.content())) {

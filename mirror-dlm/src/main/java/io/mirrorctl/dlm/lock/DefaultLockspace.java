@@ -391,7 +391,8 @@ final class DefaultLockspace extends EventLoopComponent implements Lockspace {
   }
 
   /**
-   * Returns this node's place in line to finish work that another node has left undone. The lowest number goes first.
+   * Returns this node's place in line to finish work that another node has left undone. The lowest
+   * number goes first.
    */
   int rank() {
     return isJoined() ? owner.slot() : LockspaceSettings.MAX_SLOTS;

@@ -6,9 +6,9 @@ import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
 
 /**
- * Encodes and decodes the base value from which lock grants are numbered. A grant number is the sum of this base and a
- * lock record's version. The base increases when records are deleted or recreated, so that no
- * number is used twice; see docs/reference/formats.md.
+ * Encodes and decodes the base value from which lock grants are numbered. A grant number is the sum
+ * of this base and a lock record's version. The base increases when records are deleted or
+ * recreated, so that no number is used twice; see docs/reference/formats.md.
  */
 final class GrantNumberBaseCodec {
   private static final int VERSION = 1;

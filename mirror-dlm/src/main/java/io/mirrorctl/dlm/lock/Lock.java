@@ -41,7 +41,8 @@ public interface Lock {
    * caller may make a new one immediately. If the request was granted before it could be withdrawn,
    * the lock returns to its previous mode. Undoing a lock's first grant leaves the lock in NL mode.
    * Undoing a conversion between CW and PR leaves the lock in CR mode. A downgrade always
-   * completes. A timeout in {@code get}, or on a future chained to the returned one, does not withdraw the request.
+   * completes. A timeout in {@code get}, or on a future chained to the returned one, does not
+   * withdraw the request.
    */
   CompletableFuture<LockOutcome> convert(LockRequest request);
 

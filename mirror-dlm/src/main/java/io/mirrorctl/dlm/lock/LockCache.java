@@ -129,7 +129,9 @@ final class LockCache {
 
   /**
    * Returns whether this node may change the lock's mode in memory, without a commit to the store.
-   * A commit is required if the lock has a nonzero value block or if an owner has attached data for others to read. Without a commit, other nodes would miss changes to either. They would also miss a release, and would invalidate the value if this node died afterwards.
+   * A commit is required if the lock has a nonzero value block or if an owner has attached data for
+   * others to read. Without a commit, other nodes would miss changes to either. They would also
+   * miss a release, and would invalidate the value if this node died afterwards.
    */
   private boolean canGrantLocally(DefaultLock lock, LockRecord record) {
     boolean plain =

@@ -23,8 +23,8 @@ final class LockCommitPlan {
   private final List<Grant> grants = new ArrayList<>();
 
   /**
-   * The lock whose request will be refused, if any. The commit verifies that this lock's record
-   * is unchanged, so that an outdated cache cannot cause a refusal.
+   * The lock whose request will be refused, if any. The commit verifies that this lock's record is
+   * unchanged, so that an outdated cache cannot cause a refusal.
    */
   private Optional<DefaultLock> refusedLock = Optional.empty();
 
@@ -77,8 +77,8 @@ final class LockCommitPlan {
   }
 
   /**
-   * Returns whether the lock's holder may have finished with it and merely be caching it. The result
-   * is false if any request is waiting for the lock.
+   * Returns whether the lock's holder may have finished with it and merely be caching it. The
+   * result is false if any request is waiting for the lock.
    */
   private boolean mayBeOnlyCached(LockRecord record) {
     return LockRequestIdFlags.mayBeCached(record, lockspace.owner())
@@ -86,7 +86,8 @@ final class LockCommitPlan {
   }
 
   /**
-   * Builds this member's {@link Grant} from the lock record, including the value block and any data that the other owners have attached.
+   * Builds this member's {@link Grant} from the lock record, including the value block and any data
+   * that the other owners have attached.
    */
   static Grant grant(LockRecord record, int version, DefaultLockspace lockspace) {
     LockOwner owner = lockspace.owner();
@@ -111,7 +112,8 @@ final class LockCommitPlan {
   }
 
   /**
-   * Returns the data that this node had attached to the lock before its request. Some requests only test whether the lock is in use. Withdrawing such a request restores this data.
+   * Returns the data that this node had attached to the lock before its request. Some requests only
+   * test whether the lock is in use. Withdrawing such a request restores this data.
    */
   Bytes noteBefore() {
     return noteBefore;

@@ -218,7 +218,8 @@ final class LockGrantRules {
   }
 
   /**
-   * Returns whether the held mode blocks a conversion that another owner has queued. If so, the holder must not queue behind that conversion, or each owner would wait for the other.
+   * Returns whether the held mode blocks a conversion that another owner has queued. If so, the
+   * holder must not queue behind that conversion, or each owner would wait for the other.
    */
   private boolean blocksQueuedConversion(LockMode held) {
     return entries.stream()

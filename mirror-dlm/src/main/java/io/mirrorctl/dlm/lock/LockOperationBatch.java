@@ -27,9 +27,7 @@ final class LockOperationBatch {
 
   private static final int MAX_BACKOFF_MILLIS = 16;
 
-  /**
-   * How long to wait for another node to report whether it is using a lock or only caching it.
-   */
+  /** How long to wait for another node to report whether it is using a lock or only caching it. */
   private static final Duration PROBE_TIMEOUT = Duration.ofMillis(500);
 
   /** The number of full lock records that fit into one commit. */
@@ -53,9 +51,7 @@ final class LockOperationBatch {
   private LockOutcome cancelOutcome = new LockOutcome.Cancelled();
   private Optional<LockOutcome> abandonOutcome = Optional.empty();
 
-  /**
-   * The data that this node had attached to the lock before it queued the request.
-   */
+  /** The data that this node had attached to the lock before it queued the request. */
   private Bytes noteBefore = Bytes.EMPTY;
 
   private int next;
@@ -283,7 +279,8 @@ final class LockOperationBatch {
   }
 
   /**
-   * Records new grants. A granted lock may already have its next request queued. In that case, this node keeps watching its record.
+   * Records new grants. A granted lock may already have its next request queued. In that case, this
+   * node keeps watching its record.
    */
   private void recordGrants(List<Grant> newGrants) {
     int first = next;

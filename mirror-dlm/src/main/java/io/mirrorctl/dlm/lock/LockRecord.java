@@ -14,8 +14,8 @@ import java.util.Optional;
 record LockRecord(long generation, ValueBlock value, List<Entry> entries) {
 
   /**
-   * How long a lock record is kept after its holder dies, so that later holders learn of the death. The period is counted in
-   * membership changes (node joins and departures).
+   * How long a lock record is kept after its holder dies, so that later holders learn of the death.
+   * The period is counted in membership changes (node joins and departures).
    */
   static final long DEATH_REPORT_GENERATIONS = 1024;
 

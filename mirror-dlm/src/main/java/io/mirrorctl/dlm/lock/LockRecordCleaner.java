@@ -21,16 +21,22 @@ import java.util.Set;
  * The background cleaner of lock records. If deletion was enabled ({@link Lockspace#removeUnused}),
  * the cleaner deletes records that carry no information. It also recreates a record if its version
  * is close to overflowing. Each record is cleaned by the member that used it last, after a delay
- * and in batches. To catch records that other nodes left behind, the node in slot 0 also scans all records once.
+ * and in batches. To catch records that other nodes left behind, the node in slot 0 also scans all
+ * records once.
  *
- * <p>When a record is deleted and created again, its version restarts at 0. A commit based on the old record could then succeed by mistake. To prevent this, each deletion also increments the version of the lockspace's view, which every lock commit checks. A deletion also
- * changes the base value from which grant numbers are computed ({@link GrantNumberBaseCodec}). The new base warns the other nodes that records in their caches may have been deleted. The cleaner deletes records only if every member supports deletions ({@link
- * Standing#awareness}). A member that does not support deletions can still join later, and may then
- * issue grant numbers that are lower than earlier ones.
+ * <p>When a record is deleted and created again, its version restarts at 0. A commit based on the
+ * old record could then succeed by mistake. To prevent this, each deletion also increments the
+ * version of the lockspace's view, which every lock commit checks. A deletion also changes the base
+ * value from which grant numbers are computed ({@link GrantNumberBaseCodec}). The new base warns
+ * the other nodes that records in their caches may have been deleted. The cleaner deletes records
+ * only if every member supports deletions ({@link Standing#awareness}). A member that does not
+ * support deletions can still join later, and may then issue grant numbers that are lower than
+ * earlier ones.
  *
  * <p>ZooKeeper compares only versions, so a commit cannot distinguish a recreated record from the
- * original. A temporary tombstone for each deleted record would make this confusion less likely. Tombstones would not be fully safe, however,
- * because a paused member may resume after the tombstone has expired.
+ * original. A temporary tombstone for each deleted record would make this confusion less likely.
+ * Tombstones would not be fully safe, however, because a paused member may resume after the
+ * tombstone has expired.
  */
 final class LockRecordCleaner {
   private static final int BATCH_SIZE = 256;
@@ -45,7 +51,9 @@ final class LockRecordCleaner {
   private static final int MAX_NAMES = 10_000;
 
   /**
-   * How many grant numbers are set aside for locks that this node grants from its cache. Other grants are numbered by the lock record's version, but a grant from the cache does not change that version.
+   * How many grant numbers are set aside for locks that this node grants from its cache. Other
+   * grants are numbered by the lock record's version, but a grant from the cache does not change
+   * that version.
    */
   private static final long RESERVED_NUMBERS = 1L << 30;
 
@@ -135,7 +143,8 @@ final class LockRecordCleaner {
 
   /**
    * Reserves a range of grant numbers as soon as possible. A node uses the reserved numbers when it
-   * grants a cached lock locally, without a commit. The range lies between the holder's last grant number and the next number that another node will get.
+   * grants a cached lock locally, without a commit. The range lies between the holder's last grant
+   * number and the next number that another node will get.
    */
   void reserveGrantNumbers() {
     if (!reservationRequested && onFinished.isEmpty()) {

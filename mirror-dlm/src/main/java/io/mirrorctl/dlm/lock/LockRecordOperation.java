@@ -19,7 +19,8 @@ sealed interface LockRecordOperation {
   }
 
   /**
-   * Cancels the queued request. Any data that a cancelled conversion attached to the lock stays in the owner's entry.
+   * Cancels the queued request. Any data that a cancelled conversion attached to the lock stays in
+   * the owner's entry.
    */
   record Cancel() implements LockRecordOperation {}
 

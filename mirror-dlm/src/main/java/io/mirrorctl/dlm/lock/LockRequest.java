@@ -18,7 +18,10 @@ import java.util.Optional;
  */
 public record LockRequest(
     LockMode mode, Optional<Bytes> value, Bytes note, boolean noQueue, boolean behind) {
-  /** The maximum size of a note, the data that a request attaches to a lock for other owners to read. */
+  /**
+   * The maximum size of a note, the data that a request attaches to a lock for other owners to
+   * read.
+   */
   public static final int NOTE_BYTES = 40;
 
   public LockRequest {
@@ -33,9 +36,7 @@ public record LockRequest(
         note.size());
   }
 
-  /**
-   * Creates a request that may overtake queued lock conversions.
-   */
+  /** Creates a request that may overtake queued lock conversions. */
   public LockRequest(LockMode mode, Optional<Bytes> value, Bytes note, boolean noQueue) {
     this(mode, value, note, noQueue, false);
   }

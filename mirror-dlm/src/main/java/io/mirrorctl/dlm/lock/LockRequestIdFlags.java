@@ -35,16 +35,15 @@ final class LockRequestIdFlags {
     return (request & NO_WAIT) != 0;
   }
 
-  /**
-   * Returns whether the entry's exclusive (EX) lock might be cached rather than in use.
-   */
+  /** Returns whether the entry's exclusive (EX) lock might be cached rather than in use. */
   static boolean mayBeCached(Entry entry) {
     return (entry.request() & CACHEABLE) != 0
         && entry.state().equals(new State.Granted(LockMode.EX));
   }
 
   /**
-   * Returns whether another owner holds an exclusive (EX) lock that might be cached rather than in use.
+   * Returns whether another owner holds an exclusive (EX) lock that might be cached rather than in
+   * use.
    */
   static boolean mayBeCached(LockRecord record, LockOwner requester) {
     return record.entries().stream()

@@ -122,7 +122,8 @@ public interface Lockspace {
 
   /**
    * Changes a lockspace parameter like {@link #agree}, but does so even if other nodes have joined.
-   * The nodes that have already joined are not notified. Nodes that join later use the new value, so the caller must ensure that both groups can work together.
+   * The nodes that have already joined are not notified. Nodes that join later use the new value,
+   * so the caller must ensure that both groups can work together.
    *
    * @return whether the change was made; false if this node is no longer a member
    */

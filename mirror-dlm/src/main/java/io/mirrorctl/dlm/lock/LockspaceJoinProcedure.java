@@ -79,8 +79,9 @@ final class LockspaceJoinProcedure {
   }
 
   /**
-   * Returns the lockspace's view as it will be after this node has joined. If the node cannot join, the view is returned unchanged, so that the store can confirm that it is current. An outdated view could list a
-   * member that has already left, and cause a needless refusal.
+   * Returns the lockspace's view as it will be after this node has joined. If the node cannot join,
+   * the view is returned unchanged, so that the store can confirm that it is current. An outdated
+   * view could list a member that has already left, and cause a needless refusal.
    */
   private Optional<LockspaceMembershipRecord> viewAfterJoin(LockspaceMembershipRecord view) {
     if (view.slotOf(incarnation).isPresent()) {

@@ -2,8 +2,9 @@ package io.mirrorctl.dlm.lock;
 
 /**
  * A listener that is notified when members join or leave a lockspace. All members receive the same
- * events in the same order. A member receives only the events that follow its own join. Between {@link #prep} and {@link #done}, no grants or blocking callbacks are
- * delivered, and new requests wait.
+ * events in the same order. A member receives only the events that follow its own join. Between
+ * {@link #prep} and {@link #done}, no grants or blocking callbacks are delivered, and new requests
+ * wait.
  *
  * <p>The order of events follows the DLM's {@code dlm_lockspace_ops}.
  */
@@ -11,9 +12,8 @@ public interface LockspaceListener {
   /**
    * Returns whether the slots of dead members stay reserved until {@link Lockspace#takenOver} is
    * called. If the result is false, a joining node may reuse a dead member's slot when no other
-   * slot is free. It picks the slot that has waited
-   * longest for a takeover. This method is called once, during the join. The default implementation
-   * returns true if {@link #slot} is overridden.
+   * slot is free. It picks the slot that has waited longest for a takeover. This method is called
+   * once, during the join. The default implementation returns true if {@link #slot} is overridden.
    */
   default boolean takesOver() {
     try {

@@ -15,7 +15,8 @@ import java.util.function.LongPredicate;
 import java.util.stream.IntStream;
 
 /**
- * The stored view of a lockspace: its members and its recent history. Every new view is computed by a method of this record.
+ * The stored view of a lockspace: its members and its recent history. Every new view is computed by
+ * a method of this record.
  *
  * @param generation a counter that increases by one with every change to the slots
  * @param dying the slots whose members are dead and whose locks are being purged; while this set is
@@ -30,8 +31,9 @@ record LockspaceMembershipRecord(
     List<Event> log) {
 
   /**
-   * How many generations of the view keep their events, such as joins and departures, in the history. A member halts if it misses more
-   * generations than this, because it can no longer report the missed events to its listener.
+   * How many generations of the view keep their events, such as joins and departures, in the
+   * history. A member halts if it misses more generations than this, because it can no longer
+   * report the missed events to its listener.
    */
   static final int LOG_GENERATIONS = 64;
 
@@ -78,7 +80,8 @@ record LockspaceMembershipRecord(
 
   /**
    * Returns a copy of this view with the settings of a joining node. Call this method only when the
-   * lockspace has no members. Pending takeovers are preserved, except for slots beyond the new slot count.
+   * lockspace has no members. Pending takeovers are preserved, except for slots beyond the new slot
+   * count.
    */
   LockspaceMembershipRecord withSettings(LockspaceSettings settings) {
     List<SlotState> next = new ArrayList<>(initial(settings).slots());
@@ -187,8 +190,8 @@ record LockspaceMembershipRecord(
   }
 
   /**
-   * Returns a copy of this view that marks the given slots as having dead owners whose locks must be purged. Lock activity is suspended until {@link
-   * #finishRecovery}.
+   * Returns a copy of this view that marks the given slots as having dead owners whose locks must
+   * be purged. Lock activity is suspended until {@link #finishRecovery}.
    */
   LockspaceMembershipRecord beginRecovery(Set<Integer> dead) {
     return new LockspaceMembershipRecord(generation, slots, dead, parameters, log);

@@ -19,7 +19,8 @@ final class LockspaceViewTracker {
   private boolean delivering;
 
   /**
-   * The version of the lockspace view to which the cached {@link #grantBase} belongs. The base changes only when the view does.
+   * The version of the lockspace view to which the cached {@link #grantBase} belongs. The base
+   * changes only when the view does.
    */
   private long grantBaseViewVersion = UNKNOWN;
 

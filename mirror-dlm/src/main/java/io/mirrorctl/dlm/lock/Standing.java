@@ -5,8 +5,8 @@ import java.util.Optional;
 import java.util.Set;
 
 /**
- * What the lock manager needs to know about this node's cluster membership. The membership
- * layer provides this interface to the node's lockspaces. One instance represents one incarnation.
+ * What the lock manager needs to know about this node's cluster membership. The membership layer
+ * provides this interface to the node's lockspaces. One instance represents one incarnation.
  */
 public interface Standing {
   /** Returns the node's configured, permanent number. */
@@ -74,15 +74,16 @@ public interface Standing {
   }
 
   /**
-   * Called when {@link #check} finds that this node is no longer in the cluster. The
-   * node's incarnation has therefore ended, and the node halts.
+   * Called when {@link #check} finds that this node is no longer in the cluster. The node's
+   * incarnation has therefore ended, and the node halts.
    *
    * @param found a description of the evidence, for the message
    */
   void membershipRevoked(String found);
 
   /**
-   * Reports that this node has dropped out of a lockspace but is still in the cluster. This call halts the node, because its locks cannot be purged while it remains in the cluster.
+   * Reports that this node has dropped out of a lockspace but is still in the cluster. This call
+   * halts the node, because its locks cannot be purged while it remains in the cluster.
    */
   default void lockspaceFailed(String why) {}
 }

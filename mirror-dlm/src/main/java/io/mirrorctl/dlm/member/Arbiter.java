@@ -29,11 +29,12 @@ public interface Arbiter {
 
   /**
    * Decides whether this node wins the arbitration. If the arbiters of several nodes return true,
-   * the first of these nodes becomes the winner. If all nodes lose, they all halt. Otherwise, a losing node halts if it is cut off from the winner.
+   * the first of these nodes becomes the winner. If all nodes lose, they all halt. Otherwise, a
+   * losing node halts if it is cut off from the winner.
    *
    * <p>This method is called on the event loop, and the result may be completed on any thread. An
-   * exception means that this node loses. If further failures occur before the arbiter has answered, this method is called again immediately. The result of the earlier call is
-   * ignored.
+   * exception means that this node loses. If further failures occur before the arbiter has
+   * answered, this method is called again immediately. The result of the earlier call is ignored.
    */
   CompletionStage<Boolean> decide(Question question);
 

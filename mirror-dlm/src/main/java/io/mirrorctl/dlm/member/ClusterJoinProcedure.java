@@ -149,7 +149,8 @@ final class ClusterJoinProcedure {
   }
 
   /**
-   * Handles the expiry of the join timeout. If the join later turns out to have succeeded anyway, the node must leave the cluster.
+   * Handles the expiry of the join timeout. If the join later turns out to have succeeded anyway,
+   * the node must leave the cluster.
    */
   void onTimeout(Duration limit) {
     timeLimit = Optional.of(limit);

@@ -110,7 +110,8 @@ record ClusterView(
   }
 
   /**
-   * Returns whether this view reuses the arbitration winner from the previous membership change. If so, the arbiter is not consulted again.
+   * Returns whether this view reuses the arbitration winner from the previous membership change. If
+   * so, the arbiter is not consulted again.
    */
   boolean hasCarriedOverWinner() {
     return arbitrationWinner()
@@ -142,7 +143,8 @@ record ClusterView(
   }
 
   /**
-   * Returns a copy of this view that records whether arbitration is required and which node, if any, has won.
+   * Returns a copy of this view that records whether arbitration is required and which node, if
+   * any, has won.
    */
   ClusterView withArbitration(boolean required, Optional<Incarnation> node) {
     return copyWith(draft -> draft.arbitrate = required).withWinner(node);

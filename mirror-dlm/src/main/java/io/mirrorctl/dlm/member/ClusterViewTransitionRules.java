@@ -45,7 +45,9 @@ final class ClusterViewTransitionRules {
   }
 
   /**
-   * Postpones the regroup (the agreement on a new cluster view). The nodes resume the I/O that they paused in the HOLD stage. They keep using the previous view until the regroup is restarted. A regroup cannot be postponed once it has advanced past the HOLD stage; see {@link
+   * Postpones the regroup (the agreement on a new cluster view). The nodes resume the I/O that they
+   * paused in the HOLD stage. They keep using the previous view until the regroup is restarted. A
+   * regroup cannot be postponed once it has advanced past the HOLD stage; see {@link
    * ClusterView#furthestStage}.
    */
   static ClusterView postpone(ClusterView current, Set<Incarnation> quiet, String cause) {
@@ -105,7 +107,8 @@ final class ClusterViewTransitionRules {
   }
 
   /**
-   * Returns the node that the arbiter chose last time, if that decision still applies. It applies only if all newly missing nodes lost that arbitration.
+   * Returns the node that the arbiter chose last time, if that decision still applies. It applies
+   * only if all newly missing nodes lost that arbitration.
    */
   private static Optional<Incarnation> carriedOverWinner(ClusterView current, ClusterView next) {
     Set<Incarnation> missing = new HashSet<>(next.dead());
@@ -249,7 +252,9 @@ final class ClusterViewTransitionRules {
   }
 
   /**
-   * Records a member's report that it cannot reach another member. Two nodes may report each other in the same regroup. If the arbiters have already been consulted, the second report does not start another arbitration.
+   * Records a member's report that it cannot reach another member. Two nodes may report each other
+   * in the same regroup. If the arbiters have already been consulted, the second report does not
+   * start another arbitration.
    */
   static ClusterView reportUnreachable(
       ClusterView current, Incarnation reporter, Incarnation target) {
@@ -327,8 +332,11 @@ final class ClusterViewTransitionRules {
   }
 
   /**
-   * Returns whether an unreachable cluster member is known to have stopped its I/O. Call this method only for a node that can no longer renew its lease. The result is true if the member has confirmed its pause and has
-   * not been told to resume since. The SETTLE stage is an exception, because nodes write to the disks as part of it. There, the result is true only once the node has finished the stage.
+   * Returns whether an unreachable cluster member is known to have stopped its I/O. Call this
+   * method only for a node that can no longer renew its lease. The result is true if the member has
+   * confirmed its pause and has not been told to resume since. The SETTLE stage is an exception,
+   * because nodes write to the disks as part of it. There, the result is true only once the node
+   * has finished the stage.
    */
   static boolean isQuiet(ClusterView view, MembershipViewEntry member) {
     return switch (view.stage()) {

@@ -15,8 +15,8 @@ import java.util.stream.Collectors;
 import java.util.stream.Stream;
 
 /**
- * The component that decides when an unreachable cluster node is declared dead and may be removed from
- * the view. A member is declared dead only after its lease has certainly expired
+ * The component that decides when an unreachable cluster node is declared dead and may be removed
+ * from the view. A member is declared dead only after its lease has certainly expired
  * (docs/protocols/membership.md, The lease). In addition, a fence agent or an operator must have
  * confirmed that the member is fenced. This class also decides how a membership change (regroup)
  * proceeds when a member is unreachable but not yet declared dead.
@@ -38,7 +38,10 @@ final class DeathDetector {
   private static final int CLOCK_DRIFT_DIVISOR = 100;
 
   /**
-   * How long fencing is delayed after an outage of several nodes. The delay gives each node time to rejoin and confirm that none of its old writes are still in flight. Nodes without a fence agent skip the delay. They rely on fencing by the disk servers, which blocks only the old incarnation and so does not harm a returning node.
+   * How long fencing is delayed after an outage of several nodes. The delay gives each node time to
+   * rejoin and confirm that none of its old writes are still in flight. Nodes without a fence agent
+   * skip the delay. They rely on fencing by the disk servers, which blocks only the old incarnation
+   * and so does not harm a returning node.
    *
    * <p>Nodes that run the first release of mirrorctl ignore the delay. They never confirm that
    * their own earlier incarnations have stopped writing, but they accept such confirmations from
@@ -82,14 +85,9 @@ final class DeathDetector {
     }
   }
 
-  /**
-   * Whether an earlier incarnation of a node in this process still has disk requests in
-   * flight.
-   */
+  /** Whether an earlier incarnation of a node in this process still has disk requests in flight. */
   private enum LocalIo {
-    /**
-     * The incarnation is not known to have run in this process.
-     */
+    /** The incarnation is not known to have run in this process. */
     UNKNOWN,
 
     /** The member is an earlier incarnation whose last requests may still reach a disk. */
@@ -100,9 +98,9 @@ final class DeathDetector {
   }
 
   /**
-   * What is known about whether one node can still write to the disks. It can no longer write once it is
-   * {@link FenceState#FENCED} or its I/O is {@link LocalIo#ENDED}. The fencing state and the I/O
-   * state change independently of each other.
+   * What is known about whether one node can still write to the disks. It can no longer write once
+   * it is {@link FenceState#FENCED} or its I/O is {@link LocalIo#ENDED}. The fencing state and the
+   * I/O state change independently of each other.
    */
   private static final class Evidence {
     FenceState fence = FenceState.NOT_REQUESTED;
@@ -203,10 +201,10 @@ final class DeathDetector {
   }
 
   /**
-   * Returns a copy of the view that flags nodes as fenced if they can no longer write.
-   * A member is flagged when this node's fence agent has confirmed the fence. This node's own
-   * earlier incarnations are flagged without a fence agent, because the node knows that they have
-   * stopped writing. Other nodes then need not repeat the fencing, for which they may have no agent.
+   * Returns a copy of the view that flags nodes as fenced if they can no longer write. A member is
+   * flagged when this node's fence agent has confirmed the fence. This node's own earlier
+   * incarnations are flagged without a fence agent, because the node knows that they have stopped
+   * writing. Other nodes then need not repeat the fencing, for which they may have no agent.
    */
   ClusterView withConfirmedFences(ClusterView view) {
     ClusterView next = view;
@@ -263,7 +261,8 @@ final class DeathDetector {
 
   /**
    * Records that an earlier incarnation can no longer write. This method is called only after a
-   * safety delay that lets the incarnation's I/O drain. When a path breaks, its requests are reported as failed, but the disk may still execute them.
+   * safety delay that lets the incarnation's I/O drain. When a path breaks, its requests are
+   * reported as failed, but the disk may still execute them.
    */
   private void markIoEnded(Incarnation id) {
     if (localIo(id) != LocalIo.UNKNOWN) {
@@ -409,7 +408,8 @@ final class DeathDetector {
   }
 
   /**
-   * Returns whether this node's fence agent can be trusted when it confirms a fence. It can if it is a real agent rather than a placeholder, or if the cluster does not require fencing.
+   * Returns whether this node's fence agent can be trusted when it confirms a fence. It can if it
+   * is a real agent rather than a placeholder, or if the cluster does not require fencing.
    */
   private boolean isAgentAuthoritative() {
     return !agent.isNone() || !fencing.isRequired();
@@ -432,9 +432,9 @@ final class DeathDetector {
   }
 
   /**
-   * Rereads the cluster view, and then calls the fence agent if the node still needs fencing. Fencing is unnecessary if another node has already confirmed
-   * that the member cannot write. The view is reread because this node may have been paused while
-   * another node confirmed the fencing.
+   * Rereads the cluster view, and then calls the fence agent if the node still needs fencing.
+   * Fencing is unnecessary if another node has already confirmed that the member cannot write. The
+   * view is reread because this node may have been paused while another node confirmed the fencing.
    */
   private void requestFenceIfNeeded(Incarnation id) {
     loop.whenComplete(

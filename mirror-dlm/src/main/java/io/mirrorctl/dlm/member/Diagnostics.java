@@ -64,8 +64,8 @@ public record Diagnostics(
     YES,
     NO,
     /**
-     * The node runs the first release of mirrorctl, which does not report whether it has a fence agent or an
-     * arbiter.
+     * The node runs the first release of mirrorctl, which does not report whether it has a fence
+     * agent or an arbiter.
      */
     NOT_TOLD,
     NOT_KNOWN

@@ -9,9 +9,9 @@ import java.util.function.BiConsumer;
 import java.util.function.Consumer;
 
 /**
- * An event loop wrapper that stops this node's cluster membership on an unexpected exception. If a task
- * or continuation throws, the wrapper ends the membership and passes the exception to the loop's
- * own handler. Without this wrapper, a future would swallow the exception.
+ * An event loop wrapper that stops this node's cluster membership on an unexpected exception. If a
+ * task or continuation throws, the wrapper ends the membership and passes the exception to the
+ * loop's own handler. Without this wrapper, a future would swallow the exception.
  */
 final class FailStopEventLoop implements Executor {
   private final Loop loop;

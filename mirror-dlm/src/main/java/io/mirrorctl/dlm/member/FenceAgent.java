@@ -32,7 +32,8 @@ public interface FenceAgent {
 
   /**
    * Returns whether this object is only a placeholder for a node that has no fence agent. If the
-   * cluster requires fencing, the placeholder cannot confirm a fence, even though it reports success.
+   * cluster requires fencing, the placeholder cannot confirm a fence, even though it reports
+   * success.
    */
   default boolean isNone() {
     return false;

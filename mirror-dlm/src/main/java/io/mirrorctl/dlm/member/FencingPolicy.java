@@ -89,7 +89,10 @@ final class FencingPolicy {
     return !stale && !reading;
   }
 
-  /** Returns whether fencing is required. Until the setting has been read from the store, the result is true. */
+  /**
+   * Returns whether fencing is required. Until the setting has been read from the store, the result
+   * is true.
+   */
   boolean isRequired() {
     return !isKnown() || required;
   }

@@ -9,7 +9,8 @@ import java.util.Set;
 import java.util.stream.Collectors;
 
 /**
- * A request to change whether the cluster requires fencing. The change takes effect together with a new membership view, so all nodes handle any given failure under the same setting.
+ * A request to change whether the cluster requires fencing. The change takes effect together with a
+ * new membership view, so all nodes handle any given failure under the same setting.
  *
  * <p>Threading: confined to the event loop.
  */

@@ -1,8 +1,8 @@
 package io.mirrorctl.dlm.member;
 
 /**
- * The reason why a node lost its cluster membership without asking to leave. The node may join again as a new incarnation
- * with a new session.
+ * The reason why a node lost its cluster membership without asking to leave. The node may join
+ * again as a new incarnation with a new session.
  */
 public enum HaltCode implements ProcessExitReason {
   SESSION_LOST(3, "the session with ZooKeeper has ended"),

@@ -48,7 +48,8 @@ public record Heartbeat(int clockPeriodMillis, int sendMultiple, int receiveMult
   }
 
   /**
-   * Returns the session timeout to request from the ZooKeeper servers. The servers may grant a different timeout, which then applies.
+   * Returns the session timeout to request from the ZooKeeper servers. The servers may grant a
+   * different timeout, which then applies.
    */
   public Duration sessionTimeout() {
     return Duration.ofMillis((long) clockPeriodMillis * sendMultiple * receiveMultiple);

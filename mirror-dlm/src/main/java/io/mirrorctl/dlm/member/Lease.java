@@ -67,7 +67,10 @@ public final class Lease {
     length = leaseLength;
   }
 
-  /** Records an acknowledged renewal. The lease now runs from the time at which the renewal was sent. */
+  /**
+   * Records an acknowledged renewal. The lease now runs from the time at which the renewal was
+   * sent.
+   */
   void recordRenewal(DualClockTimestamp sent) {
     lastRenewal = sent;
   }

@@ -14,8 +14,9 @@ import java.time.Duration;
 import java.util.List;
 
 /**
- * The component that renews this node's lease periodically. A renewal is a write to the node's lease entry in ZooKeeper. It fails if the node's membership entry has been modified, as happens when the node is ejected. At most one renewal is in
- * flight at a time.
+ * The component that renews this node's lease periodically. A renewal is a write to the node's
+ * lease entry in ZooKeeper. It fails if the node's membership entry has been modified, as happens
+ * when the node is ejected. At most one renewal is in flight at a time.
  *
  * <p>Threading: confined to the event loop.
  */
@@ -36,7 +37,8 @@ final class LeaseRenewer {
     void onLeaseExpired();
 
     /**
-     * Called when the lease can no longer be renewed. Either the node's membership entry was changed or deleted, or its lease entry was deleted.
+     * Called when the lease can no longer be renewed. Either the node's membership entry was
+     * changed or deleted, or its lease entry was deleted.
      */
     void onLeaseRevoked();
   }

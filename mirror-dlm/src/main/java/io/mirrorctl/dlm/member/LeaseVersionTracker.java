@@ -73,7 +73,8 @@ final class LeaseVersionTracker {
   }
 
   /**
-   * Records that a member has renewed its lease. The store always reports a renewal before any read can see it.
+   * Records that a member has renewed its lease. The store always reports a renewal before any read
+   * can see it.
    */
   void onRenewed(Incarnation id) {
     observations.computeIfPresent(
@@ -92,8 +93,8 @@ final class LeaseVersionTracker {
   }
 
   /**
-   * Returns how long the given node has certainly gone without renewing its lease. Returns zero if this
-   * node may have missed a renewal.
+   * Returns how long the given node has certainly gone without renewing its lease. Returns zero if
+   * this node may have missed a renewal.
    */
   Duration unchangedFor(Incarnation id) {
     Observation last = observations.get(id);

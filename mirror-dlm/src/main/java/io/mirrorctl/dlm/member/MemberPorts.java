@@ -33,7 +33,8 @@ public record MemberPorts(
   }
 
   /**
-   * Returns the default dependencies: there is no fence agent, and the ZooKeeper majority acts as the arbiter.
+   * Returns the default dependencies: there is no fence agent, and the ZooKeeper majority acts as
+   * the arbiter.
    */
   public static MemberPorts of(
       Loop loop, Env env, CoordinationStoreConnector connector, MembershipListener listener) {

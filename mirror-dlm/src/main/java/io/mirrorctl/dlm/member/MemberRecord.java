@@ -8,7 +8,8 @@ import java.util.Optional;
 import java.util.SortedMap;
 
 /**
- * The content of a cluster node's ephemeral entry in ZooKeeper. The node describes itself in this entry. If another node ejects it, the reason is added. See docs/reference/formats.md.
+ * The content of a cluster node's ephemeral entry in ZooKeeper. The node describes itself in this
+ * entry. If another node ejects it, the reason is added. See docs/reference/formats.md.
  *
  * @param ejectionReason which node ejected the member and why; empty if the member has not been
  *     ejected

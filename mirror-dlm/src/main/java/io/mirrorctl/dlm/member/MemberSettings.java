@@ -44,7 +44,8 @@ public record MemberSettings(
     Duration fenceRetry) {
 
   /**
-   * The version of the stored records and the protocols between nodes. It also covers the packages that build on this one.
+   * The version of the stored records and the protocols between nodes. It also covers the packages
+   * that build on this one.
    */
   public static final int CURRENT_VERSION = 1;
 
@@ -119,7 +120,10 @@ public record MemberSettings(
     return copyWith(draft -> draft.parameters = new TreeMap<>(other));
   }
 
-  /** Returns a copy with the given I/O margin, which is how long I/O may still take effect after the lease expires. */
+  /**
+   * Returns a copy with the given I/O margin, which is how long I/O may still take effect after the
+   * lease expires.
+   */
   public MemberSettings withIoMargin(Duration other) {
     return copyWith(draft -> draft.ioMargin = other);
   }

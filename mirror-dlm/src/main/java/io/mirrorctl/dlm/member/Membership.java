@@ -83,7 +83,9 @@ public interface Membership extends AutoCloseable {
    * Ejects another node, with or without its cooperation. The ejected node can no longer renew its
    * lease. The cluster removes the ejected node from the view once its lease has certainly expired
    * and the fence agent has confirmed the fence. The future completes as soon as the node can no
-   * longer renew its lease; {@link MembershipListener#nodeDown} reports the removal. For a node that is already down, this method only records any confirmation from the operator that it is fenced.
+   * longer renew its lease; {@link MembershipListener#nodeDown} reports the removal. For a node
+   * that is already down, this method only records any confirmation from the operator that it is
+   * fenced.
    *
    * @param reason the text that is shown to the ejected node and in the diagnostics
    */
@@ -97,7 +99,8 @@ public interface Membership extends AutoCloseable {
   CompletableFuture<ServiceResult> eject(Incarnation victim, Vouch vouch, String reason);
 
   /**
-   * Halts this incarnation with {@link HaltCode#CALLBACK_FAILED}, because the application can no longer stay consistent with the other nodes. Does nothing if the incarnation has already ended.
+   * Halts this incarnation with {@link HaltCode#CALLBACK_FAILED}, because the application can no
+   * longer stay consistent with the other nodes. Does nothing if the incarnation has already ended.
    *
    * @param reason the text to include in the halt message
    */
@@ -112,9 +115,10 @@ public interface Membership extends AutoCloseable {
   CompletableFuture<ServiceResult> nodeUnreachable(int node);
 
   /**
-   * Makes the nodes agree on the membership again (a regroup), even though no node has joined or left. The request is rejected with {@link
-   * ServiceResult.Transient} if a member is unreachable but not yet declared dead. A regroup would
-   * have to wait for the unreachable member, and all I/O would be paused during that wait.
+   * Makes the nodes agree on the membership again (a regroup), even though no node has joined or
+   * left. The request is rejected with {@link ServiceResult.Transient} if a member is unreachable
+   * but not yet declared dead. A regroup would have to wait for the unreachable member, and all I/O
+   * would be paused during that wait.
    *
    * @return a future that completes when the regroup has finished
    */
@@ -132,8 +136,8 @@ public interface Membership extends AutoCloseable {
   CompletableFuture<ServiceResult> requireFencing(boolean required);
 
   /**
-   * Returns why this node lost its membership, if it did so involuntarily. A failed join also
-   * has a halt code if the node lost its session or was removed from the view.
+   * Returns why this node lost its membership, if it did so involuntarily. A failed join also has a
+   * halt code if the node lost its session or was removed from the view.
    */
   Optional<HaltCode> haltCode();
 
@@ -144,8 +148,8 @@ public interface Membership extends AutoCloseable {
   CompletableFuture<ClusterInfo> clusterInfo();
 
   /**
-   * Returns whether the given node is in the cluster and is still renewing its lease, as far as this
-   * node knows.
+   * Returns whether the given node is in the cluster and is still renewing its lease, as far as
+   * this node knows.
    */
   CompletableFuture<Boolean> isNodeUp(int node);
 
@@ -164,13 +168,15 @@ public interface Membership extends AutoCloseable {
    * Makes a node the quorum owner, which is the node that wins an arbitration in case of a tie. If
    * there is no owner, any member can assign ownership to itself or to another active member. Once
    * there is an owner, only the owner can transfer ownership. If an arbitration takes place while
-   * this request is pending, only its winner can become the owner. A request for any other node is then rejected, and the result names the winner.
+   * this request is pending, only its winner can become the owner. A request for any other node is
+   * then rejected, and the result names the winner.
    */
   CompletableFuture<QuorumResult> setQuorumOwner(int node, Wait wait);
 
   /**
    * Releases ownership of the quorum. Afterwards, the quorum has no owner until a member claims it.
-   * If this node is not the owner, the request is rejected and the result names the owner. During a membership change, the request is also rejected until arbitration has chosen a winner.
+   * If this node is not the owner, the request is rejected and the result names the owner. During a
+   * membership change, the request is also rejected until arbitration has chosen a winner.
    */
   CompletableFuture<QuorumResult> giveUpQuorum(Wait wait);
 

@@ -29,7 +29,8 @@ public interface MembershipListener {
   default void nodeDown(Incarnation node, boolean clean, long epoch) {}
 
   /**
-   * Reports all nodes that one membership change removed. This call follows the individual {@link #nodeDown} calls.
+   * Reports all nodes that one membership change removed. This call follows the individual {@link
+   * #nodeDown} calls.
    */
   default void nodesDown(Set<Incarnation> nodes, long epoch) {}
 
@@ -75,8 +76,9 @@ public interface MembershipListener {
 
   /**
    * Lets the surviving nodes resolve the operations that dead nodes left unfinished. I/O is still
-   * paused, but this callback may write to shared disks. It therefore runs only after all other nodes have stopped writing under earlier membership views. If two nodes
-   * could write concurrently, they might write different superblocks with the same event count.
+   * paused, but this callback may write to shared disks. It therefore runs only after all other
+   * nodes have stopped writing under earlier membership views. If two nodes could write
+   * concurrently, they might write different superblocks with the same event count.
    */
   default CompletionStage<Void> settle(ClusterInfo cluster) {
     return CompletableFuture.completedFuture(null);

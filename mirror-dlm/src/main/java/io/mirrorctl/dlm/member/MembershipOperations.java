@@ -211,10 +211,7 @@ final class MembershipOperations {
                 : result);
   }
 
-  /**
-   * Marks the given node as ejected in the store, so that it can no longer renew its
-   * lease.
-   */
+  /** Marks the given node as ejected in the store, so that it can no longer renew its lease. */
   CompletableFuture<ServiceResult> markEjected(Incarnation victim, String why) {
     var result = new CompletableFuture<ServiceResult>();
     markEjected(victim, ClusterViewTransitionRules.sanitizeCause(why), result);
@@ -322,7 +319,8 @@ final class MembershipOperations {
   }
 
   /**
-   * Returns a rejection if an unreachable node would stall a membership change (regroup). That node must first return or be declared dead.
+   * Returns a rejection if an unreachable node would stall a membership change (regroup). That node
+   * must first return or be declared dead.
    */
   Optional<ServiceResult> regroupRejection(ClusterView view) {
     DeathDetector detector = member.session().deathDetector();

@@ -7,8 +7,8 @@ import java.util.TreeMap;
 import java.util.function.Function;
 
 /**
- * Helpers for encoding and parsing the stored membership records. They supplement
- * {@link TextRecordReader}.
+ * Helpers for encoding and parsing the stored membership records. They supplement {@link
+ * TextRecordReader}.
  */
 final class MembershipRecordFormat {
 

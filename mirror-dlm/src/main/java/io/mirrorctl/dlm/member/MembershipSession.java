@@ -108,8 +108,8 @@ final class MembershipSession {
   }
 
   /**
-   * Waits for any reads that were triggered by earlier change notifications. Because
-   * reads complete in order, this method only has to send one more read and wait for it.
+   * Waits for any reads that were triggered by earlier change notifications. Because reads complete
+   * in order, this method only has to send one more read and wait for it.
    */
   private void awaitReads(CompletableFuture<Void> done) {
     loop.whenComplete(

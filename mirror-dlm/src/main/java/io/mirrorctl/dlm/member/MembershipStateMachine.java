@@ -383,9 +383,10 @@ final class MembershipStateMachine {
   }
 
   /**
-   * Records that this incarnation has stopped writing, as soon as its last I/O completes. The caller is responsible for ending the lease. This method does not block. When the node rejoins, it uses the record
-   * to confirm that its previous incarnation no longer writes. The record is made even if this
-   * incarnation's event loop has already been closed.
+   * Records that this incarnation has stopped writing, as soon as its last I/O completes. The
+   * caller is responsible for ending the lease. This method does not block. When the node rejoins,
+   * it uses the record to confirm that its previous incarnation no longer writes. The record is
+   * made even if this incarnation's event loop has already been closed.
    */
   private void recordIoEndAfter(CompletionStage<Void> ioEnded) {
     CompletableFuture<Void> end =
@@ -497,7 +498,10 @@ final class MembershipStateMachine {
     return lease;
   }
 
-  /** Returns the component that runs the membership protocol for this node. May be called from any thread. */
+  /**
+   * Returns the component that runs the membership protocol for this node. May be called from any
+   * thread.
+   */
   MembershipProtocolParticipant participant() {
     Invariant.check(participant != null, "node %d is not in the view yet", settings.node());
     return participant;

@@ -22,7 +22,9 @@ record MembershipViewEntry(
     Vote vote,
     boolean fenceConfirmed) {
 
-  /** The state of a node, which determines whether it takes part in membership changes (regroups). */
+  /**
+   * The state of a node, which determines whether it takes part in membership changes (regroups).
+   */
   enum State {
     /**
      * The member is joining. It takes part in the current regroup, and enters the state {@link #UP}
@@ -32,7 +34,8 @@ record MembershipViewEntry(
     /** The node is a full member and takes part in membership changes. */
     UP,
     /**
-     * The node is shutting down but is still listed as a member. It performs no more I/O and must not take part in membership changes.
+     * The node is shutting down but is still listed as a member. It performs no more I/O and must
+     * not take part in membership changes.
      */
     STOPPING,
     /**

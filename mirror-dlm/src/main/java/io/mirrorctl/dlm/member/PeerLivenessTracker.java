@@ -193,8 +193,8 @@ final class PeerLivenessTracker {
   }
 
   /**
-   * Returns why a node was ejected according to its membership entry, or empty if it was not ejected. If the
-   * entry has been modified and cannot be decoded, its owner counts as ejected.
+   * Returns why a node was ejected according to its membership entry, or empty if it was not
+   * ejected. If the entry has been modified and cannot be decoded, its owner counts as ejected.
    */
   static Optional<String> ejectionReason(String path, StoreEntry entry) {
     if (entry.version() == 0) {
@@ -227,8 +227,9 @@ final class PeerLivenessTracker {
 
   /**
    * Returns whether the given member may have been lost in an outage that also affected other
-   * nodes. An outage is assumed if any other node has also missed lease renewals since the member fell silent. This node's own missed renewals count too. An outage is also assumed if this node has seen no
-   * renewal from the member since joining or reconnecting.
+   * nodes. An outage is assumed if any other node has also missed lease renewals since the member
+   * fell silent. This node's own missed renewals count too. An outage is also assumed if this node
+   * has seen no renewal from the member since joining or reconnecting.
    */
   boolean isOutage(Incarnation id) {
     PeerState dead = peers.get(id);

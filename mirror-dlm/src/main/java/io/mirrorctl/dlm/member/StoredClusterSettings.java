@@ -9,8 +9,8 @@ import java.util.SortedMap;
 import java.util.TreeMap;
 
 /**
- * The cluster-wide settings. The first node to join stores them, and they apply to all later nodes. See
- * docs/reference/formats.md.
+ * The cluster-wide settings. The first node to join stores them, and they apply to all later nodes.
+ * See docs/reference/formats.md.
  *
  * @param parameters the parameters that must be equal on all members, by name
  */

@@ -35,7 +35,8 @@ final class ThreadSafeMembership implements Membership {
   }
 
   /**
-   * Runs a request once this node has seen all earlier cluster changes. Otherwise, outdated state could cause the request to be refused.
+   * Runs a request once this node has seen all earlier cluster changes. Otherwise, outdated state
+   * could cause the request to be refused.
    */
   private <R> CompletableFuture<R> callAfterCatchUp(Supplier<CompletableFuture<R>> operation) {
     return callOnLoop(() -> {

@@ -8,7 +8,8 @@ import java.nio.ByteOrder;
 
 /**
  * The response of a receiver that has processed a message. The response is encoded in at most 36
- * bytes. It travels in a small data field (the note) of the receiver's {@code ack} lock; see docs/reference/formats.md.
+ * bytes. It travels in a small data field (the note) of the receiver's {@code ack} lock; see
+ * docs/reference/formats.md.
  */
 public sealed interface Answer {
   /** The maximum size of an encoded answer, in bytes. */
@@ -43,7 +44,8 @@ public sealed interface Answer {
    */
   record Lost(MemberFailureReport losses) implements Answer {
     /**
-     * Reports that a departing node's writes may not have reached every disk. The node either does not know which disks are affected or cannot report them.
+     * Reports that a departing node's writes may not have reached every disk. The node either does
+     * not know which disks are affected or cannot report them.
      */
     public static final Lost UNKNOWN = new Lost(new MemberFailureReport(Bits256.NONE, true));
 
@@ -113,8 +115,8 @@ public sealed interface Answer {
   byte FAILING = 1;
 
   /**
-   * The first byte of an encoded answer if a write did not reach every member disk. The
-   * answer's list of failing members may be empty.
+   * The first byte of an encoded answer if a write did not reach every member disk. The answer's
+   * list of failing members may be empty.
    */
   byte MISSED = 2;
 }

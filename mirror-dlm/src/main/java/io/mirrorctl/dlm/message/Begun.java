@@ -4,8 +4,8 @@ package io.mirrorctl.dlm.message;
 public sealed interface Begun {
 
   /**
-   * The transaction has begun. This node holds the {@code token} lock, so no other node can send until {@link
-   * Transaction#end} is called.
+   * The transaction has begun. This node holds the {@code token} lock, so no other node can send
+   * until {@link Transaction#end} is called.
    */
   record Open(Transaction transaction) implements Begun {}
 

@@ -18,9 +18,11 @@ import java.util.function.Function;
  *
  * <p>Every member applies every message exactly once, in the same order, before the sender
  * continues (invariant I6). A node never sends and receives at the same time, and does not receive
- * its own messages. A sender may die partway through a broadcast. If any node may have seen the message, all nodes receive it before the next one. If the interrupted message is a {@code Proposal}
- * (a request that receivers may refuse), it is undone after delivery. If a node dies during a
- * transaction, later transactions report the interruption through {@link Transaction#interrupted}.
+ * its own messages. A sender may die partway through a broadcast. If any node may have seen the
+ * message, all nodes receive it before the next one. If the interrupted message is a {@code
+ * Proposal} (a request that receivers may refuse), it is undone after delivery. If a node dies
+ * during a transaction, later transactions report the interruption through {@link
+ * Transaction#interrupted}.
  *
  * <p>A node takes part in the channel once it has called {@link #join}. The channel must receive
  * the events of its lockspace even before {@code join} is called. The caller must therefore forward
@@ -30,7 +32,9 @@ import java.util.function.Function;
  * member does not answer a message within the timeout, the sender requests the member's ejection.
  * The sender then waits until the ejected member has left the lockspace. If the sender has to stop
  * during that wait, it halts its whole cluster membership instead of just leaving the lockspace. A
- * node also halts if it has to stop after sending a message but before ending the transaction. Leaving cleanly would release the {@code token} lock, as if the node had finished its work. In fact, another node may need to take over its slot.
+ * node also halts if it has to stop after sending a message but before ending the transaction.
+ * Leaving cleanly would release the {@code token} lock, as if the node had finished its work. In
+ * fact, another node may need to take over its slot.
  *
  * <p>Methods may be called from any thread. The channel completes its futures and calls its
  * listener on the event loop, which must be the lockspace's loop. A channel obtained from {@code
@@ -111,8 +115,8 @@ public final class BroadcastChannel implements LockspaceListener {
 
   /**
    * Prepares the channel for use by an application. After this call, futures complete outside the
-   * event loop, and a request is withdrawn if its future is cancelled or times out. This method is not part of the
-   * public API.
+   * event loop, and a request is withdrawn if its future is cancelled or times out. This method is
+   * not part of the public API.
    */
   public void relayThrough(CallbackExecutor executor) {
     callbacks = Optional.of(executor);
@@ -187,7 +191,9 @@ public final class BroadcastChannel implements LockspaceListener {
     return sender.holdsToken();
   }
 
-  /** Called when a sender announces a message by requesting the {@code ack} lock in exclusive mode. */
+  /**
+   * Called when a sender announces a message by requesting the {@code ack} lock in exclusive mode.
+   */
   void onAckRequested() {
     state.onLoop(() -> {
       receiver.onAckRequested();

@@ -15,8 +15,8 @@ import java.util.concurrent.CompletableFuture;
 import java.util.function.Consumer;
 
 /**
- * The state shared by the sending and receiving sides of a node's broadcast channel. It is accessed only on
- * the event loop.
+ * The state shared by the sending and receiving sides of a node's broadcast channel. It is accessed
+ * only on the event loop.
  */
 final class BroadcastChannelState {
   private final BroadcastProtocolLocks locks;
@@ -59,7 +59,9 @@ final class BroadcastChannelState {
   }
 
   /**
-   * Returns whether this node has ruled out a partly delivered message from a dead sender. The death of a node resets the result to false. This node must then acquire the {@code token} lock and check again.
+   * Returns whether this node has ruled out a partly delivered message from a dead sender. The
+   * death of a node resets the result to false. This node must then acquire the {@code token} lock
+   * and check again.
    */
   boolean verified() {
     return verified;

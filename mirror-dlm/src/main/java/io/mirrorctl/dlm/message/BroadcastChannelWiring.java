@@ -26,7 +26,8 @@ import java.util.function.Consumer;
  * <ul>
  *   <li>Lockspace callbacks are forwarded to the channel and then to the listener of the layer
  *       above.
- *   <li>A member that delays a message too long is ejected from the cluster. Only the incarnation that holds the slot is ejected, so a node that has since rejoined is not affected.
+ *   <li>A member that delays a message too long is ejected from the cluster. Only the incarnation
+ *       that holds the slot is ejected, so a node that has since rejoined is not affected.
  *   <li>A node halts ({@link Membership#halt}) if it cannot stay consistent with the other nodes,
  *       or if it is no longer in the lockspace. Halting stops the node's I/O and causes its locks
  *       to be purged.

@@ -67,7 +67,8 @@ final class BroadcastDeliveryProcedure {
   }
 
   /**
-   * Waits for the answers to a message that is already published. The caller sent it as part of a larger batch of lock requests.
+   * Waits for the answers to a message that is already published. The caller sent it as part of a
+   * larger batch of lock requests.
    */
   void awaitAnswers(Envelope envelope, RunOutcome outcome, Consumer<Delivery> onDelivery) {
     collect(outcome, envelope.sequence(), answers -> handleAnswers(envelope, answers, onDelivery));
@@ -126,7 +127,8 @@ final class BroadcastDeliveryProcedure {
   }
 
   /**
-   * Resets the messaging locks to their idle modes after a delivery. This node keeps the {@code token} lock, and with it the right to send.
+   * Resets the messaging locks to their idle modes after a delivery. This node keeps the {@code
+   * token} lock, and with it the right to send.
    */
   void resetLocks(Runnable next) {
     List<ResourceRequest> requests = protocol.releaseRequests();

@@ -36,9 +36,7 @@ interface BroadcastLockProtocol {
    */
   void collectAnswers(RunOutcome outcome, int sequence, Consumer<Map<Integer, Answer>> callback);
 
-  /**
-   * Returns the requests that release the sender's locks once the receivers have answered.
-   */
+  /** Returns the requests that release the sender's locks once the receivers have answered. */
   List<ResourceRequest> releaseRequests();
 
   /** Reads the message after this node has been notified of it. */

@@ -10,8 +10,8 @@ import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 
 /**
- * The lock operations that a broadcast channel needs to send and receive messages. Futures
- * complete on the event loop.
+ * The lock operations that a broadcast channel needs to send and receive messages. Futures complete
+ * on the event loop.
  */
 interface BroadcastProtocolLocks {
   /**

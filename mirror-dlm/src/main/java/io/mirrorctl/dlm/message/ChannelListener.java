@@ -7,9 +7,10 @@ package io.mirrorctl.dlm.message;
  */
 public interface ChannelListener extends MessageListener {
   /**
-   * Requests the ejection of a node that does not answer or cannot apply a mandatory message (a {@link ClusterMessage.Fact}). The channel calls this method repeatedly
-   * as long as the member does not answer. The node that sent the message waits until the member
-   * has been removed from the lockspace.
+   * Requests the ejection of a node that does not answer or cannot apply a mandatory message (a
+   * {@link ClusterMessage.Fact}). The channel calls this method repeatedly as long as the member
+   * does not answer. The node that sent the message waits until the member has been removed from
+   * the lockspace.
    */
   void eject(int slot, String reason);
 

@@ -23,7 +23,8 @@ public record ChannelSettings(
     LockspaceSettings lockspace, Duration limit, Function<Transaction, CompletionStage<?>> first) {
 
   /**
-   * The default settings: a lockspace of 64 slots, an answer timeout of 30 s, and no state to load when joining.
+   * The default settings: a lockspace of 64 slots, an answer timeout of 30 s, and no state to load
+   * when joining.
    */
   public static final ChannelSettings DEFAULT =
       new ChannelSettings(

@@ -53,7 +53,8 @@ public sealed interface ClusterMessage {
   }
 
   /**
-   * One part of a disk's name. Before a {@link NewDisk} message, the sender transmits the name by which it knows the disk, in one or more parts.
+   * One part of a disk's name. Before a {@link NewDisk} message, the sender transmits the name by
+   * which it knows the disk, in one or more parts.
    *
    * @param part the index of this part, counted from 0
    * @param parts the total number of parts
@@ -118,7 +119,10 @@ public sealed interface ClusterMessage {
 
   /**
    * Reports that the sender has lost its session with a member's disk server. Each receiver asks
-   * the disk server to terminate the lost session. A receiver succeeds if the server terminates the session and the disk is reachable. Because an acceptance carries no text, success is encoded as a refusal with the reason {@code cut}. Accepting the message means that the receiver could not confirm success.
+   * the disk server to terminate the lost session. A receiver succeeds if the server terminates the
+   * session and the disk is reachable. Because an acceptance carries no text, success is encoded as
+   * a refusal with the reason {@code cut}. Accepting the message means that the receiver could not
+   * confirm success.
    */
   record Cut(int number, LostSession session) implements Proposal {
     public Cut {
@@ -141,8 +145,8 @@ public sealed interface ClusterMessage {
     }
 
     /**
-     * Parses a refusal reason and returns the number of the disk that is too small. Returns
-     * an empty result for any other reason.
+     * Parses a refusal reason and returns the number of the disk that is too small. Returns an
+     * empty result for any other reason.
      */
     public static OptionalInt tooSmall(String reason) {
       try {
@@ -278,7 +282,8 @@ public sealed interface ClusterMessage {
   }
 
   /**
-   * Announces that stale data may have overwritten the array's metadata on the members. Each receiver rewrites its own bitmap slot, and one receiver also rewrites the superblocks.
+   * Announces that stale data may have overwritten the array's metadata on the members. Each
+   * receiver rewrites its own bitmap slot, and one receiver also rewrites the superblocks.
    *
    * @param slot the slot of the node that rewrites the superblocks, from 0 to 65535
    */

@@ -6,7 +6,8 @@ import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 
 /**
- * The implementation of {@link Transaction}. A transaction keeps the exclusive right to send (the {@code token} lock) across several messages.
+ * The implementation of {@link Transaction}. A transaction keeps the exclusive right to send (the
+ * {@code token} lock) across several messages.
  */
 final class DefaultBroadcastTransaction implements Transaction, BroadcastTokenRequest {
   private final MessageSender sender;
@@ -35,7 +36,10 @@ final class DefaultBroadcastTransaction implements Transaction, BroadcastTokenRe
     return begun;
   }
 
-  /** Opens the transaction once this node has acquired the {@code token} lock, which grants the right to send. */
+  /**
+   * Opens the transaction once this node has acquired the {@code token} lock, which grants the
+   * right to send.
+   */
   void open() {
     interrupted = sender.interrupted();
     begun.complete(new Begun.Open(this));
@@ -104,7 +108,8 @@ final class DefaultBroadcastTransaction implements Transaction, BroadcastTokenRe
   }
 
   /**
-   * Runs the task once the previous message's locks have been released. They may still be held when its delivery is reported.
+   * Runs the task once the previous message's locks have been released. They may still be held when
+   * its delivery is reported.
    */
   private void whenIdle(Runnable task) {
     if (busy) {
@@ -116,7 +121,8 @@ final class DefaultBroadcastTransaction implements Transaction, BroadcastTokenRe
   }
 
   /**
-   * Records that the previous message's locks have been released, and runs the next waiting task. This node keeps the {@code token} lock, and with it the right to send.
+   * Records that the previous message's locks have been released, and runs the next waiting task.
+   * This node keeps the {@code token} lock, and with it the right to send.
    */
   void onLocksIdle() {
     busy = false;

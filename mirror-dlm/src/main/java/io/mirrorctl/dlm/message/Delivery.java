@@ -4,10 +4,10 @@ package io.mirrorctl.dlm.message;
 public sealed interface Delivery {
 
   /**
-   * Every member of the lockspace has applied the message or has left the lockspace. The receivers undo a proposed change if the sender dies before making it final.
-   * Outside a transaction, the sender has already made the change final by releasing the {@code
-   * token} lock. Inside a transaction, the change becomes final with the next message or at the end
-   * of the transaction.
+   * Every member of the lockspace has applied the message or has left the lockspace. The receivers
+   * undo a proposed change if the sender dies before making it final. Outside a transaction, the
+   * sender has already made the change final by releasing the {@code token} lock. Inside a
+   * transaction, the change becomes final with the next message or at the end of the transaction.
    *
    * @param losses the disk failures that receivers reported in their answers to a {@link
    *     ClusterMessage.Hold}
@@ -30,7 +30,8 @@ public sealed interface Delivery {
   /**
    * This node dropped out of the lockspace before all members had answered. If any member has
    * received the message, all members will receive it. If the message proposes a change, the
-   * members normally undo that change. However, this node may have released the {@code token} lock without receiving a confirmation. In that case, the change is final.
+   * members normally undo that change. However, this node may have released the {@code token} lock
+   * without receiving a confirmation. In that case, the change is final.
    */
   record Lost(String reason) implements Delivery {}
 }

@@ -31,8 +31,8 @@ import java.util.List;
 import java.util.UUID;
 
 /**
- * The encoder and decoder for messages, each of which fills the 64-byte value block of a cluster lock. The
- * layout is defined in docs/reference/formats.md.
+ * The encoder and decoder for messages, each of which fills the 64-byte value block of a cluster
+ * lock. The layout is defined in docs/reference/formats.md.
  *
  * <p>The first eight bytes have the same meaning in every version, so that a node can answer a
  * message that it does not understand.

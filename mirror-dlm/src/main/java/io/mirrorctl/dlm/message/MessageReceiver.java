@@ -51,8 +51,9 @@ final class MessageReceiver {
   }
 
   /**
-   * Stops waiting for the sender to finish delivering the current message. This applies only if this node accepted the message and had nothing to report. After any other answer, this node keeps waiting so
-   * that the sender can read the answer.
+   * Stops waiting for the sender to finish delivering the current message. This applies only if
+   * this node accepted the message and had nothing to report. After any other answer, this node
+   * keeps waiting so that the sender can read the answer.
    */
   void stopWaiting() {
     if (stage == Stage.ANSWERED && state.answer() instanceof Answer.Accepted) {

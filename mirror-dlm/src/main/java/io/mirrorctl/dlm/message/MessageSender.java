@@ -35,7 +35,8 @@ final class MessageSender {
   private Optional<BroadcastTokenRequest> current = Optional.empty();
 
   /**
-   * Whether a combined request to acquire the {@code token} lock and send a message is pending. Combining the two lets one commit both grant the lock and publish the message.
+   * Whether a combined request to acquire the {@code token} lock and send a message is pending.
+   * Combining the two lets one commit both grant the lock and publish the message.
    */
   private boolean combinedRequestPending;
 
@@ -124,7 +125,9 @@ final class MessageSender {
   }
 
   /**
-   * Handles the death of a lockspace member. The dead node may have left a message partly delivered, so this node must check before it sends again. No check is needed if this node holds the {@code token} lock, because no other node can have been sending.
+   * Handles the death of a lockspace member. The dead node may have left a message partly
+   * delivered, so this node must check before it sends again. No check is needed if this node holds
+   * the {@code token} lock, because no other node can have been sending.
    */
   void onMemberDeath() {
     if (joined && (!holdsToken || releasingToken)) {

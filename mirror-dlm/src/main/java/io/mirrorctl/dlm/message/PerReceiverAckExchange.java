@@ -12,7 +12,8 @@ import java.util.Map;
 import java.util.function.Consumer;
 
 /**
- * A message exchange that gives each receiver its own {@code ack} resource. Receivers never contend for the same record, so the cost per receiver stays constant (docs/decisions.md, decision 6).
+ * A message exchange that gives each receiver its own {@code ack} resource. Receivers never contend
+ * for the same record, so the cost per receiver stays constant (docs/decisions.md, decision 6).
  *
  * <p>A receiver reads the {@code message} resource without locking it. Reading without a lock is
  * safe, because a message is never overwritten until the receiver has answered it. A receiver may
@@ -127,7 +128,8 @@ final class PerReceiverAckExchange implements BroadcastLockProtocol {
   /**
    * Returns the lock requests that repeat this node's answer to the previous message. This method
    * is needed when another node has requested the {@code ack} lock but sent no message, for example
-   * because it died. This node must respond anyway, because only converting the lock re-enables notification of the next request.
+   * because it died. This node must respond anyway, because only converting the lock re-enables
+   * notification of the next request.
    */
   @Override
   public List<ResourceRequest> skipRequests() {

@@ -51,9 +51,10 @@ public record ResyncWindows(List<SectorRange> ranges, Bits256 mask) {
   }
 
   /**
-   * Creates the announcement for the given resync windows. A bit mask shows which parts of the last window will be copied. One mask bit covers a fixed range (a granule), so each
-   * part is widened to whole granules. The first window needs no mask, because an earlier
-   * announcement already described it.
+   * Creates the announcement for the given resync windows. A bit mask shows which parts of the last
+   * window will be copied. One mask bit covers a fixed range (a granule), so each part is widened
+   * to whole granules. The first window needs no mask, because an earlier announcement already
+   * described it.
    */
   public static ResyncWindows of(List<Window> windows) {
     Window last = windows.getLast();
@@ -79,7 +80,8 @@ public record ResyncWindows(List<SectorRange> ranges, Bits256 mask) {
   }
 
   /**
-   * Returns how many sectors each mask bit covers in a range of the given length. The result is the smallest power of two that lets 256 bits cover the whole range.
+   * Returns how many sectors each mask bit covers in a range of the given length. The result is the
+   * smallest power of two that lets 256 bits cover the whole range.
    */
   public static long granuleSectors(long rangeSectors) {
     long least = Math.ceilDiv(rangeSectors, (long) Bits256.SIZE);

@@ -30,8 +30,9 @@ import java.util.function.Consumer;
  *
  * <p>A change succeeds only if the record has the expected version and the writer is still in the
  * cluster. The record's version and the writer's membership are checked in the same commit.
- * Removing a record resets its version number, so a version check cannot distinguish a recreated record from the original. To remove a record safely, a node must therefore
- * hold a lock that excludes other writers.
+ * Removing a record resets its version number, so a version check cannot distinguish a recreated
+ * record from the original. To remove a record safely, a node must therefore hold a lock that
+ * excludes other writers.
  *
  * <p>Threading: methods may be called from any thread. The store completes its futures and reports
  * changes on the node's event loop. All operations wait as long as the servers are unreachable.
@@ -224,7 +225,8 @@ public final class ClusterTextRecordStore {
     }
 
     /**
-     * Checks whether an earlier attempt already stored the change. If only its response was lost, the retry is refused although the change succeeded.
+     * Checks whether an earlier attempt already stored the change. If only its response was lost,
+     * the retry is refused although the change succeeded.
      */
     private void checkAlreadyCommitted(int index, Reason reason) {
       BackgroundTasks.onCompletion(

@@ -11,7 +11,9 @@ public sealed interface RecordUpdateResult {
   record Done(int version) implements RecordUpdateResult {}
 
   /**
-   * The record has a different version than expected, and does not contain the requested change. If the connection broke during the update, the change may have been committed and then overwritten by another writer.
+   * The record has a different version than expected, and does not contain the requested change. If
+   * the connection broke during the update, the change may have been committed and then overwritten
+   * by another writer.
    */
   record VersionConflict() implements RecordUpdateResult {}
 

@@ -13,7 +13,8 @@ import java.util.function.Consumer;
  *
  * <p>The commits of all sessions are totally ordered. Every session sees the commits in the same
  * order, but possibly with a delay. A read may miss recent commits of other sessions. A read always
- * reflects the session's own commits. Once a session has learned of a commit from a response or notification, all its later reads reflect that commit.
+ * reflects the session's own commits. Once a session has learned of a commit from a response or
+ * notification, all its later reads reflect that commit.
  *
  * <p>An instance represents one session. When the session is lost, all requests in flight and all
  * later requests fail with {@link SessionLostException}. A new session requires a new instance.

@@ -20,7 +20,8 @@ public class StoreException extends Exception {
     /** The store was created by another version of this program. */
     OTHER_FORMAT(true),
     /**
-     * TLS connections to a majority of the servers fail. Either a certificate is not trusted, or only one side uses TLS.
+     * TLS connections to a majority of the servers fail. Either a certificate is not trusted, or
+     * only one side uses TLS.
      */
     TLS_REFUSED(true),
     /** The servers run a version that lacks a required feature. */

@@ -149,7 +149,8 @@ final class BorrowedZooKeeperSession implements ZooKeeperSessionHandle {
   }
 
   /**
-   * Deletes znodes from newest to oldest. An older znode may act as a reservation for the names of newer ones, so it must be deleted after them.
+   * Deletes znodes from newest to oldest. An older znode may act as a reservation for the names of
+   * newer ones, so it must be deleted after them.
    */
   private void delete(List<String> znodes) {
     if (znodes.isEmpty() || !session.getState().isAlive()) {

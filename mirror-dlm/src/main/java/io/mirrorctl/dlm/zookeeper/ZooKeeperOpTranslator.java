@@ -23,7 +23,8 @@ final class ZooKeeperOpTranslator {
 
   /**
    * Translates a commit into ZooKeeper operations. A znode's version counter eventually wraps
-   * around to -1, which clients must never see. To skip version -1, the write that would produce it is performed twice. The second write goes at the end of the transaction, so that the other
+   * around to -1, which clients must never see. To skip version -1, the write that would produce it
+   * is performed twice. The second write goes at the end of the transaction, so that the other
    * operations keep their indices.
    *
    * <p>Some ZooKeeper servers skip version -1 themselves (ZOOKEEPER-4743). On those servers,

@@ -34,8 +34,9 @@ public record ZooKeeperOptions(
     boolean sasl) {
 
   /**
-   * The files that contain the TLS key material. The format is PEM, JKS or PKCS12. PEM is recognized by its content; otherwise, the suffix decides ({@code .pem}, {@code .jks}, {@code .p12}). The host names of the servers are verified
-   * against their certificates.
+   * The files that contain the TLS key material. The format is PEM, JKS or PKCS12. PEM is
+   * recognized by its content; otherwise, the suffix decides ({@code .pem}, {@code .jks}, {@code
+   * .p12}). The host names of the servers are verified against their certificates.
    *
    * <p>TLS uses Netty, which causes the JVM to warn about {@code sun.misc.Unsafe} unless it runs
    * with {@code -Dio.netty.noUnsafe=true}.

@@ -430,7 +430,8 @@ public final class ZooKeeperStore implements Store {
   }
 
   /**
-   * Sends a barrier transaction. It always succeeds, but the whole ZooKeeper ensemble has to process it. After a lost connection, the barrier is sent before any other request.
+   * Sends a barrier transaction. It always succeeds, but the whole ZooKeeper ensemble has to
+   * process it. After a lost connection, the barrier is sent before any other request.
    */
   private void sendBarrier() {
     if (state == State.SUSPENDED) {

@@ -17,7 +17,8 @@ import org.apache.zookeeper.Watcher;
 /**
  * The table of a session's watches. The ZooKeeper servers keep one watch for each path and depth,
  * regardless of the number of listeners. All listeners with the same path and depth must therefore
- * share one watcher. If each listener had its own watcher, the servers would keep sending events after that watcher was removed.
+ * share one watcher. If each listener had its own watcher, the servers would keep sending events
+ * after that watcher was removed.
  *
  * <p>Threading: the table is confined to the event loop.
  */
@@ -73,7 +74,8 @@ final class ZooKeeperWatchRegistry {
 
   /**
    * Removes a listener. Removing the last listener of a path removes the path's watches from the
-   * servers. They are removed together, because ZooKeeper before 3.9 cannot remove a path's recursive and non-recursive watches separately.
+   * servers. They are removed together, because ZooKeeper before 3.9 cannot remove a path's
+   * recursive and non-recursive watches separately.
    */
   void remove(String path, WatchDepth depth, Consumer<StoreChangeEvent> listener) {
     var key = new Key(path, depth);

@@ -18,8 +18,9 @@ import java.util.function.Consumer;
 import java.util.random.RandomGenerator;
 
 /**
- * A load generator that runs one workload against a device. It submits requests in the same way as a node does for its clients. Requests that can start without blocking are submitted together, and the others
- * run on threads.
+ * A load generator that runs one workload against a device. It submits requests in the same way as
+ * a node does for its clients. Requests that can start without blocking are submitted together, and
+ * the others run on threads.
  *
  * <p>Threading: one thread calls {@link #run}, once.
  */
@@ -40,7 +41,8 @@ final class LoadGenerator {
       AioEngine.ofProcess().map(AioEngine::blockingBatch).orElseGet(Batch::withoutFiles);
 
   /**
-   * How long the calling thread waits for I/O completions. If no request completes in this time, another thread handles the completions.
+   * How long the calling thread waits for I/O completions. If no request completes in this time,
+   * another thread handles the completions.
    */
   private static final long COMPLETION_WAIT_NANOS = TimeUnit.MILLISECONDS.toNanos(20);
 

@@ -142,7 +142,8 @@ public final class MirrorBenchmark {
   }
 
   /**
-   * Measures how many requests per second a device completes. The workload covers only the given number of bytes.
+   * Measures how many requests per second a device completes. The workload covers only the given
+   * number of bytes.
    */
   public double measureRate(
       BlockDevice device, long bytes, Workload load, Duration duration, SplittableGenerator random)

@@ -51,7 +51,8 @@ interface DemoDataSource {
   }
 
   /**
-   * Passes the first {@code length} bytes to the consumer, piece by piece and in order. Reads are rounded up to a multiple of {@link #UNIT_BYTES}.
+   * Passes the first {@code length} bytes to the consumer, piece by piece and in order. Reads are
+   * rounded up to a multiple of {@link #UNIT_BYTES}.
    */
   default void forEachPiece(long length, PieceConsumer consumer) throws IOException {
     ByteBuffer block = ByteBuffer.allocateDirect(PIECE_BYTES);

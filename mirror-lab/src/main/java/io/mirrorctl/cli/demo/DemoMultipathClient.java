@@ -13,8 +13,8 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * A multipath client for a LUN. Each command uses the path with the fewest commands in flight. If a path breaks, its unanswered command is retried on another path, as often as
- * necessary.
+ * A multipath client for a LUN. Each command uses the path with the fewest commands in flight. If a
+ * path breaks, its unanswered command is retried on another path, as often as necessary.
  *
  * <p>Threading: safe to call from any thread. Each path executes one command at a time.
  */

@@ -34,7 +34,8 @@ import java.util.concurrent.ExecutionException;
 import java.util.concurrent.FutureTask;
 
 /**
- * The steps that the demo scenarios share. The steps set up a mirror and its nodes. A scenario may kill the first node, but the last one keeps running.
+ * The steps that the demo scenarios share. The steps set up a mirror and its nodes. A scenario may
+ * kill the first node, but the last one keeps running.
  */
 final class DemoSteps {
   static final List<String> NODES = List.of("n1", "n2");

@@ -16,7 +16,8 @@ import java.util.List;
 import java.util.OptionalLong;
 
 /**
- * The default demo scenario, in which one of two nodes is killed during writes. Each step prints its result.
+ * The default demo scenario, in which one of two nodes is killed during writes. Each step prints
+ * its result.
  */
 final class NodeFailureScenario {
   /** The target duration of the resync, so that a viewer can watch it. */

@@ -10,8 +10,9 @@ import java.util.concurrent.CompletionException;
 import java.util.random.RandomGenerator.SplittableGenerator;
 
 /**
- * A test client that moves from node to node. When its requests to a node fail, it switches to another node. First, it waits until the cluster reports that the failed node has left.
- * Until the failed node has left, it may still execute the client's last requests.
+ * A test client that moves from node to node. When its requests to a node fail, it switches to
+ * another node. First, it waits until the cluster reports that the failed node has left. Until the
+ * failed node has left, it may still execute the client's last requests.
  */
 public abstract class FailoverTestClient implements AutoCloseable {
   private static final Duration POLL_INTERVAL = Duration.ofMillis(100);

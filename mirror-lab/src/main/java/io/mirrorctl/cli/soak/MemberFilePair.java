@@ -107,7 +107,8 @@ public final class MemberFilePair {
   }
 
   /**
-   * Reads the bitmaps of all nodes and then compares the disks. In the opposite order, a concurrent resync could clear a differing chunk's bit between the two steps and cause a false alarm.
+   * Reads the bitmaps of all nodes and then compares the disks. In the opposite order, a concurrent
+   * resync could clear a differing chunk's bit between the two steps and cause a false alarm.
    */
   public Inspection inspect() throws IOException {
     try (BlockDevice a = FileDevice.open(files.get(0), new DeviceAccess.ReadOnly());

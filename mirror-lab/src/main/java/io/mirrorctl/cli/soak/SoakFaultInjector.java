@@ -213,7 +213,8 @@ final class SoakFaultInjector {
   }
 
   /**
-   * Waits until all nodes share the array and all disks are in sync. Failed disks are re-added during the wait.
+   * Waits until all nodes share the array and all disks are in sync. Failed disks are re-added
+   * during the wait.
    *
    * @throws GuaranteeViolation if the cluster does not reach that state
    */

@@ -141,7 +141,8 @@ public abstract class SoakNodeConnections implements AutoCloseable {
   }
 
   /**
-   * Returns whether the given node incarnation has stopped accessing the array, according to any other node. A node stops accessing the array when it leaves the cluster or abandons the array.
+   * Returns whether the given node incarnation has stopped accessing the array, according to any
+   * other node. A node stops accessing the array when it leaves the cluster or abandons the array.
    */
   public final boolean hasLeft(Incarnation incarnation) throws InterruptedException {
     for (int other = 0; other < count(); other++) {
@@ -169,7 +170,8 @@ public abstract class SoakNodeConnections implements AutoCloseable {
   }
 
   /**
-   * Returns whether the given node sees {@code count} nodes sharing the array, with no takeover pending. The count includes the reporting node.
+   * Returns whether the given node sees {@code count} nodes sharing the array, with no takeover
+   * pending. The count includes the reporting node.
    */
   public final boolean seesActiveNodes(int node, int count) throws InterruptedException {
     try {

@@ -60,7 +60,8 @@ public final class SoakWriteClient extends FailoverTestClient {
     private final long deadlineMillis;
 
     /**
-     * The pause between two requests, in milliseconds. One in four connections, chosen at random, does not pause.
+     * The pause between two requests, in milliseconds. One in four connections, chosen at random,
+     * does not pause.
      */
     private final int pauseMillis;
 

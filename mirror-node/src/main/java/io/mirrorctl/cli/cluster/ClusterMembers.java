@@ -29,7 +29,8 @@ public record ClusterMembers(
   public record ArraySlot(String array, int slot) {}
 
   /**
-   * Converts the current type to this deprecated one, for programs written against the first release.
+   * Converts the current type to this deprecated one, for programs written against the first
+   * release.
    */
   public static ClusterMembers of(io.mirrorctl.node.cluster.ClusterMembers current) {
     return JsonMapper.shared().convertValue(current, ClusterMembers.class);

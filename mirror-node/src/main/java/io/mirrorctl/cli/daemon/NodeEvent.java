@@ -15,9 +15,7 @@ public record NodeEvent(
     Optional<String> node,
     String message) {
 
-  /**
-   * Converts an event to this deprecated type, for programs written against the first release.
-   */
+  /** Converts an event to this deprecated type, for programs written against the first release. */
   public static NodeEvent of(io.mirrorctl.node.daemon.NodeEvent current) {
     return JsonMapper.shared().convertValue(current, NodeEvent.class);
   }

@@ -173,8 +173,8 @@ public final class ClusterMembership implements Closeable {
   }
 
   /**
-   * Returns an error message if the node lost its membership during startup, or
-   * empty otherwise. Must be called before {@link #startAutoRejoin}.
+   * Returns an error message if the node lost its membership during startup, or empty otherwise.
+   * Must be called before {@link #startAutoRejoin}.
    */
   public Optional<String> startupFailure() {
     return state instanceof MembershipState.In(var _, MembershipEventForwarder forwarder)
@@ -186,8 +186,9 @@ public final class ClusterMembership implements Closeable {
   }
 
   /**
-   * Returns why this node was expelled after it first joined the cluster, or empty if it was not. A node is expelled when its session expires or the other nodes continue without it.
-   * Must be called before {@link #startAutoRejoin}.
+   * Returns why this node was expelled after it first joined the cluster, or empty if it was not. A
+   * node is expelled when its session expires or the other nodes continue without it. Must be
+   * called before {@link #startAutoRejoin}.
    */
   public Optional<String> expulsionReason() {
     return state instanceof MembershipState.In(var _, MembershipEventForwarder forwarder)
@@ -535,7 +536,8 @@ public final class ClusterMembership implements Closeable {
   }
 
   /**
-   * Marks the node as having left, and returns the previous state. Concurrent callers use the result to ensure that only one of them performs the departure.
+   * Marks the node as having left, and returns the previous state. Concurrent callers use the
+   * result to ensure that only one of them performs the departure.
    */
   private MembershipState markLeft() {
     lock.lock();

@@ -85,7 +85,10 @@ record NodeDepartureRecorder(Store store, int ownNumber, InstantSource clock) {
     }
   }
 
-  /** Stops expecting a dead node to return. Returns false if it was not expected back in the first place. */
+  /**
+   * Stops expecting a dead node to return. Returns false if it was not expected back in the first
+   * place.
+   */
   boolean clearLost(int number) throws IOException {
     boolean lost = readLastSeen(store).isLost(number);
     if (lost) {

@@ -33,7 +33,8 @@ final class NodeIncarnationStarter {
   private static final System.Logger LOG = System.getLogger(ClusterMembership.class.getName());
 
   /**
-   * The delays between attempts to rejoin. The other nodes fence this node only after a grace period, which is much longer than any of these delays.
+   * The delays between attempts to rejoin. The other nodes fence this node only after a grace
+   * period, which is much longer than any of these delays.
    */
   private static final Backoff BACKOFF = new Backoff(Duration.ofMillis(500), Duration.ofSeconds(5));
 
@@ -303,7 +304,8 @@ final class NodeIncarnationStarter {
   }
 
   /**
-   * Returns a recorder that saves node departures in the given store. The store must belong to the current session.
+   * Returns a recorder that saves node departures in the given store. The store must belong to the
+   * current session.
    */
   NodeDepartureRecorder departureRecorder(Store store) {
     return new NodeDepartureRecorder(store, number, env.wallClock());

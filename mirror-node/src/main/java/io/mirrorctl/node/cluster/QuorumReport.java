@@ -11,8 +11,8 @@ import java.util.Optional;
 import java.util.function.IntFunction;
 
 /**
- * A report on a cluster's quorum owner, arbiters and latest membership change. The component names are the keys
- * of the report's JSON form.
+ * A report on a cluster's quorum owner, arbiters and latest membership change. The component names
+ * are the keys of the report's JSON form.
  *
  * @param stage the stage of the regroup in progress, or {@code STABLE}
  * @param cause the cause of the current or last regroup

@@ -19,8 +19,8 @@ import java.util.function.IntFunction;
  * node's name. Exit status 0 means that this node wins the arbitration, and any other outcome means
  * that this node loses.
  *
- * <p>When other nodes are lost, the command decides whether this node keeps running. In that case, {@code
- * MIRRORCTL_QUESTION} is set to "stay". Three more variables then describe the state of the
+ * <p>When other nodes are lost, the command decides whether this node keeps running. In that case,
+ * {@code MIRRORCTL_QUESTION} is set to "stay". Three more variables then describe the state of the
  * cluster. {@code MIRRORCTL_DEAD} lists the nodes that died. {@code MIRRORCTL_ACCUSED} lists the
  * nodes that others cannot reach. {@code MIRRORCTL_NODES} lists the remaining nodes. The node names
  * in each list are separated by spaces. {@code MIRRORCTL_EPOCH} is the same on all nodes that are

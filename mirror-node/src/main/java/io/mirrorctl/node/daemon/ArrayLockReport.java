@@ -24,8 +24,9 @@ import java.util.function.IntFunction;
 public record ArrayLockReport(String name, String lockspace, long generation, List<Entry> locks) {
 
   /**
-   * A lock that one node holds or has requested on a resource. Durations are subject to clock skew, because the start time comes from the lock's owner and the current time from the queried node. Durations are
-   * never negative.
+   * A lock that one node holds or has requested on a resource. Durations are subject to clock skew,
+   * because the start time comes from the lock's owner and the current time from the queried node.
+   * Durations are never negative.
    *
    * @param node the owner's name, or empty if the owner is dead and its slot has been reassigned
    * @param state granted, converting (the owner holds one mode and waits for another) or waiting

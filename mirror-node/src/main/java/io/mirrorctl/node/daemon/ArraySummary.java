@@ -30,7 +30,8 @@ public record ArraySummary(
     @JsonInclude(JsonInclude.Include.ALWAYS) Optional<SyncState> sync,
     @JsonInclude(JsonInclude.Include.NON_ABSENT) Optional<String> namesake) {
   /**
-   * The states in which this node's clients cannot use an array. The state {@code waiting} need not be listed: such an array has no members, so {@link #hasAllMembers} is false anyway.
+   * The states in which this node's clients cannot use an array. The state {@code waiting} need not
+   * be listed: such an array has no members, so {@link #hasAllMembers} is false anyway.
    */
   private static final ImmutableSet<String> UNAVAILABLE_STATES =
       ImmutableSet.of("failed", "halted", "path-lost");

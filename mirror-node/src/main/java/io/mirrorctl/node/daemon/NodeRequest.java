@@ -97,7 +97,10 @@ public sealed interface NodeRequest<A> {
     }
   }
 
-  /** Assembles the configured arrays. If none are configured, the node assembles those that it finds by scanning disks. */
+  /**
+   * Assembles the configured arrays. If none are configured, the node assembles those that it finds
+   * by scanning disks.
+   */
   @JsonTypeName("scan")
   record Scan() implements NodeRequest<DiskScanResult> {}
 
@@ -156,7 +159,10 @@ public sealed interface NodeRequest<A> {
   @JsonTypeName("status")
   record Status(@JsonInclude(JsonInclude.Include.NON_DEFAULT) boolean setNames)
       implements Query<List<ArraySummary>> {
-    /** Creates a request that is compatible with all releases. The response omits the array names stored in the superblocks. */
+    /**
+     * Creates a request that is compatible with all releases. The response omits the array names
+     * stored in the superblocks.
+     */
     public Status() {
       this(false);
     }
@@ -357,7 +363,8 @@ public sealed interface NodeRequest<A> {
   }
 
   /**
-   * Checks an array like {@link Scrub}, but resumes where an interrupted check stopped. The result also includes damage that was recorded earlier.
+   * Checks an array like {@link Scrub}, but resumes where an interrupted check stopped. The result
+   * also includes damage that was recorded earlier.
    *
    * @param restart whether to start at the beginning in any case
    */
@@ -430,7 +437,8 @@ public sealed interface NodeRequest<A> {
     /** The state to wait for. */
     public enum Until {
       /**
-       * No copy or check is running, and nothing remains to be copied. The node may still be computing checksums.
+       * No copy or check is running, and nothing remains to be copied. The node may still be
+       * computing checksums.
        */
       IDLE,
       /** The array is idle, and every role has an in-sync member. */
@@ -484,7 +492,8 @@ public sealed interface NodeRequest<A> {
   record Fencing() implements Query<FencingReport> {}
 
   /**
-   * Reports the quorum owner, the arbiters and the latest membership change. Nodes of the first release do not know this request.
+   * Reports the quorum owner, the arbiters and the latest membership change. Nodes of the first
+   * release do not know this request.
    */
   @JsonTypeName("quorum")
   record Quorum() implements Query<QuorumReport> {}
@@ -615,8 +624,8 @@ public sealed interface NodeRequest<A> {
   record Problems() implements Query<Health> {}
 
   /**
-   * Returns a notice for each member disk that would not survive a restart, such as a deleted file. The notices are grouped
-   * by array.
+   * Returns a notice for each member disk that would not survive a restart, such as a deleted file.
+   * The notices are grouped by array.
    */
   @JsonTypeName("risks")
   record Risks() implements Query<Map<String, List<String>>> {}
@@ -662,7 +671,10 @@ public sealed interface NodeRequest<A> {
     }
   }
 
-  /** Forgets a node that used to serve iSCSI targets and no longer exists. The node is identified by its name or number. */
+  /**
+   * Forgets a node that used to serve iSCSI targets and no longer exists. The node is identified by
+   * its name or number.
+   */
   @JsonTypeName("forget-head")
   record ForgetHead(String node) implements NodeRequest<Outcome> {
     public ForgetHead {

@@ -255,7 +255,10 @@ public enum ProblemCode {
     this.remedy = remedy;
   }
 
-  /** Returns the code of a problem, or empty if the code comes from a later release and is unknown here. */
+  /**
+   * Returns the code of a problem, or empty if the code comes from a later release and is unknown
+   * here.
+   */
   public static Optional<ProblemCode> of(Problem problem) {
     return Arrays.stream(values()).filter(code -> code.matches(problem)).findFirst();
   }

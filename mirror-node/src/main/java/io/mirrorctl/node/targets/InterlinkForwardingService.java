@@ -126,7 +126,8 @@ public final class InterlinkForwardingService implements LinkView, Closeable {
   }
 
   /**
-   * Explains in the status why this head is not connected, if the interlink already connects two other heads. An interlink cannot connect more than two.
+   * Explains in the status why this head is not connected, if the interlink already connects two
+   * other heads. An interlink cannot connect more than two.
    */
   private InterlinkStatus explainIfInReserve(InterlinkStatus status) {
     IscsiHeadsSnapshot now = heads.get();

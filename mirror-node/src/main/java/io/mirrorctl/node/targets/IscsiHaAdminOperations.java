@@ -185,7 +185,8 @@ public final class IscsiHaAdminOperations {
   }
 
   /**
-   * Ensures that no LUN has the given head as its preferred master. The preference passes to each affected LUN's current master.
+   * Ensures that no LUN has the given head as its preferred master. The preference passes to each
+   * affected LUN's current master.
    */
   void clearPreference(IscsiHeadRegistration head) throws CommandException {
     Map<String, String> reasons =
@@ -203,7 +204,9 @@ public final class IscsiHaAdminOperations {
   }
 
   /**
-   * Returns an assignment in which the given head is no longer the LUN's preferred master. The preference passes to the current master. If the given head is itself the master, the preference stays unset until a new master is chosen.
+   * Returns an assignment in which the given head is no longer the LUN's preferred master. The
+   * preference passes to the current master. If the given head is itself the master, the preference
+   * stays unset until a new master is chosen.
    */
   static LunMasterAssignment withoutPreference(LunMasterAssignment roles, int group) {
     return roles.preferred().equals(Optional.of(group))

@@ -27,7 +27,8 @@ final class IscsiHeadRegistry {
   }
 
   /**
-   * Returns the current snapshot of the heads. The same object is returned until the heads change. This keeps the check for changes cheap, which matters because every SCSI command performs it.
+   * Returns the current snapshot of the heads. The same object is returned until the heads change.
+   * This keeps the check for changes cheap, which matters because every SCSI command performs it.
    */
   IscsiHeadsSnapshot heads() {
     return heads;

@@ -186,7 +186,10 @@ record IscsiHeadsSnapshot(SortedMap<Integer, Head> all) {
         .or(() -> candidates(array, viaInterlink).findFirst());
   }
 
-  /** Returns the heads that can be the master of a LUN. If the LUN depends on the interlink, the two linked heads come first. */
+  /**
+   * Returns the heads that can be the master of a LUN. If the LUN depends on the interlink, the two
+   * linked heads come first.
+   */
   Stream<Head> candidates(UUID array, boolean viaInterlink) {
     return all.values().stream()
         .filter(head -> head.runsArray(array))

@@ -105,7 +105,8 @@ final class IscsiHeadsStatusBuilder {
   }
 
   /**
-   * Returns a warning that names the heads without an explicit address. The other heads cannot tell initiators how to reach such a head.
+   * Returns a warning that names the heads without an explicit address. The other heads cannot tell
+   * initiators how to reach such a head.
    */
   private Optional<String> unadvertisedHeads() {
     List<String> nodes = IscsiHeadsSnapshot.of(liveHeads().toList()).headsWithoutAddress();

@@ -68,7 +68,8 @@ public interface LunArrayProvider {
   LunLabelStore labels();
 
   /**
-   * Makes the array read-only for the NBD clients of this node. The restriction persists if the array is reassembled.
+   * Makes the array read-only for the NBD clients of this node. The restriction persists if the
+   * array is reassembled.
    *
    * @throws IOException if a client with write access is connected, in which case nothing changes
    */

@@ -8,7 +8,8 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * A record that describes how an array is exported as a LUN. It is stored on the array's disks, so it moves with them. See docs/reference/formats.md.
+ * A record that describes how an array is exported as a LUN. It is stored on the array's disks, so
+ * it moves with them. See docs/reference/formats.md.
  *
  * @param owner the human-readable name of the standalone node or the cluster that owns the LUN;
  *     {@code nobody} if the array is not currently a LUN
@@ -56,7 +57,8 @@ public record LunLabel(
 
   /**
    * Returns the label that remains after the LUN is unmapped. The owner field is set to "nobody",
-   * as earlier releases require. The last owner's name is appended to the target field instead. Earlier releases ignore that field once the LUN is unmapped.
+   * as earlier releases require. The last owner's name is appended to the target field instead.
+   * Earlier releases ignore that field once the LUN is unmapped.
    */
   LunLabel unmapped() {
     return isUnmapped()
@@ -106,7 +108,8 @@ public record LunLabel(
   }
 
   /**
-   * Parses the label from a {@link Note}, the metadata record that holds it on the array's disks. Returns empty if that record is empty.
+   * Parses the label from a {@link Note}, the metadata record that holds it on the array's disks.
+   * Returns empty if that record is empty.
    *
    * @param stale whether another program has used the array, according to the event count in the
    *     note's {@code seal} field

@@ -46,8 +46,8 @@ final class LunLabelImporter {
   }
 
   /**
-   * Returns whether a crash interrupted an earlier {@code target map} command. Such a crash leaves the LUN record behind, whereas unmapping the LUN removes the
-   * record.
+   * Returns whether a crash interrupted an earlier {@code target map} command. Such a crash leaves
+   * the LUN record behind, whereas unmapping the LUN removes the record.
    */
   private boolean isInterruptedMap() throws IOException {
     return label.filter(stored -> !stored.isUnmapped()).isPresent()

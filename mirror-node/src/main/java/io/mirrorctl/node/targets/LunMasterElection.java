@@ -34,7 +34,8 @@ final class LunMasterElection {
   static final Duration FAILBACK_DELAY = Duration.ofSeconds(30);
 
   /**
-   * How long a LUN without a master is reserved for the head that is next in line. Afterwards, any head may take it over.
+   * How long a LUN without a master is reserved for the head that is next in line. Afterwards, any
+   * head may take it over.
    */
   private static final Duration SUCCESSOR_TIMEOUT = Duration.ofSeconds(3);
 
@@ -87,7 +88,8 @@ final class LunMasterElection {
   }
 
   /**
-   * The state that determines whether this head may take a LUN back from a working master. Times are ticker readings.
+   * The state that determines whether this head may take a LUN back from a working master. Times
+   * are ticker readings.
    */
   private sealed interface FailbackState {
     /** This head cannot be the master, for example because it does not have the array in use. */
@@ -154,8 +156,8 @@ final class LunMasterElection {
     }
 
     /**
-     * Returns the next failback state. Called only while this head is eligible to be the master. The failback state determines whether this head may take the LUN back from a working
-     * master.
+     * Returns the next failback state. Called only while this head is eligible to be the master.
+     * The failback state determines whether this head may take the LUN back from a working master.
      */
     private FailbackState nextFailbackState(long time, boolean isMaster, boolean newlyPreferred) {
       long since =
@@ -289,7 +291,8 @@ final class LunMasterElection {
 
   /**
    * Makes a head the master of a LUN, unless another head has become the master in the meantime.
-   * Heads may join or leave during the call, because updating the LUN record can block until a failed node is declared dead.
+   * Heads may join or leave during the call, because updating the LUN record can block until a
+   * failed node is declared dead.
    *
    * @param expectedMaster the current master according to the record
    * @return the reason why the head cannot become the master now; empty on success

@@ -146,7 +146,8 @@ final class MapLunOperation {
   }
 
   /**
-   * Returns the array's former LUN number, which hosts still associate with the array. Throws an exception if another array now has that number. Only the operator can resolve such a conflict.
+   * Returns the array's former LUN number, which hosts still associate with the array. Throws an
+   * exception if another array now has that number. Only the operator can resolve such a conflict.
    */
   private int requireFormerNumberFree(int number) throws CommandException {
     if (record.lun(number).isPresent()) {

@@ -285,16 +285,15 @@ public final class MultiHeadTargetService implements Closeable {
 
   /**
    * Returns whether the arrays of all LUNs are in use on this head or, in proxy mode, on another
-   * head. A LUN that has lost its stored state is ignored. Only an operator can fix it, so waiting would not help.
+   * head. A LUN that has lost its stored state is ignored. Only an operator can fix it, so waiting
+   * would not help.
    */
   public boolean isReady() {
     return served.units().values().stream()
         .allMatch(unit -> unit.isReady() || unit.state().isLost() || isServedByProxy(unit));
   }
 
-  /**
-   * Returns whether the interlink connects two other heads and therefore excludes this one.
-   */
+  /** Returns whether the interlink connects two other heads and therefore excludes this one. */
   public boolean isOutsideLinkedPair() {
     return heads().isOutsideLinkedPair(group);
   }
@@ -367,8 +366,8 @@ public final class MultiHeadTargetService implements Closeable {
   // Heads
 
   /**
-   * Reads the registrations that all heads have published so far. Does nothing if this head has lost its
-   * lease.
+   * Reads the registrations that all heads have published so far. Does nothing if this head has
+   * lost its lease.
    */
   void catchUp() throws IOException {
     if (headGroup.hasLease()) {

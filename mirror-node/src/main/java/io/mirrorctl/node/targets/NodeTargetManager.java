@@ -174,7 +174,8 @@ public final class NodeTargetManager implements Closeable {
   }
 
   /**
-   * Returns whether the arrays of all failover targets are available. A LUN that has lost its stored state is ignored. Only an operator can fix it, so waiting would not help.
+   * Returns whether the arrays of all failover targets are available. A LUN that has lost its
+   * stored state is ignored. Only an operator can fix it, so waiting would not help.
    */
   public boolean isReady() {
     return registry.list().stream()

@@ -19,7 +19,8 @@ import java.util.stream.IntStream;
 
 /**
  * The LUN numbers that a target released when arrays were unmapped. A host that was connected when
- * an array was unmapped may still have that LUN open as a disk. If the number were reused, that host would write to the wrong array.
+ * an array was unmapped may still have that LUN open as a disk. If the number were reused, that
+ * host would write to the wrong array.
  *
  * @param released the released numbers, oldest first; each number appears once
  */

@@ -223,7 +223,8 @@ final class ServedTargets {
   }
 
   /**
-   * Closes the LUNs and releases their arrays. If a LUN cannot be closed, its array stays reserved for iSCSI, but the other arrays are still released.
+   * Closes the LUNs and releases their arrays. If a LUN cannot be closed, its array stays reserved
+   * for iSCSI, but the other arrays are still released.
    */
   private void close(List<TargetRecord.Lun> luns) throws IOException {
     try (Closer closer = Closer.create()) {
@@ -268,7 +269,8 @@ final class ServedTargets {
   }
 
   /**
-   * Stops serving all targets, but keeps their arrays mapped as LUNs. All initiators must already be disconnected.
+   * Stops serving all targets, but keeps their arrays mapped as LUNs. All initiators must already
+   * be disconnected.
    */
   void clear() throws IOException {
     targets.clear();

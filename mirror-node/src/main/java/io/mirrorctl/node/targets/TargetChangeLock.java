@@ -143,7 +143,8 @@ final class TargetChangeLock implements Closeable {
   }
 
   /**
-   * Converts the lock to the given mode and waits for the grant. If the wait fails and the grant arrives later, the lock is converted back to its previous mode.
+   * Converts the lock to the given mode and waits for the grant. If the wait fails and the grant
+   * arrives later, the lock is converted back to its previous mode.
    *
    * @param currentMode the mode in which the lock is currently held
    */
@@ -252,7 +253,8 @@ final class TargetChangeLock implements Closeable {
   }
 
   /**
-   * Stops applying the target changes that other heads make. Any further change on another head blocks until this head calls {@code close}.
+   * Stops applying the target changes that other heads make. Any further change on another head
+   * blocks until this head calls {@code close}.
    */
   void stopFollowing() {
     closed = true;

@@ -112,7 +112,10 @@ public final class TargetConfigApplier {
     }
   }
 
-  /** Stops waiting to map a configured LUN if an operator has mapped its array or deleted its target. */
+  /**
+   * Stops waiting to map a configured LUN if an operator has mapped its array or deleted its
+   * target.
+   */
   public void onTargetChanged(TargetChangeRequest change) {
     if (change instanceof TargetChangeRequest.Map map) {
       pending.removeIf(lun -> lun.array().equals(map.array()));
@@ -121,7 +124,10 @@ public final class TargetConfigApplier {
     }
   }
 
-  /** Returns the configuration that reproduces all current targets, including the configured LUNs that could not be mapped yet. */
+  /**
+   * Returns the configuration that reproduces all current targets, including the configured LUNs
+   * that could not be mapped yet.
+   */
   public List<WantedTarget> current() {
     return registry.all().stream().map(this::current).toList();
   }
@@ -216,7 +222,8 @@ public final class TargetConfigApplier {
   }
 
   /**
-   * Returns the previous LUN numbers of the arrays that are about to be mapped again. This method reads from the disks of each array.
+   * Returns the previous LUN numbers of the arrays that are about to be mapped again. This method
+   * reads from the disks of each array.
    */
   private Map<TargetChangeRequest.Map, Integer> formerNumbers(WantedTarget entry)
       throws IOException {
@@ -300,7 +307,10 @@ public final class TargetConfigApplier {
   }
 
   /**
-   * Adds a LUN number to the request, unless it specifies one or the array had one before. The number follows from the array's position in the configuration, so it does not depend on which array starts first. Even a node that has lost its state therefore assigns the same numbers as before.
+   * Adds a LUN number to the request, unless it specifies one or the array had one before. The
+   * number follows from the array's position in the configuration, so it does not depend on which
+   * array starts first. Even a node that has lost its state therefore assigns the same numbers as
+   * before.
    */
   private TargetChangeRequest.Map withLunNumber(
       WantedTarget entry, TargetChangeRequest.Map map, Map<TargetChangeRequest.Map, Integer> former)

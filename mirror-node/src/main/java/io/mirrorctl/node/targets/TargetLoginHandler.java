@@ -137,9 +137,7 @@ final class TargetLoginHandler implements IscsiTargetLookup {
     refusals.report(initiator, "at %s was refused: %s".formatted(peer, reason));
   }
 
-  /**
-   * Returns advice on granting access, if no target allows the initiator to log in.
-   */
+  /** Returns advice on granting access, if no target allows the initiator to log in. */
   private Optional<String> advice(String initiator) {
     List<String> targets =
         registry
@@ -173,9 +171,10 @@ final class TargetLoginHandler implements IscsiTargetLookup {
   }
 
   /**
-   * A rate-limited reporter for one kind of incident, such as refused logins. It tracks a limited number of initiators, and reports each at most once a minute.
-   * Incidents of any further initiators are counted but not reported individually. The number of
-   * suppressed incidents is reported within a minute.
+   * A rate-limited reporter for one kind of incident, such as refused logins. It tracks a limited
+   * number of initiators, and reports each at most once a minute. Incidents of any further
+   * initiators are counted but not reported individually. The number of suppressed incidents is
+   * reported within a minute.
    *
    * <p>Threading: may be used from any thread.
    */

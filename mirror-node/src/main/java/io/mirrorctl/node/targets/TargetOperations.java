@@ -180,8 +180,9 @@ public final class TargetOperations {
   }
 
   /**
-   * Returns the initiators that may be using the target. The result includes the {@linkplain #connectedInitiators connected initiators} and those in the target's access list. A
-   * listed initiator is included even if it is not connected, because its host may have lost the
+   * Returns the initiators that may be using the target. The result includes the {@linkplain
+   * #connectedInitiators connected initiators} and those in the target's access list. A listed
+   * initiator is included even if it is not connected, because its host may have lost the
    * connection only briefly.
    */
   private List<String> possibleUsers(ServedTarget target) {
@@ -342,7 +343,8 @@ public final class TargetOperations {
   }
 
   /**
-   * Removes a head that will not return. The head is no longer advertised to initiators. If it was a LUN's preferred master, the preference passes to the current master.
+   * Removes a head that will not return. The head is no longer advertised to initiators. If it was
+   * a LUN's preferred master, the preference passes to the current master.
    */
   public String forget(String head) throws IOException {
     return registry.requireMultiHeadService().forget(head);

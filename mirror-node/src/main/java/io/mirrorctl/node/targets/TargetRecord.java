@@ -94,8 +94,9 @@ public record TargetRecord(
     }
 
     /**
-     * Returns whether this LUN may use the named instance of its array. The same array can run twice under different names. An instance that was
-     * assembled with {@code --readonly} may have older data than the other instance.
+     * Returns whether this LUN may use the named instance of its array. The same array can run
+     * twice under different names. An instance that was assembled with {@code --readonly} may have
+     * older data than the other instance.
      */
     public boolean canBeServedFrom(String name, boolean assembledReadOnly) {
       return !assembledReadOnly || (readOnly && name.equals(array));

@@ -43,8 +43,8 @@ public final class TargetRegistry {
   private volatile boolean hasBeenHead;
 
   /**
-   * Tests whether this node's most recent lease for serving targets is still valid. The supplier is kept
-   * after the targets are closed, because sessions and logins may still be running.
+   * Tests whether this node's most recent lease for serving targets is still valid. The supplier is
+   * kept after the targets are closed, because sessions and logins may still be running.
    */
   private volatile BooleanSupplier hasLease = () -> true;
 
@@ -352,7 +352,8 @@ public final class TargetRegistry {
   }
 
   /**
-   * Returns the heads of multi-head targets that advertise no address. An initiator cannot discover these heads through another node.
+   * Returns the heads of multi-head targets that advertise no address. An initiator cannot discover
+   * these heads through another node.
    */
   public List<String> headsWithoutAddress() {
     return heads().headsWithoutAddress();

@@ -75,8 +75,8 @@ public record TargetStatus(
   }
 
   /**
-   * Returns a message for a LUN that belongs to another node, according to the label on its disks. The message explains why the
-   * LUN is not served and what the operator can do.
+   * Returns a message for a LUN that belongs to another node, according to the label on its disks.
+   * The message explains why the LUN is not served and what the operator can do.
    */
   public static String foreign(String target, int lun, String array) {
     return ("its LUN label says that it is another node's LUN; run mirrorctl target unmap %s"

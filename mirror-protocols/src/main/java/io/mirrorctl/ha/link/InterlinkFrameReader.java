@@ -130,7 +130,8 @@ final class InterlinkFrameReader {
 
   /**
    * Submits a group of commands. This method never throws an exception, because an exception would
-   * signal that reading has stopped. That signal would be wrong if another thread has taken over reading in the meantime.
+   * signal that reading has stopped. That signal would be wrong if another thread has taken over
+   * reading in the meantime.
    */
   private void submit(List<Consumer<Batch>> commands) {
     try {

@@ -62,8 +62,8 @@ final class InterlinkSendQueue
       WRITE_THRESHOLD_BYTES + InterlinkFrameHeader.MAX_BYTES + MESSAGE_FRAME_BYTES;
 
   /**
-   * An empty payload, for messages in which only the type matters. For {@link Kind#DONE}, empty content
-   * means success.
+   * An empty payload, for messages in which only the type matters. For {@link Kind#DONE}, empty
+   * content means success.
    */
   static final Consumer<ByteBuffer> NO_CONTENT = _ -> {};
 
@@ -238,9 +238,7 @@ final class InterlinkSendQueue
     IoCompletionGroup.defer(sendTask);
   }
 
-  /**
-   * An ongoing transfer of data from a local buffer to a buffer on the other head.
-   */
+  /** An ongoing transfer of data from a local buffer to a buffer on the other head. */
   private final class Transfer implements Item {
     private final Kind kind;
     private final long id;

@@ -311,7 +311,8 @@ public final class InterlinkSession implements ConnectionWatchdog.Watched {
 
   /**
    * Returns an upper bound on the time since the other head {@link #lastReceivedPing received} the
-   * given ping. If the other head sent a message after receiving that ping, the message cannot be older than this bound.
+   * given ping. If the other head sent a message after receiving that ping, the message cannot be
+   * older than this bound.
    *
    * @return the age in nanoseconds, or {@link Long#MAX_VALUE} if it is unknown
    */
@@ -512,8 +513,8 @@ public final class InterlinkSession implements ConnectionWatchdog.Watched {
   }
 
   /**
-   * Copies the data of a received frame to its destination. Returns false if access to the destination buffer has been
-   * withdrawn.
+   * Copies the data of a received frame to its destination. Returns false if access to the
+   * destination buffer has been withdrawn.
    */
   private boolean storePiece(ByteBuffer piece) throws ProtocolViolation {
     Region to = Region.read(piece);

@@ -63,15 +63,16 @@ final class LentBufferRegistry {
   }
 
   /**
-   * Reads a region of a local buffer on behalf of the other head, and appends the data to {@code into}. The result and the exceptions are the same as for {@link #write}.
+   * Reads a region of a local buffer on behalf of the other head, and appends the data to {@code
+   * into}. The result and the exceptions are the same as for {@link #write}.
    */
   boolean read(Region from, ByteBuffer into) throws ProtocolViolation {
     return slot(from).copy(from, Access.READ, into);
   }
 
   /**
-   * Checks whether the other head may read the given buffer region, without copying any data.
-   * The result and the exceptions are the same as for {@link #write}.
+   * Checks whether the other head may read the given buffer region, without copying any data. The
+   * result and the exceptions are the same as for {@link #write}.
    */
   boolean isReadable(Region from) throws ProtocolViolation {
     return slot(from).checkAccess(from, Access.READ);

@@ -19,7 +19,8 @@ final class PingTracker {
   private static final long TIMEOUT_NANOS = TimeUnit.SECONDS.toNanos(2);
 
   /**
-   * The number of recent pings whose send times are kept. The link times out before the number of unanswered pings can exceed this size.
+   * The number of recent pings whose send times are kept. The link times out before the number of
+   * unanswered pings can exceed this size.
    */
   private static final int HISTORY_SIZE = 16;
 
@@ -73,7 +74,8 @@ final class PingTracker {
   }
 
   /**
-   * Returns an upper bound on the time since the other head received the given ping. If it sent a message after receiving that ping, the message cannot be older than this bound.
+   * Returns an upper bound on the time since the other head received the given ping. If it sent a
+   * message after receiving that ping, the message cannot be older than this bound.
    *
    * @return the age in nanoseconds, or {@link Long#MAX_VALUE} if it is unknown
    */

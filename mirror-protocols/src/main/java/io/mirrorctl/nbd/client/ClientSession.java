@@ -27,7 +27,8 @@ import java.util.function.Supplier;
  * A group of connections to one server, which the client opens and closes together.
  *
  * <p>If one connection is lost, the client closes all of them, because the server may have
- * restarted. A late reply on another connection could then acknowledge data that was lost in the restart.
+ * restarted. A late reply on another connection could then acknowledge data that was lost in the
+ * restart.
  *
  * <p>Threading: thread-safe.
  */

@@ -26,7 +26,10 @@ import java.util.Optional;
 final class DiskServerAdminClient implements DiskServerSessionRecovery {
   private static final Duration TERMINATE_TIMEOUT = Duration.ofSeconds(2);
 
-  /** The connect timeout for testing whether the server is reachable. It can be short, because the server has just responded to another node. */
+  /**
+   * The connect timeout for testing whether the server is reachable. It can be short, because the
+   * server has just responded to another node.
+   */
   private static final Duration CONNECT_TIMEOUT = Duration.ofSeconds(1);
 
   /**

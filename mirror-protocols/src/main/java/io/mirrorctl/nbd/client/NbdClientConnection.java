@@ -36,13 +36,14 @@ import java.util.function.Consumer;
  *
  * <p>Termination: a connection ends exactly once, for whatever reason, and notifies its owner. Once
  * the owner is notified, no thread accesses the buffers of the unanswered requests; see {@link
- * #unanswered}.
+ * #unansweredRequests}.
  */
 final class NbdClientConnection implements ReplyReader.Requests {
   private static final int RECEIVE_BYTES = 256 << 10;
 
   /**
-   * The maximum number of consecutive sends on the thread that submits a request. The reader thread sends any remaining data.
+   * The maximum number of consecutive sends on the thread that submits a request. The reader thread
+   * sends any remaining data.
    */
   private static final int MAX_CALLER_ROUNDS = 16;
 
@@ -92,7 +93,10 @@ final class NbdClientConnection implements ReplyReader.Requests {
   /** Whether any data has arrived since the last timeout check. */
   private boolean receivedSinceCheck;
 
-  /** The approximate time at which data last arrived from the server. It is updated only during timeout checks. */
+  /**
+   * The approximate time at which data last arrived from the server. It is updated only during
+   * timeout checks.
+   */
   private long lastReceivedNanos;
 
   /** See {@link #timeLeft}. */
@@ -132,7 +136,7 @@ final class NbdClientConnection implements ReplyReader.Requests {
 
   /**
    * Takes ownership of a request. If the connection ends before it has completed the request,
-   * {@link #unanswered} returns the request.
+   * {@link #unansweredRequests} returns the request.
    *
    * @return false if this connection no longer accepts requests, in which case nothing was done
    */

@@ -122,7 +122,9 @@ public final class NbdDevice
 
   /**
    * Attaches to an array that a node serves. The attachment is exclusive: no other client can
-   * attach to the array with this method. Before it admits the client, the node waits for that client's earlier requests to finish on all nodes. A reconnecting client is refused if another client has attached the array in the meantime.
+   * attach to the array with this method. Before it admits the client, the node waits for that
+   * client's earlier requests to finish on all nodes. A reconnecting client is refused if another
+   * client has attached the array in the meantime.
    *
    * @param client the client's identity, which is the same on all of its connections
    * @param reconnecting whether the client has written data through earlier connections and relies

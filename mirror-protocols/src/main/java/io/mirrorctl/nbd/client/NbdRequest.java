@@ -57,8 +57,8 @@ final class NbdRequest {
   private final Thread caller = Thread.currentThread();
 
   /**
-   * Verifies the node's lease just before the request is sent. The
-   * check is present only if the request is synchronous and its caller needs a lease to write.
+   * Verifies the node's lease just before the request is sent. The check is present only if the
+   * request is synchronous and its caller needs a lease to write.
    */
   private final Optional<LeaseCheckedWrite> leaseCheck = LeaseCheckedWrite.current();
 

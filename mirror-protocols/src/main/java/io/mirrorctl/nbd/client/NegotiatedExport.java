@@ -164,8 +164,9 @@ record NegotiatedExport(
   }
 
   /**
-   * Checks whether an open device can continue with the export that the server now offers. Returns the reason if it cannot, and empty otherwise. The new export must still have every capability that this client relies on.
-   * Additional capabilities are allowed.
+   * Checks whether an open device can continue with the export that the server now offers. Returns
+   * the reason if it cannot, and empty otherwise. The new export must still have every capability
+   * that this client relies on. Additional capabilities are allowed.
    */
   Optional<String> incompatibilityWith(NegotiatedExport current) {
     if (current.sizeBytes != sizeBytes) {

@@ -203,7 +203,8 @@ final class PendingRequestTracker {
   }
 
   /**
-   * Returns the number of unanswered requests, including those whose batch has not been submitted yet.
+   * Returns the number of unanswered requests, including those whose batch has not been submitted
+   * yet.
    */
   int size() {
     lock.lock();

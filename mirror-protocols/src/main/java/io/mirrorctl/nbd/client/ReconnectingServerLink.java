@@ -253,9 +253,9 @@ final class ReconnectingServerLink {
   }
 
   /**
-   * Stops trying to replace the given lost session, fails all current and future requests, and returns true. If the link
-   * has reconnected since, the requests may already have been resent, so this method does nothing
-   * and returns false.
+   * Stops trying to replace the given lost session, fails all current and future requests, and
+   * returns true. If the link has reconnected since, the requests may already have been resent, so
+   * this method does nothing and returns false.
    */
   boolean abandon(LostSession expected) {
     synchronized (this) {
@@ -481,8 +481,8 @@ final class ReconnectingServerLink {
   }
 
   /**
-   * Returns the deadline for reconnecting, after which the waiting requests fail. Returns
-   * {@code withoutLimit} if the link is already failing all new requests.
+   * Returns the deadline for reconnecting, after which the waiting requests fail. Returns {@code
+   * withoutLimit} if the link is already failing all new requests.
    */
   private synchronized Deadline retryDeadline(Deadline withoutLimit) {
     return outage.failure() != null ? withoutLimit : outage.deadline();

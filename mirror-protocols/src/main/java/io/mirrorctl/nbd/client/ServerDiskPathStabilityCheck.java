@@ -23,7 +23,9 @@ final class ServerDiskPathStabilityCheck {
   private Deadline expiry;
 
   /**
-   * If the server does not support this check, this field records the reconnect count at which that was detected. The check is retried after each reconnect, because the server may have been upgraded.
+   * If the server does not support this check, this field records the reconnect count at which that
+   * was detected. The check is retried after each reconnect, because the server may have been
+   * upgraded.
    */
   private long unsupportedAt = -1;
 

@@ -62,7 +62,9 @@ final class ServerOutageState {
   }
 
   /**
-   * Extends the time that requests wait during this outage. The client may detect an outage before the request timeout expires. The extension then gives the server the rest of that timeout to recover.
+   * Extends the time that requests wait during this outage. The client may detect an outage before
+   * the request timeout expires. The extension then gives the server the rest of that timeout to
+   * recover.
    */
   void extend(Duration extraTime) {
     extension = extraTime;

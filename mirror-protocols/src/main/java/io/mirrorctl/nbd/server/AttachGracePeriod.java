@@ -11,8 +11,8 @@ import java.util.concurrent.TimeUnit;
  * The grace period during which an attached array stays reserved for a host that has disconnected.
  * The disconnected host may be failing over to another node. Another host can attach the array once
  * this node has seen the previous host stay disconnected for one minute. The minute restarts
- * whenever the array's attachment record changes. Each node measures
- * the grace period itself, so nodes never need to compare their clocks.
+ * whenever the array's attachment record changes. Each node measures the grace period itself, so
+ * nodes never need to compare their clocks.
  *
  * <p>Time is counted in timer ticks. If this node stalls, the stall counts as at most two ticks,
  * because the host had no chance to reconnect during it.
@@ -33,7 +33,8 @@ final class AttachGracePeriod {
   private ExclusiveClientAttachLock.Claim observedClaim = ExclusiveClientAttachLock.Claim.NONE;
 
   /**
-   * The time left in the grace period, in nanoseconds. It applies to the last host known to have attached the array.
+   * The time left in the grace period, in nanoseconds. It applies to the last host known to have
+   * attached the array.
    */
   @GuardedBy("this")
   private long remainingNanos;

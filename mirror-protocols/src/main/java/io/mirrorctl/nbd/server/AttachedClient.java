@@ -29,7 +29,9 @@ final class AttachedClient {
   private static final long POLL_INTERVAL_NANOS = TimeUnit.MILLISECONDS.toNanos(20);
 
   /**
-   * How long the server keeps checking whether the attached client's host is alive. The check need not run longer, because any client that is waiting to attach will retry and trigger another one.
+   * How long the server keeps checking whether the attached client's host is alive. The check need
+   * not run longer, because any client that is waiting to attach will retry and trigger another
+   * one.
    */
   private static final long PROBE_DURATION_NANOS = TimeUnit.SECONDS.toNanos(10);
 
@@ -135,7 +137,8 @@ final class AttachedClient {
   }
 
   /**
-   * Returns the name of the connected host. The call also starts checking whether that host is alive. If it is dead, its sessions are terminated a few seconds later.
+   * Returns the name of the connected host. The call also starts checking whether that host is
+   * alive. If it is dead, its sessions are terminated a few seconds later.
    */
   synchronized Optional<String> probeConnectedHost(Env env) {
     if (holder == null) {
@@ -163,7 +166,8 @@ final class AttachedClient {
   }
 
   /**
-   * Terminates the sessions of a dead host because another client is waiting. This method detects a dead host much sooner than the normal TCP keepalive does.
+   * Terminates the sessions of a dead host because another client is waiting. This method detects a
+   * dead host much sooner than the normal TCP keepalive does.
    */
   private synchronized void endUnresponsiveSessions(Ticker ticker) {
     probingThreads++;

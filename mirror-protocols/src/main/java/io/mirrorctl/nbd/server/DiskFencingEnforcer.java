@@ -128,10 +128,9 @@ public final class DiskFencingEnforcer {
   }
 
   /**
-   * Registers a client as a cluster node, and fences that node's earlier incarnations. If a
-   * client outside any cluster has the disk open for writing, this method records nothing.
-   * Recording a node would reserve the disk for a cluster while the outside client is still using
-   * it.
+   * Registers a client as a cluster node, and fences that node's earlier incarnations. If a client
+   * outside any cluster has the disk open for writing, this method records nothing. Recording a
+   * node would reserve the disk for a cluster while the outside client is still using it.
    *
    * @throws RefusedException if the node may not use the disk
    * @throws IOException if the change cannot be stored, or requests of an earlier incarnation are
@@ -340,8 +339,8 @@ public final class DiskFencingEnforcer {
   }
 
   /**
-   * Returns true if a new anonymous client and the existing writer are certainly different clients. A
-   * writer that was still active after the anonymous client connected cannot be the same client.
+   * Returns true if a new anonymous client and the existing writer are certainly different clients.
+   * A writer that was still active after the anonymous client connected cannot be the same client.
    * The {@code arrivalNanos} parameter is the time at which the anonymous client connected.
    */
   private static boolean isDifferentClient(

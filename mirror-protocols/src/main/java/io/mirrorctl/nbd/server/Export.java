@@ -22,8 +22,10 @@ import org.jspecify.annotations.Nullable;
  *
  * <p>When a client reconnects, a write from its old connection must not overwrite the data that it
  * writes on the new one. The server therefore admits a new session only after all writes of closed
- * sessions have completed. A session may look open although its client has already disconnected. The server therefore also confirms that each remaining session was still open when the new client connected. If clients identify themselves, the server checks only
- * the sessions of the same client.
+ * sessions have completed. A session may look open although its client has already disconnected.
+ * The server therefore also confirms that each remaining session was still open when the new client
+ * connected. If clients identify themselves, the server checks only the sessions of the same
+ * client.
  *
  * <p>A host or network failure can hide a client's disconnect from the server. After a hidden
  * disconnect, the old session appears idle until the keepalive timeout closes it. If the client
@@ -184,7 +186,9 @@ final class Export {
   }
 
   /**
-   * Returns the reason why a new session cannot start yet, or null if it can. If several clients may have disconnected, their connections are checked concurrently, so the caller waits only once.
+   * Returns the reason why a new session cannot start yet, or null if it can. If several clients
+   * may have disconnected, their connections are checked concurrently, so the caller waits only
+   * once.
    */
   private @Nullable String reasonToWait(NbdTransmissionSession candidate, long arrivalNanos) {
     String reason = null;
@@ -276,7 +280,8 @@ final class Export {
   }
 
   /**
-   * Returns the running sessions whose client may have disconnected. Such a session is either ending or has not been confirmed as open since the given time.
+   * Returns the running sessions whose client may have disconnected. Such a session is either
+   * ending or has not been confirmed as open since the given time.
    */
   private static List<NbdTransmissionSession> possiblyDisconnected(
       List<NbdTransmissionSession> all, long sinceNanos) throws InterruptedException {

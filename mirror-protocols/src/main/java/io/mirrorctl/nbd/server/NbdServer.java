@@ -38,7 +38,8 @@ public final class NbdServer implements Closeable {
   private static final System.Logger LOG = System.getLogger(NbdServer.class.getName());
 
   /**
-   * The number of connections that the server accepts beyond its limit, only to send them an error message. Any further connection is closed without a message.
+   * The number of connections that the server accepts beyond its limit, only to send them an error
+   * message. Any further connection is closed without a message.
    */
   private static final int MAX_CONCURRENT_REFUSALS = 16;
 

@@ -35,9 +35,7 @@ final class RequestReader {
   private final MessageTransferTimeout receiveTimeout;
   private final DiskClientIdentity client;
 
-  /**
-   * Whether {@link #awaitsRemainder} has started the timeout for a partly received request.
-   */
+  /** Whether {@link #awaitsRemainder} has started the timeout for a partly received request. */
   private boolean timerStarted;
 
   /**
@@ -93,7 +91,8 @@ final class RequestReader {
 
   /**
    * Returns whether the buffer holds the beginning of a request and has room for the rest, so that
-   * {@link #tryNext} can read the request later. If the result is true, this method starts a timeout within which the client must send the rest.
+   * {@link #tryNext} can read the request later. If the result is true, this method starts a
+   * timeout within which the client must send the rest.
    */
   boolean awaitsRemainder() {
     int arrived = input.buffered();

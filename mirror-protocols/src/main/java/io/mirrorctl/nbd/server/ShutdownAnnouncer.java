@@ -26,7 +26,8 @@ final class ShutdownAnnouncer {
   private static final Duration LONG_POLL_TIMEOUT = Duration.ofSeconds(2);
 
   /**
-   * How long a client's vote on a shutdown remains valid. Votes expire so that a client whose host has died cannot keep delaying the shutdown.
+   * How long a client's vote on a shutdown remains valid. Votes expire so that a client whose host
+   * has died cannot keep delaying the shutdown.
    */
   private static final Duration VOTE_LIFETIME = LONG_POLL_TIMEOUT.plus(Timeouts.RECONNECT);
 

@@ -17,7 +17,8 @@ final class ZeroRangeScanner {
   private static final int PAGE = 4096;
 
   /**
-   * The minimum size of a hole in the middle of a read reply. Sending a shorter run of zeroes as a hole would cost more in extra reply chunks than it saves in data.
+   * The minimum size of a hole in the middle of a read reply. Sending a shorter run of zeroes as a
+   * hole would cost more in extra reply chunks than it saves in data.
    */
   private static final int MIN_HOLE_BYTES = 16 << 10;
 

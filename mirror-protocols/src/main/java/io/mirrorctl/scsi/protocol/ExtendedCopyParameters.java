@@ -28,9 +28,7 @@ public record ExtendedCopyParameters(
   private static final int UNIT_BYTES = 32;
   private static final int SEGMENT_BYTES = 28;
 
-  /**
-   * The placeholder for a logical unit whose designator has an unsupported type.
-   */
+  /** The placeholder for a logical unit whose designator has an unsupported type. */
   private static final long NO_UNIT = 0;
 
   private static final int LIST_ID_USAGE = 0x18;

@@ -103,7 +103,8 @@ final class CommandQuiesceGate {
 
   /**
    * Waits until no command is running or the drain timeout expires. New commands are admitted
-   * during the wait. Call this method before retrying a {@link #close} that timed out, so that the blocked commands get time to run.
+   * during the wait. Call this method before retrying a {@link #close} that timed out, so that the
+   * blocked commands get time to run.
    */
   void pauseBeforeRetry() throws InterruptedException {
     boolean _ = awaitEmpty();

@@ -30,7 +30,8 @@ public interface LunAdmissionGate {
   boolean isSingleHead();
 
   /**
-   * Returns whether this head's lease is valid. While it is, the other heads cannot treat this head as dead and take over. This method is called for each command.
+   * Returns whether this head's lease is valid. While it is, the other heads cannot treat this head
+   * as dead and take over. This method is called for each command.
    */
   boolean hasLease();
 

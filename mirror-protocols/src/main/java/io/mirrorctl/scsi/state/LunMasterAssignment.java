@@ -5,8 +5,8 @@ import static com.google.common.base.Preconditions.checkArgument;
 import java.util.Optional;
 
 /**
- * The current master and the preferred master of a logical unit, as agreed by all heads.
- * Heads are identified by the tags of their {@code PortGroup}s.
+ * The current master and the preferred master of a logical unit, as agreed by all heads. Heads are
+ * identified by the tags of their {@code PortGroup}s.
  *
  * @param preferred the head that should be the master whenever possible; empty if none was chosen
  * @param master the current master; empty if there is none
@@ -16,7 +16,8 @@ public record LunMasterAssignment(Optional<Integer> preferred, Optional<Master> 
       new LunMasterAssignment(Optional.empty(), Optional.empty());
 
   /**
-   * The head that is the master of a unit. It loses that role when it leaves the cluster, halts or dies.
+   * The head that is the master of a unit. It loses that role when it leaves the cluster, halts or
+   * dies.
    *
    * @param group the tag of the master's port group
    * @param head the master's incarnation, as in {@link NexusSession}

@@ -87,9 +87,9 @@ public record LunRecord(
   }
 
   /**
-   * Returns this record as it should be after a restart, when no other head is serving the unit. The result
-   * has no non-persistent state ({@link VolatileLunState}) and no master, and uses the saved mode
-   * settings.
+   * Returns this record as it should be after a restart, when no other head is serving the unit.
+   * The result has no non-persistent state ({@link VolatileLunState}) and no master, and uses the
+   * saved mode settings.
    */
   public LunRecord afterRestart() {
     return with(VolatileLunState.NONE)

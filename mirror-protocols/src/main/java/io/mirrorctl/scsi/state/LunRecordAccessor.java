@@ -81,7 +81,9 @@ public class LunRecordAccessor implements Closeable {
   }
 
   /**
-   * Opens the state of a logical unit, so that this head starts serving the unit. The first head to serve the unit loads the stored LUN record and discards any leftover non-persistent state. See {@link LunAdmissionGate#start}.
+   * Opens the state of a logical unit, so that this head starts serving the unit. The first head to
+   * serve the unit loads the stored LUN record and discards any leftover non-persistent state. See
+   * {@link LunAdmissionGate#start}.
    */
   public static LunRecordAccessor open(LunRecordReplica replica, LunAdmissionGate gate)
       throws IOException {
@@ -189,8 +191,10 @@ public class LunRecordAccessor implements Closeable {
   }
 
   /**
-   * Changes the LUN record. When this method returns, the new record is durable. On all heads, the commands that started under an older record have also finished their device I/O. The listeners for the change run before any later command is admitted,
-   * so that later commands see their effects.
+   * Changes the LUN record. When this method returns, the new record is durable. On all heads, the
+   * commands that started under an older record have also finished their device I/O. The listeners
+   * for the change run before any later command is admitted, so that later commands see their
+   * effects.
    *
    * @param transition computes the next version from the current record; nothing else runs during
    *     the computation. If the result equals the current record, nothing changes, unless the

@@ -8,8 +8,9 @@ import io.mirrorctl.scsi.state.LunRecord.Cause;
  * A check that limits the size of a LUN record if the underlying store accepts only short texts.
  * Initiators can enlarge the record without bound by registering keys or by preventing medium
  * removal. When the record is nearly full, the check refuses new registrations and new requests to
- * prevent medium removal. The remaining space is kept for items that occur only once, such as the reservation. As a result, the record always has room to reserve, release or sanitize the unit, or to
- * change its master.
+ * prevent medium removal. The remaining space is kept for items that occur only once, such as the
+ * reservation. As a result, the record always has room to reserve, release or sanitize the unit, or
+ * to change its master.
  */
 public final class LunRecordSizeLimit {
   /**

@@ -22,8 +22,9 @@ import java.util.zip.CRC32C;
  * implementation under test.
  *
  * <p>A block's checksum is valid if three conditions hold. First, all in-sync members have the
- * checksum flag in their superblocks. Second, the block's chunk is clean and its checksum page is up to date, according to every bitmap slot on every member. Third, the newest valid copy of the checksum page
- * contains the checksum.
+ * checksum flag in their superblocks. Second, the block's chunk is clean and its checksum page is
+ * up to date, according to every bitmap slot on every member. Third, the newest valid copy of the
+ * checksum page contains the checksum.
  *
  * <p>The oracle caches disk contents until {@link #invalidate} reports a change.
  *

@@ -30,7 +30,8 @@ public final class SectorOracle {
 
   /**
    * One flag for each sector, which is 1 if a node died while writing that sector; see {@link
-   * #torn}. The interrupted write may still be lost, even after a read has returned its data.
+   * #onTornWrite}. The interrupted write may still be lost, even after a read has returned its
+   * data.
    */
   private final AtomicIntegerArray torn;
 
@@ -228,8 +229,8 @@ public final class SectorOracle {
   }
 
   /**
-   * Checks that each sector of an in-sync member holds its last acknowledged write or a newer one. The
-   * given data starts at sector {@code first}.
+   * Checks that each sector of an in-sync member holds its last acknowledged write or a newer one.
+   * The given data starts at sector {@code first}.
    */
   public void checkMember(int first, byte[] data) {
     for (int i = 0; i < data.length / SECTOR; i++) {

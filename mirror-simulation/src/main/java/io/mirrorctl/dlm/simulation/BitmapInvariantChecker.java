@@ -53,8 +53,8 @@ final class BitmapInvariantChecker {
   private final Map<SimulatedSharedDisk, Long> inSyncSinceEvents = new HashMap<>();
 
   /**
-   * The disks that have been removed, according to a newer superblock on another member. A removed disk keeps
-   * its last superblock, and another disk may have reused its device number.
+   * The disks that have been removed, according to a newer superblock on another member. A removed
+   * disk keeps its last superblock, and another disk may have reused its device number.
    */
   private final Set<SimulatedSharedDisk> removed = new HashSet<>();
 
@@ -106,7 +106,8 @@ final class BitmapInvariantChecker {
   }
 
   /**
-   * Returns whether a superblock write merely updates the metadata of a returning disk. The new superblock must have the same event count and roles as that of an in-sync member.
+   * Returns whether a superblock write merely updates the metadata of a returning disk. The new
+   * superblock must have the same event count and roles as that of an in-sync member.
    */
   private boolean isCatchingUp(SimulatedSharedDisk disk, Superblock after) {
     return !isInSync(after)
@@ -163,8 +164,8 @@ final class BitmapInvariantChecker {
   }
 
   /**
-   * Returns a predicate that tests whether this superblock excludes a disk from the array.
-   * Earlier requests to an excluded disk may still be in flight.
+   * Returns a predicate that tests whether this superblock excludes a disk from the array. Earlier
+   * requests to an excluded disk may still be in flight.
    */
   private Predicate<SimulatedSharedDisk> excludedBy(Superblock written) {
     return disk ->
@@ -187,7 +188,9 @@ final class BitmapInvariantChecker {
   }
 
   /**
-   * Checks that members with the same event count record the same roles (I5). After an interrupted removal, a superblock may mark a disk as leaving although the disk is still in the array. The check tolerates this.
+   * Checks that members with the same event count record the same roles (I5). After an interrupted
+   * removal, a superblock may mark a disk as leaving although the disk is still in the array. The
+   * check tolerates this.
    */
   private void checkRoles() {
     Map<Long, SimulatedSharedDisk> byEvents = new HashMap<>();
@@ -351,7 +354,8 @@ final class BitmapInvariantChecker {
   }
 
   /**
-   * Returns the members that are in sync according to their own superblock and have the highest event count.
+   * Returns the members that are in sync according to their own superblock and have the highest
+   * event count.
    */
   List<SimulatedSharedDisk> inSync() {
     long newest =

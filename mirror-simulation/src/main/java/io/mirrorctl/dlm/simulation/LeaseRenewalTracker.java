@@ -43,8 +43,9 @@ final class LeaseRenewalTracker {
   }
 
   /**
-   * Returns whether the session's lease has certainly expired, given its length and the maximum clock drift. If the result is true, the lease has expired according to every correct
-   * clock, even if the node still considers it valid.
+   * Returns whether the session's lease has certainly expired, given its length and the maximum
+   * clock drift. If the result is true, the lease has expired according to every correct clock,
+   * even if the node still considers it valid.
    */
   boolean hasExpired(long session, Duration length) {
     return isRenewalOlderThan(session, length.plus(length.dividedBy(DRIFT_DIVISOR)));

@@ -63,7 +63,8 @@ final class SectorLinearizabilityChecker {
   private List<Version> versions = new ArrayList<>();
 
   /**
-   * The versions that have been overwritten by a read-modify-write request since the last power cut.
+   * The versions that have been overwritten by a read-modify-write request since the last power
+   * cut.
    */
   private final Set<Integer> replaced = new HashSet<>();
 

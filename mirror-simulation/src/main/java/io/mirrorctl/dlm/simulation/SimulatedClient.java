@@ -20,9 +20,10 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutionException;
 
 /**
- * A simulated client that accesses the array through any node, and follows the rules for sharing a disk. Sectors are assigned to the clients round-robin, and each client writes only its own. If a node does not complete a write,
- * the client retries the write through another node. The retry waits until all parts of the first
- * attempt have ended.
+ * A simulated client that accesses the array through any node, and follows the rules for sharing a
+ * disk. Sectors are assigned to the clients round-robin, and each client writes only its own. If a
+ * node does not complete a write, the client retries the write through another node. The retry
+ * waits until all parts of the first attempt have ended.
  */
 final class SimulatedClient {
   private static final int SECTOR = 512;
@@ -107,7 +108,9 @@ final class SimulatedClient {
         awaitServingNodes(), Comparator.comparingLong(SimulatedHost.Incarnation::startedAt));
   }
 
-  /** Returns the node to which this client is assigned, waiting until that node serves the array. */
+  /**
+   * Returns the node to which this client is assigned, waiting until that node serves the array.
+   */
   private SimulatedHost.Incarnation homeNode() throws InterruptedException {
     SimulatedHost host = cluster.hosts().get(number % cluster.hosts().size());
     while (host.array().isEmpty()) {

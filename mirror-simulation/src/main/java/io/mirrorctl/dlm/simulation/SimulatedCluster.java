@@ -39,7 +39,10 @@ final class SimulatedCluster {
    */
   static final int REGION_SECTORS = 96;
 
-  /** The first sector of the region that clients access initially. The region spans a boundary at which reads switch from one member to another. */
+  /**
+   * The first sector of the region that clients access initially. The region spans a boundary at
+   * which reads switch from one member to another.
+   */
   private static final int INITIAL_REGION_START = 2048 / CLIENTS * CLIENTS - REGION_SECTORS / 2;
 
   private static final long DISK_BYTES = (2 << 20) + (64 << 10);

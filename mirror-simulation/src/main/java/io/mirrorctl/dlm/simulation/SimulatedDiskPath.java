@@ -38,7 +38,8 @@ final class SimulatedDiskPath implements VolatileCacheDevice {
   private boolean closed;
 
   /**
-   * Whether the node has so far only read the disk to examine it, for example to check that a new disk is unused.
+   * Whether the node has so far only read the disk to examine it, for example to check that a new
+   * disk is unused.
    */
   private boolean isOnlyProbed;
 
@@ -112,7 +113,8 @@ final class SimulatedDiskPath implements VolatileCacheDevice {
   }
 
   /**
-   * Returns a path to a disk that an operator is adding. Until the node first writes to the disk, reads on this path do not count as access to client data.
+   * Returns a path to a disk that an operator is adding. Until the node first writes to the disk,
+   * reads on this path do not count as access to client data.
    */
   static SimulatedDiskPath forNewDisk(SimulatedSharedDisk disk, NodeIncarnation incarnation) {
     var path = new SimulatedDiskPath(disk, incarnation, false);

@@ -78,7 +78,8 @@ final class SimulatedHost {
   private boolean earlierRelease;
 
   /**
-   * Whether the next attempt to start the array allows a degraded start. Even with all disks available, a node may refuse a normal start and advise a degraded one. The simulated operator
+   * Whether the next attempt to start the array allows a degraded start. Even with all disks
+   * available, a node may refuse a normal start and advise a degraded one. The simulated operator
    * follows that advice by setting this flag.
    */
   private boolean allowDegradedStart;
@@ -247,7 +248,9 @@ final class SimulatedHost {
   }
 
   /**
-   * Checks that a hung disk never causes one node to time out waiting for another. Such a timeout is acceptable if all disks hang. Only profiles with {@link SimulatedFaultType#SILENT_DISK} are checked; in others, several disks at once may take seconds for a write.
+   * Checks that a hung disk never causes one node to time out waiting for another. Such a timeout
+   * is acceptable if all disks hang. Only profiles with {@link SimulatedFaultType#SILENT_DISK} are
+   * checked; in others, several disks at once may take seconds for a write.
    */
   private void checkNoPeerTimeout(String reason) {
     if (cluster.profile().faults().contains(SimulatedFaultType.SILENT_DISK)
@@ -301,7 +304,8 @@ final class SimulatedHost {
 
   /**
    * Checks that writes of different nodes do not overlap. With overlapping writes, each disk could
-   * end up with a different write, or with parts of both. The check ignores a write that has timed out, because its node marks the disk as failed before acknowledging that write.
+   * end up with a different write, or with parts of both. The check ignores a write that has timed
+   * out, because its node marks the disk as failed before acknowledging that write.
    */
   private void checkNoOverlappingWrite(DataRequest next, Incarnation writer) {
     killed.removeIf(one -> one.dataRequests.isEmpty());
@@ -637,7 +641,8 @@ final class SimulatedHost {
     /**
      * Returns whether a request is a probe: a read that looks for another array's superblock or for
      * a redo area's label. A node sends these probes before it joins the array or re-adds a disk.
-     * Other nodes are allowed to change the array's members during a probe. That is harmless, because the node acts on the result only after such changes have been blocked.
+     * Other nodes are allowed to change the array's members during a probe. That is harmless,
+     * because the node acts on the result only after such changes have been blocked.
      */
     private boolean isProbe(String operation, SimulatedSharedDisk disk, long offset, long length) {
       return (array.isEmpty() || !cluster.bitmapChecker().isInSync(disk))

@@ -129,7 +129,8 @@ final class SimulatedRequestBatcher {
   }
 
   /**
-   * Checks that a client receives the result of a request only while its node has a lease. Without a lease, the node must hold the result back until it has one again.
+   * Checks that a client receives the result of a request only while its node has a lease. Without
+   * a lease, the node must hold the result back until it has one again.
    */
   private void checkLeaseHeld(Transfer.Outcome outcome) {
     if (outcome.equals(Transfer.Outcome.DONE)

@@ -23,9 +23,9 @@ final class SimulatedSharedDisk {
   private static final long MIN_LATENCY_NANOS = 50_000;
 
   /**
-   * Controls the frequency and size of latency spikes. On average, one request in
-   * {@code OUTLIER_FACTOR} has its delay multiplied by this factor. The spikes let requests
-   * overtake each other.
+   * Controls the frequency and size of latency spikes. On average, one request in {@code
+   * OUTLIER_FACTOR} has its delay multiplied by this factor. The spikes let requests overtake each
+   * other.
    */
   private static final int OUTLIER_FACTOR = 12;
 

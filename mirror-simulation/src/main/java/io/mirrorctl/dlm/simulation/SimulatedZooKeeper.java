@@ -69,9 +69,7 @@ public final class SimulatedZooKeeper {
     return this;
   }
 
-  /**
-   * Returns how many nanoseconds a session survives after its heartbeats stop.
-   */
+  /** Returns how many nanoseconds a session survives after its heartbeats stop. */
   long expiryDelay(long timeout) {
     if (waitsFullTimeout) {
       return simulation.randomBetween(timeout, timeout * 11 / 10);

@@ -629,7 +629,8 @@ final class SimulationFaultInjector {
   }
 
   /**
-   * Re-adds flapping disks, as an operator would. The nodes are expected to re-add all other disks automatically.
+   * Re-adds flapping disks, as an operator would. The nodes are expected to re-add all other disks
+   * automatically.
    */
   private void reAddFlapping(ClusterArray array) throws IOException {
     for (ReAddStatus disk : array.array().reAdd().status()) {

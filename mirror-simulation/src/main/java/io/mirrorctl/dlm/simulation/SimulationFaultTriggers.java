@@ -32,9 +32,7 @@ final class SimulationFaultTriggers {
       return this == REQUEST || this == WRITE || this == RENEWAL;
     }
 
-    /**
-     * Returns whether this action is {@code awaited} or a special case of it.
-     */
+    /** Returns whether this action is {@code awaited} or a special case of it. */
     private boolean matches(TriggerPoint awaited) {
       return this == awaited
           || (awaited == REQUEST && this != RENEWAL)

@@ -24,7 +24,8 @@ final class SwappedDiskFault {
   private static final Duration OUTAGE = Duration.ofMillis(300);
 
   /**
-   * How long it takes for a write to show in the members' trace counters, which reveal a disk that has been rolled back.
+   * How long it takes for a write to show in the members' trace counters, which reveal a disk that
+   * has been rolled back.
    */
   private static final Duration TRACE_UPDATE_DELAY = Duration.ofSeconds(4);
 

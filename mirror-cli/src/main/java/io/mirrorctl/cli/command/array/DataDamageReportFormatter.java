@@ -148,7 +148,8 @@ final class DataDamageReportFormatter {
   }
 
   /**
-   * Returns whether the report justifies exit status 1. Uncertainty about which copy of a sector is correct does not count as a fault.
+   * Returns whether the report justifies exit status 1. Uncertainty about which copy of a sector is
+   * correct does not count as a fault.
    */
   static boolean hasFaults(DamageReport recorded) {
     return recorded.entries().stream().anyMatch(entry -> entry.kind() != Kind.UNCERTAIN);

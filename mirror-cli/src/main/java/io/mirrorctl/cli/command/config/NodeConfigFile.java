@@ -199,7 +199,8 @@ public record NodeConfigFile(
   /**
    * Returns a warning for each given array whose entry has no {@code coherent} key. The {@code
    * --coherent} option does not apply to arrays in the configuration file, although a user may
-   * expect it to. Earlier releases ignore the option for those arrays. If this release applied it, old and new nodes could disagree on a setting that must match across the cluster.
+   * expect it to. Earlier releases ignore the option for those arrays. If this release applied it,
+   * old and new nodes could disagree on a setting that must match across the cluster.
    */
   public List<String> coherentKeyWarnings(List<WantedArray> arrays) {
     return arrays.stream()

@@ -117,7 +117,8 @@ public final class TargetConfigParser {
   }
 
   /**
-   * Converts a LUN or initiator entry into the request that the equivalent {@code target} command would send.
+   * Converts a LUN or initiator entry into the request that the equivalent {@code target} command
+   * would send.
    *
    * @param parameterKey the key whose value becomes the command's second parameter, after the
    *     target name. If the item is a scalar, the item itself becomes the second parameter.

@@ -56,7 +56,8 @@ record DifferingRange(SectorRange sectors, ImmutableIntArray groups) {
   }
 
   /**
-   * Returns whether the other range directly follows this one and has the same groups of identical members.
+   * Returns whether the other range directly follows this one and has the same groups of identical
+   * members.
    */
   boolean isContinuedBy(DifferingRange other) {
     return sectors.end() == other.sectors.start() && groups.equals(other.groups);

@@ -19,8 +19,9 @@ import java.util.concurrent.Executor;
 import java.util.function.LongConsumer;
 
 /**
- * A byte-by-byte comparison of the members' data areas. All members are read concurrently, with several requests of read-ahead. A range is skipped if all members report it as
- * zeroes. An unreadable sector is reported, and the comparison continues.
+ * A byte-by-byte comparison of the members' data areas. All members are read concurrently, with
+ * several requests of read-ahead. A range is skipped if all members report it as zeroes. An
+ * unreadable sector is reported, and the comparison continues.
  */
 final class DiskComparison {
   private static final int SECTOR = SectorRange.SECTOR_BYTES;

@@ -161,7 +161,8 @@ public final class ServeDiskCommand extends Subcommand {
   }
 
   /**
-   * Returns the state file of a block device. The file is named after the path that the operator typed. That path may stay valid across a reboot even if the kernel's device name changes.
+   * Returns the state file of a block device. The file is named after the path that the operator
+   * typed. That path may stay valid across a reboot even if the kernel's device name changes.
    */
   static Path stateFile(Path diskPath, Path fences) throws CommandException {
     Path path = realPath(diskPath);

@@ -117,7 +117,8 @@ final class EventHookRunner implements AutoCloseable {
   }
 
   /**
-   * Signals that this thread has stopped running commands. Only an abnormal stop marks the runner as idle here. After a normal stop, another thread may already have taken over.
+   * Signals that this thread has stopped running commands. Only an abnormal stop marks the runner
+   * as idle here. After a normal stop, another thread may already have taken over.
    */
   private void signalIdle(boolean aborted) {
     lock.lock();

@@ -238,7 +238,8 @@ public final class MonitorCommand extends NodeSubcommand {
    */
   static final class ReportedProblems {
     /**
-     * The events that clear an array's list of reported problems. If a problem recurs afterwards, it is reported again.
+     * The events that clear an array's list of reported problems. If a problem recurs afterwards,
+     * it is reported again.
      */
     private static final Set<String> RESET_EVENTS =
         Set.of("member-in-sync", "member-removed", "array-stopped");
@@ -248,8 +249,8 @@ public final class MonitorCommand extends NodeSubcommand {
     private record ProblemKey(String event, String array, String disk, String node, String code) {}
 
     /**
-     * Returns the problem code if the event's name starts with {@code problem-}, and an empty string otherwise. The code is at the start of the
-     * event's message.
+     * Returns the problem code if the event's name starts with {@code problem-}, and an empty
+     * string otherwise. The code is at the start of the event's message.
      */
     private static String code(NodeEvent event) {
       return event.event().startsWith("problem-") ? event.message().split(" ", 2)[0] : "";

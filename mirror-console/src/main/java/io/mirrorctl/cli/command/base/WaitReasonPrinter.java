@@ -14,8 +14,9 @@ import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.TimeUnit;
 
 /**
- * A monitor that shows the user why a command is waiting on a node. It prints the reason after two seconds, and again whenever it changes. The caller must close the monitor when the
- * node has responded.
+ * A monitor that shows the user why a command is waiting on a node. It prints the reason after two
+ * seconds, and again whenever it changes. The caller must close the monitor when the node has
+ * responded.
  */
 public final class WaitReasonPrinter implements AutoCloseable {
   private static final int POLL_INTERVAL_SECONDS = 2;
@@ -36,8 +37,8 @@ public final class WaitReasonPrinter implements AutoCloseable {
   }
 
   /**
-   * Starts monitoring the wait. The reason is shown only to a user at a terminal, because scripts may
-   * read standard error.
+   * Starts monitoring the wait. The reason is shown only to a user at a terminal, because scripts
+   * may read standard error.
    */
   public static WaitReasonPrinter start(Console console, NodeClient node) {
     var printer = new WaitReasonPrinter(console, node);

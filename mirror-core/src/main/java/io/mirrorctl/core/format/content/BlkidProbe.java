@@ -13,8 +13,9 @@ import java.util.Optional;
  */
 final class BlkidProbe {
   /**
-   * The signature types for which libblkid's result is ignored, because its checks are less strict than mirrorctl's. For these types, libblkid may report an empty partition table or
-   * a coincidental match.
+   * The signature types for which libblkid's result is ignored, because its checks are less strict
+   * than mirrorctl's. For these types, libblkid may report an empty partition table or a
+   * coincidental match.
    */
   private static final ImmutableSet<String> UNRELIABLE_TYPES =
       ImmutableSet.of("dos partition table", "atari partition table");
@@ -93,7 +94,8 @@ final class BlkidProbe {
   }
 
   /**
-   * Searches the unused areas of a member disk for a signature that may have been written after the superblock.
+   * Searches the unused areas of a member disk for a signature that may have been written after the
+   * superblock.
    */
   static Optional<String> findOnMember(UnusedMemberRanges free, AlignedReader reader)
       throws IOException {

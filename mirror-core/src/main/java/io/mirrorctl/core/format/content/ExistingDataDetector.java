@@ -92,7 +92,8 @@ public final class ExistingDataDetector {
   /**
    * Returns whether the disk has leftover member metadata but no superblock. A disk is left in this
    * state if the superblock was deliberately zeroed, or if the disk was being prepared as a member.
-   * This method looks for a bitmap directly after the superblock's usual location. Not every array has a bitmap, so it also looks for an empty bad-block log.
+   * This method looks for a bitmap directly after the superblock's usual location. Not every array
+   * has a bitmap, so it also looks for an empty bad-block log.
    */
   private static boolean wasMember(AlignedReader reader) throws IOException {
     long start = Superblock.SUPER_OFFSET * SectorRange.SECTOR_BYTES;

@@ -33,7 +33,10 @@ final class PartitionTables {
 
   private PartitionTables() {}
 
-  /** Describes the disk's partition table. An MBR without partitions is ignored, but a GPT is always reported. */
+  /**
+   * Describes the disk's partition table. An MBR without partitions is ignored, but a GPT is always
+   * reported.
+   */
   static Optional<String> find(AlignedReader reader) throws IOException {
     long bytes = reader.deviceSectors() * SectorRange.SECTOR_BYTES;
     for (int block : LOGICAL_BLOCK_SIZES) {
@@ -46,7 +49,8 @@ final class PartitionTables {
 
   /**
    * Describes the device's partition table, if that table may be newer than the md superblock
-   * (version 1.2). Writing the superblock damages an existing GPT, so an intact GPT must have been created later. The age of an MBR is inferred from the contents of its partitions.
+   * (version 1.2). Writing the superblock damages an existing GPT, so an intact GPT must have been
+   * created later. The age of an MBR is inferred from the contents of its partitions.
    */
   static Optional<String> findOnMember(AlignedReader reader, Superblock member) throws IOException {
     if (isIntactGpt(reader)) {

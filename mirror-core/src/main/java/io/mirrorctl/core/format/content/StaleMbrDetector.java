@@ -13,23 +13,26 @@ import java.util.List;
 
 /**
  * A detector of obsolete MBRs, which are left over from before a disk joined the array. The
- * detector examines the contents at the start of each partition. An MBR is obsolete only if it is certain that no partition has been used since the disk joined the array. A partition counts as
+ * detector examines the contents at the start of each partition. An MBR is obsolete only if it is
+ * certain that no partition has been used since the disk joined the array. A partition counts as
  * unused if it has no recognized contents. A partition also counts as unused if its file system is
- * older than the array or was created inside the array. Recognized contents without a timestamp are assumed to be newer than the array. Timestamps are not trusted if they show that a clock was set incorrectly. {@link
- * ForeignPartitionDataDetector} evaluates unrecognized data.
+ * older than the array or was created inside the array. Recognized contents without a timestamp are
+ * assumed to be newer than the array. Timestamps are not trusted if they show that a clock was set
+ * incorrectly. {@link ForeignPartitionDataDetector} evaluates unrecognized data.
  *
  * <p>A partition often covers exactly the same sectors as the array's data. A file system in those
  * sectors could then belong to either the partition or the array. The detector attributes the file
  * system to the array in only two cases.
  *
  * <ul>
- *   <li>The array was updated after the file system was created, so the disk was still a member at that time.
+ *   <li>The array was updated after the file system was created, so the disk was still a member at
+ *       that time.
  *   <li>The file system is too large for the partition.
  * </ul>
  *
- * <p>If Linux created the array, a leftover partition usually begins well before the array's data. A partition is
- * unused if it is blank up to the start of the array's data. Anything that the partition contains
- * beyond that point belongs to the array.
+ * <p>If Linux created the array, a leftover partition usually begins well before the array's data.
+ * A partition is unused if it is blank up to the start of the array's data. Anything that the
+ * partition contains beyond that point belongs to the array.
  */
 final class StaleMbrDetector {
   /** The earliest plausible time. Clocks that were never set start at 1970, 1980 or 2000. */
@@ -127,11 +130,11 @@ final class StaleMbrDetector {
   }
 
   /**
-   * Returns whether the file system is known to have been mounted only from the array, never directly from the partition. If the file
-   * system was written after the array's last update, either the array crashed or someone mounted
-   * the partition directly to rescue data. The file system's "mounted" flag distinguishes a crash
-   * from a rescue. A crash leaves the flag set, whereas unmounting the partition after a rescue
-   * clears it.
+   * Returns whether the file system is known to have been mounted only from the array, never
+   * directly from the partition. If the file system was written after the array's last update,
+   * either the array crashed or someone mounted the partition directly to rescue data. The file
+   * system's "mounted" flag distinguishes a crash from a rescue. A crash leaves the flag set,
+   * whereas unmounting the partition after a rescue clears it.
    */
   private boolean belongsToArray(ExtTimestamps found) {
     boolean stopped = member.isClean() && !member.has(SuperblockFeature.CLUSTERED);

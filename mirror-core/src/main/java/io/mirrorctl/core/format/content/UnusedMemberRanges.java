@@ -19,8 +19,8 @@ import java.util.ArrayList;
 import java.util.List;
 
 /**
- * The areas near the start and end of a member disk that hold neither md metadata nor array data. If other
- * software has reused the disk, its signature is in these ranges.
+ * The areas near the start and end of a member disk that hold neither md metadata nor array data.
+ * If other software has reused the disk, its signature is in these ranges.
  *
  * @param ranges the ranges in their order on the disk
  */

@@ -28,8 +28,8 @@ final class VolumeManagerLabels {
 
   /**
    * Returns the time of the last write to a ZFS pool member, in seconds since 1970. The time is
-   * read from the labels at the start of the device. Returns 0 if the labels contain no timestamp, or empty
-   * if there are no labels.
+   * read from the labels at the start of the device. Returns 0 if the labels contain no timestamp,
+   * or empty if there are no labels.
    *
    * @param searchRanges the ranges in which labels are considered
    */
@@ -54,7 +54,8 @@ final class VolumeManagerLabels {
 
   /**
    * Returns whether an LVM volume group's metadata overlaps the given range. The location of the
-   * metadata is read from the LVM label in the given sector. Pass a range that is known to hold non-LVM data. An overlap then means that the metadata has been overwritten.
+   * metadata is read from the LVM label in the given sector. Pass a range that is known to hold
+   * non-LVM data. An overlap then means that the metadata has been overwritten.
    */
   static boolean lvmMetadataOverlaps(AlignedReader reader, long sector, SectorRange range)
       throws IOException {

@@ -69,7 +69,8 @@ public final class ArrayAutoAssembler {
       new ConcurrentSkipListMap<>();
 
   /**
-   * The arrays that were recorded for automatic start. The node starts them as if its configuration listed them.
+   * The arrays that were recorded for automatic start. The node starts them as if its configuration
+   * listed them.
    */
   private final Map<String, WantedArray> adopted = new ConcurrentSkipListMap<>();
 
@@ -155,7 +156,8 @@ public final class ArrayAutoAssembler {
   }
 
   /**
-   * Adjusts the options of the given arrays for an automatic start. During the node's first 30 s, a writable array requires all its disks.
+   * Adjusts the options of the given arrays for an automatic start. During the node's first 30 s, a
+   * writable array requires all its disks.
    */
   private List<WantedArray> applyGracePeriod(List<WantedArray> wanted) {
     return isInGracePeriod()
@@ -243,7 +245,8 @@ public final class ArrayAutoAssembler {
   }
 
   /**
-   * Scans the disks and assembles the configured arrays. If none is configured, it assembles the arrays that it finds.
+   * Scans the disks and assembles the configured arrays. If none is configured, it assembles the
+   * arrays that it finds.
    */
   public DiskScanResult scan() throws IOException, InterruptedException {
     if (!catalog.scanner().hasPatterns() && config.arrays().isEmpty()) {
@@ -379,7 +382,8 @@ public final class ArrayAutoAssembler {
   }
 
   /**
-   * Returns the arrays that should be running but are not. Those awaiting reassembly come first, followed by those that have never started.
+   * Returns the arrays that should be running but are not. Those awaiting reassembly come first,
+   * followed by those that have never started.
    */
   public List<NotRunningArray> notRunningArrays() {
     return Stream.concat(

@@ -270,9 +270,7 @@ public final class ArrayStarter {
     return Optional.ofNullable(open.get(name));
   }
 
-  /**
-   * Returns a detector for array name conflicts between nodes, or empty on a standalone node.
-   */
+  /** Returns a detector for array name conflicts between nodes, or empty on a standalone node. */
   Optional<ArrayNameConflictDetector> newNameConflictDetector(
       Supplier<Collection<RunningArray>> arrays) {
     return membership.map(cluster -> new ArrayNameConflictDetector(cluster, arrays, env));

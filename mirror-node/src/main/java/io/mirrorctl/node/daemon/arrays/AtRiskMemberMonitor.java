@@ -23,8 +23,9 @@ import java.util.function.Function;
 import java.util.stream.Stream;
 
 /**
- * Detects members that still work but would be lost at a restart, such as a file that was deleted while open. The monitor reports members at risk but never marks them as failed, because they may hold
- * the only copy of the data.
+ * Detects members that still work but would be lost at a restart, such as a file that was deleted
+ * while open. The monitor reports members at risk but never marks them as failed, because they may
+ * hold the only copy of the data.
  *
  * <p>Threading: any thread. No method waits for a disk.
  */

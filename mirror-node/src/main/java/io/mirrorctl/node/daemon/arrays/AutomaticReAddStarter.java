@@ -27,7 +27,8 @@ import java.util.stream.Stream;
  */
 public final class AutomaticReAddStarter {
   /**
-   * The minimum interval between searches for a disk. A search reads every configured disk, so it runs less often than the check of the disk's last known address.
+   * The minimum interval between searches for a disk. A search reads every configured disk, so it
+   * runs less often than the check of the disk's last known address.
    */
   private static final long SEARCH_INTERVAL_MILLIS = 30_000;
 
@@ -90,7 +91,8 @@ public final class AutomaticReAddStarter {
     }
 
     /**
-     * Looks for a disk that the operator deliberately left out when starting the array. A disk that was requested but unavailable at that time does not count.
+     * Looks for a disk that the operator deliberately left out when starting the array. A disk that
+     * was requested but unavailable at that time does not count.
      */
     @Override
     public Optional<DiskId> findExcluded(DiskId disk) {

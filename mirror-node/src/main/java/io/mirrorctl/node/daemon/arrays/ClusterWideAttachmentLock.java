@@ -33,7 +33,8 @@ import java.util.function.Function;
  * lock in exclusive (EX) mode. EX mode is granted only when the previous client's node has released
  * the lock or can no longer write. The lock's value block records the last client: its ID (16
  * bytes), its name, and the sequence number of its claim on the array (8 bytes). If a node dies
- * while holding the lock in PW mode, the lockspace marks the value block as invalid. This class ignores that mark, because the block still contains the last value that the dead node wrote.
+ * while holding the lock in PW mode, the lockspace marks the value block as invalid. This class
+ * ignores that mark, because the block still contains the last value that the dead node wrote.
  */
 final class ClusterWideAttachmentLock implements ExclusiveClientAttachLock {
   private static final int NAME_BYTES = ValueBlock.BYTES - 3 * Long.BYTES;

@@ -44,7 +44,9 @@ public final class DegradedStartPolicy {
 
   /**
    * Returns whether it is time to start the array without its missing disks. Called after an array
-   * has failed to start. This method also publishes this node's record of the in-sync disks to the cluster. The degraded start itself repeats the safety check under the array's {@code token} lock.
+   * has failed to start. This method also publishes this node's record of the in-sync disks to the
+   * cluster. The degraded start itself repeats the safety check under the array's {@code token}
+   * lock.
    *
    * @param sinceMillis when the node began to wait for the array
    * @throws IOException if the start is due but cannot be proven safe; the message gives the reason

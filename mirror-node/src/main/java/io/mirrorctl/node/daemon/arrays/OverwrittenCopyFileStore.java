@@ -18,9 +18,10 @@ import java.util.Set;
 import java.util.stream.Stream;
 
 /**
- * An archive of the data that is overwritten during the recovery of an array. When members differ, the data to be overwritten is saved first, unless it is proven to be wrong. Each file is named {@code
- * FIRST-LAST.DEVICE_UUID} after its sector range and its member disk. The files contain client
- * data, so only the user that runs the node can access the directory.
+ * An archive of the data that is overwritten during the recovery of an array. When members differ,
+ * the data to be overwritten is saved first, unless it is proven to be wrong. Each file is named
+ * {@code FIRST-LAST.DEVICE_UUID} after its sector range and its member disk. The files contain
+ * client data, so only the user that runs the node can access the directory.
  *
  * <p>When the archive is full, it deletes its oldest files, but never those saved since the array
  * was last assembled. The archive saves only a limited amount of data each time the array is

@@ -29,7 +29,8 @@ import java.util.function.Supplier;
  * Finds this node's path to a disk that another node is adding to an array. The other node
  * announces the disk first. The locator tries three places: the location that the operator
  * specified, the name that the other node uses for the disk, and this node's scan paths. A disk is
- * identified by its device UUID. The other node repeats its announcement for as long as it tries to add the disk. Once the announcements stop, the locator forgets the disk.
+ * identified by its device UUID. The other node repeats its announcement for as long as it tries to
+ * add the disk. Once the announcements stop, the locator forgets the disk.
  *
  * <p>Threading: thread-safe.
  */

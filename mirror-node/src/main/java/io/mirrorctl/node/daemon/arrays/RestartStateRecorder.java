@@ -42,7 +42,9 @@ public final class RestartStateRecorder {
   /** The most recent warning for each array that has disks not covered by the configuration. */
   private final Map<String, String> reportedGaps = new ConcurrentHashMap<>();
 
-  /** Tracks pending file writes. Each write is a party of the phaser, and so is the recorder itself. */
+  /**
+   * Tracks pending file writes. Each write is a party of the phaser, and so is the recorder itself.
+   */
   private final Phaser pendingWrites = new Phaser(1);
 
   public RestartStateRecorder(
@@ -99,7 +101,8 @@ public final class RestartStateRecorder {
 
   /**
    * Returns the lock that lets only one host attach an array. The lock remembers which host last
-   * attached the array, even across a restart of the node. For a shared array, the cluster remembers the host instead, so this method invalidates the node's local record.
+   * attached the array, even across a restart of the node. For a shared array, the cluster
+   * remembers the host instead, so this method invalidates the node's local record.
    */
   public ExclusiveClientAttachLock attachLock(RunningArray array) {
     if (array.shared().isPresent()) {

@@ -20,8 +20,8 @@ import java.util.Set;
  * offline. The device serves clients that keep running while the array is stopped.
  *
  * <p>Failure: requests fail if the array is offline. If the array stopped with unflushed writes,
- * those writes may not be on stable storage. In that case, the first {@link
- * #flush} on the restarted array fails with {@link IoFailure#VOLATILE_LOSS}.
+ * those writes may not be on stable storage. In that case, the first {@link #flush} on the
+ * restarted array fails with {@link IoFailure#VOLATILE_LOSS}.
  */
 public abstract class RestartTolerantArrayDevice implements BlockDevice {
   private final UnflushedWriteTracker<RunningArray> unflushed =
@@ -108,7 +108,8 @@ public abstract class RestartTolerantArrayDevice implements BlockDevice {
   }
 
   /**
-   * A {@link SharedRanges} that delegates to the running array. When another node executes a write on this node's behalf, the write is recorded here as unflushed.
+   * A {@link SharedRanges} that delegates to the running array. When another node executes a write
+   * on this node's behalf, the write is recorded here as unflushed.
    */
   private final class Ranges implements SharedRanges {
     private final RunningArray array;

@@ -121,7 +121,8 @@ public final class RunningArray {
   }
 
   /**
-   * Returns whether the given disk was considered when the array was assembled, because the request listed it or the disk scan covered it.
+   * Returns whether the given disk was considered when the array was assembled, because the request
+   * listed it or the disk scan covered it.
    */
   boolean wasAssemblyCandidate(String disk, MemberDiskScanner scanner) {
     return DiskSearchPatterns.isAmong(disk, request.disks())
@@ -190,9 +191,7 @@ public final class RunningArray {
     return mirror.array().status();
   }
 
-  /**
-   * Returns the interface for changing the array's members, member count and size.
-   */
+  /** Returns the interface for changing the array's members, member count and size. */
   public Members members() {
     return mirror.array().members();
   }

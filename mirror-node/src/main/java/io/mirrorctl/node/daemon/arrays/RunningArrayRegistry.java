@@ -169,7 +169,8 @@ public final class RunningArrayRegistry implements ClusterMembership.MembershipL
   }
 
   /**
-   * Updates the estimated age of the in-flight requests of every array and disk, so that slow requests can be detected.
+   * Updates the estimated age of the in-flight requests of every array and disk, so that slow
+   * requests can be detected.
    */
   public void advanceInFlightGenerations() {
     running.values().forEach(array -> array.clientDevice().inFlight().advanceGeneration());
@@ -252,7 +253,9 @@ public final class RunningArrayRegistry implements ClusterMembership.MembershipL
     }
   }
 
-  /** Records an operator's stop command for an array that was still waiting to start on this node. */
+  /**
+   * Records an operator's stop command for an array that was still waiting to start on this node.
+   */
   void recordOperatorStop(UUID uuid) {
     starter.degradedStartPolicy().onStoppedByOperator(uuid, false);
   }
@@ -349,7 +352,9 @@ public final class RunningArrayRegistry implements ClusterMembership.MembershipL
   }
 
   /**
-   * Loads the record of damaged sectors if the array's checksums are off. Writes must still remove sectors from that record. Otherwise, overwritten sectors would be listed as damaged when checksums are turned on again.
+   * Loads the record of damaged sectors if the array's checksums are off. Writes must still remove
+   * sectors from that record. Otherwise, overwritten sectors would be listed as damaged when
+   * checksums are turned on again.
    */
   private static void loadDamage(RunningArray array) {
     if (array.mirror().checksums().status().isEmpty()) {
@@ -609,7 +614,8 @@ public final class RunningArrayRegistry implements ClusterMembership.MembershipL
   }
 
   /**
-   * Stops one of several arrays. Returns {@code firstFailure} if it is set, and otherwise the failure of this stop, or null on success.
+   * Stops one of several arrays. Returns {@code firstFailure} if it is set, and otherwise the
+   * failure of this stop, or null on success.
    */
   private static IOException stopCollectingFailure(RunningArray array, IOException firstFailure) {
     try {

@@ -25,7 +25,8 @@ import java.util.concurrent.Future;
 import java.util.concurrent.TimeUnit;
 
 /**
- * Finds the node that occupies each bitmap slot of an array. It also finds any resync, rebuild or check that is running on another node.
+ * Finds the node that occupies each bitmap slot of an array. It also finds any resync, rebuild or
+ * check that is running on another node.
  *
  * @param self the name of this node
  */

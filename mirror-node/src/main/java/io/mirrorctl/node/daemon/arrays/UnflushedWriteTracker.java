@@ -20,7 +20,8 @@ final class UnflushedWriteTracker<T> {
   private long reportedLosses;
 
   /**
-   * The device whose count of write losses was read most recently, or null if there is none. The count is stored in {@link #sampledLosses}.
+   * The device whose count of write losses was read most recently, or null if there is none. The
+   * count is stored in {@link #sampledLosses}.
    */
   private T sampledDevice;
 

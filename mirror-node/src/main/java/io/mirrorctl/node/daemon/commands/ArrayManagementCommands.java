@@ -157,7 +157,10 @@ final class ArrayManagementCommands {
         + (recomputesChecksums ? ", and its checksums would be computed again" : "");
   }
 
-  /** Refuses to shrink the array if that would cut off a recognized file system or partition, even with {@code --force}. */
+  /**
+   * Refuses to shrink the array if that would cut off a recognized file system or partition, even
+   * with {@code --force}.
+   */
   private void checkContentsFit(RunningArray array, long sectors) throws IOException {
     if (sectors >= array.status().sizeSectors()) {
       return;
@@ -322,7 +325,10 @@ final class ArrayManagementCommands {
     void accept(BlockDevice disk) throws IOException;
   }
 
-  /** A callback that hands a disk to a clustered array. It takes ownership of the disk unless it throws an exception. */
+  /**
+   * A callback that hands a disk to a clustered array. It takes ownership of the disk unless it
+   * throws an exception.
+   */
   private interface SharedDiskConsumer {
     void accept(ClusterArray array, BlockDevice disk) throws IOException;
   }

@@ -19,7 +19,8 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * Describes what a command would do, without making the change. If a change would be refused, the dry run throws the same exception as the real command.
+ * Describes what a command would do, without making the change. If a change would be refused, the
+ * dry run throws the same exception as the real command.
  *
  * <p>Threading: may be called from any thread; the methods open and read disks.
  */

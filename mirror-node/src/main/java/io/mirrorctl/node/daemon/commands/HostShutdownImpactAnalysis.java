@@ -13,8 +13,9 @@ import java.util.function.Predicate;
 /**
  * An analysis of which disks and servers would remain if this host stopped.
  *
- * <p>A server counts as local if it uses one of this host's addresses. A container or
- * address translation can make a local server look remote. So if no server looks local, the analysis assumes the worst case: losing the host that runs the largest number of working servers.
+ * <p>A server counts as local if it uses one of this host's addresses. A container or address
+ * translation can make a local server look remote. So if no server looks local, the analysis
+ * assumes the worst case: losing the host that runs the largest number of working servers.
  *
  * @param isLocal whether a host name or address belongs to this host
  */

@@ -268,7 +268,8 @@ public final class NodeRequestDispatcher {
   }
 
   /**
-   * Returns the node incarnations that the cluster has yet to declare dead. Each map value describes what must happen first.
+   * Returns the node incarnations that the cluster has yet to declare dead. Each map value
+   * describes what must happen first.
    */
   private Map<Long, String> pendingDeaths() throws IOException {
     Map<Long, String> pending = new HashMap<>();

@@ -34,8 +34,8 @@ final class OkToStopCheck {
   private final Env env;
 
   /**
-   * The probes in flight, by disk. Concurrent checks share one probe per disk, so that a hung disk occupies only one
-   * thread.
+   * The probes in flight, by disk. Concurrent checks share one probe per disk, so that a hung disk
+   * occupies only one thread.
    */
   private final Map<String, CompletableFuture<Boolean>> probes = new ConcurrentHashMap<>();
 

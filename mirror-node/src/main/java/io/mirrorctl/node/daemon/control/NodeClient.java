@@ -124,7 +124,8 @@ public final class NodeClient {
   }
 
   /**
-   * Throws an exception if the control socket does not exist. This lets a command fail before it encodes the request, a step that takes a third of the command's run time.
+   * Throws an exception if the control socket does not exist. This lets a command fail before it
+   * encodes the request, a step that takes a third of the command's run time.
    */
   private void checkExists() throws CommandException {
     ControlSocketFile.checkLength(socket);

@@ -150,8 +150,9 @@ public final class AssemblyDiskSelector {
   }
 
   /**
-   * Detects whether the disks of the requested array have been renamed. It looks up the array that last ran on this node under the requested name. That array must have used one of the disk names in the request. If that array's
-   * disks now have other names, the result is the array's UUID.
+   * Detects whether the disks of the requested array have been renamed. It looks up the array that
+   * last ran on this node under the requested name. That array must have used one of the disk names
+   * in the request. If that array's disks now have other names, the result is the array's UUID.
    */
   private Optional<UUID> findMovedArray() throws ArrayException {
     Optional<LastKnownDisks.ArrayDisks> last =
@@ -213,7 +214,8 @@ public final class AssemblyDiskSelector {
   }
 
   /**
-   * Checks whether the array on the given disk may run under the requested name. Returns the reason if it may not, and otherwise empty.
+   * Checks whether the array on the given disk may run under the requested name. Returns the reason
+   * if it may not, and otherwise empty.
    */
   private Optional<String> nameConflict(FoundMember candidate) {
     boolean isNewName = survey.startup().of(name).isEmpty() && survey.last(name).isEmpty();
@@ -254,12 +256,12 @@ public final class AssemblyDiskSelector {
   }
 
   /**
-   * Refuses the start if the requested name belongs to another array on the disks that this node can see. If
-   * two arrays compete for one name, their disk names have probably been swapped. The start is
-   * still allowed if the operator has deliberately put this array in the other array's place. This
-   * method assumes that the operator did so if two conditions hold. First, the node has a record of
-   * an array with the requested name. Second, the node has never run this array under the name in
-   * its superblocks.
+   * Refuses the start if the requested name belongs to another array on the disks that this node
+   * can see. If two arrays compete for one name, their disk names have probably been swapped. The
+   * start is still allowed if the operator has deliberately put this array in the other array's
+   * place. This method assumes that the operator did so if two conditions hold. First, the node has
+   * a record of an array with the requested name. Second, the node has never run this array under
+   * the name in its superblocks.
    */
   private void refuseIfRequestedNameExists(FoundMember candidate) throws ArrayException {
     if (survey.last(name).isPresent()
@@ -396,7 +398,8 @@ public final class AssemblyDiskSelector {
   }
 
   /**
-   * Returns the additional members that the request did not name. The search starts from the named members, and follows the references in each superblock to other known disks. A disk with a
+   * Returns the additional members that the request did not name. The search starts from the named
+   * members, and follows the references in each superblock to other known disks. A disk with a
    * kernel-assigned name needs extra evidence of membership, because the name may refer to a
    * different disk after a reboot. If the node already knows the array, the search extends to all
    * disks of the host.
@@ -439,8 +442,9 @@ public final class AssemblyDiskSelector {
   /**
    * Refuses to start the array if all selected disks had been marked as failed on this node. A
    * failed disk's own superblock does not show the failure, because nothing is written to a failed
-   * disk. Such a disk is still up to date if only this node lost it, and other nodes kept the array running on it alone. In that case, its superblock shows it as the only member and
-   * lists no other disk as missing.
+   * disk. Such a disk is still up to date if only this node lost it, and other nodes kept the array
+   * running on it alone. In that case, its superblock shows it as the only member and lists no
+   * other disk as missing.
    */
   private void refuseFailedMembers(UUID array) throws ArrayException {
     Optional<LastKnownDisks.ArrayDisks> last =

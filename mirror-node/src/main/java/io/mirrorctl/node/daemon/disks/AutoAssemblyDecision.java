@@ -134,7 +134,8 @@ public record AutoAssemblyDecision(String name, Optional<UUID> uuid, Verdict ver
   }
 
   /**
-   * Rejects this array if another array has the same name. Neither array is assembled, because the choice would depend on the arbitrary order of the scan.
+   * Rejects this array if another array has the same name. Neither array is assembled, because the
+   * choice would depend on the arbitrary order of the scan.
    */
   private AutoAssemblyDecision rejectIfNameIsAmbiguous(
       List<AutoAssemblyDecision> all, Map<String, UUID> running) {

@@ -17,7 +17,8 @@ import java.util.function.Supplier;
 import java.util.stream.Stream;
 
 /**
- * Tells a node where to search for the disks of its arrays, and which disks they used before. The catalog never writes.
+ * Tells a node where to search for the disks of its arrays, and which disks they used before. The
+ * catalog never writes.
  *
  * <p>Threading: any thread. Blocks as {@link MemberDiskScanner} does.
  *
@@ -76,7 +77,8 @@ public record DiskCatalog(
   /**
    * The probe results from which the disks for one assemble request are selected. The disks named
    * in the request are read immediately. Other sets of disks are read only when the selection first
-   * needs them, and at most once. An array that has all its disks therefore does not wait for an unresponsive disk of another array.
+   * needs them, and at most once. An array that has all its disks therefore does not wait for an
+   * unresponsive disk of another array.
    */
   final class Survey {
     private final List<String> names;
@@ -119,7 +121,8 @@ public record DiskCatalog(
 
     /**
      * Returns the reasons why the array's candidate disks cannot be used. This method first checks
-     * the disks that the array had when it last ran on this node. If that yields no reason, it checks the disks that the node is configured to scan.
+     * the disks that the array had when it last ran on this node. If that yields no reason, it
+     * checks the disks that the node is configured to scan.
      */
     List<String> exclusionReasons(UUID array) {
       List<String> reasons =

@@ -128,8 +128,9 @@ public final class MemberDiskScanner {
     }
 
     /**
-     * Returns whether this disk has missed writes that the other disk has received. It compares only the write counters (traces) in the bitmap slots. Event counts are not compared, because a crash can leave an up-to-date disk without
-     * the latest superblock update.
+     * Returns whether this disk has missed writes that the other disk has received. It compares
+     * only the write counters (traces) in the bitmap slots. Event counts are not compared, because
+     * a crash can leave an up-to-date disk without the latest superblock update.
      */
     boolean lacksWritesOf(FoundMember other) {
       return IntStream.range(0, Math.min(traces.size(), other.traces.size()))
@@ -266,7 +267,10 @@ public final class MemberDiskScanner {
     remembered = List.copyOf(disks);
   }
 
-  /** Returns whether the scanner has any locations to search, from the configuration or from {@link #setRememberedDisks}. */
+  /**
+   * Returns whether the scanner has any locations to search, from the configuration or from {@link
+   * #setRememberedDisks}.
+   */
   public boolean hasPatterns() {
     return !patterns.isEmpty() || !remembered.isEmpty();
   }

@@ -265,9 +265,10 @@ record ScannedDiskSet(ImmutableList<FoundMember> list) {
 
   /**
    * Returns members of the array that the request did not name, for example because a reboot
-   * renamed the block devices. No operator has confirmed these disks, so each needs evidence that it is the original and not a clone. A clone that was mistaken for the member
-   * would be overwritten, or served as if it were up to date. Clones go undetected if all original
-   * disks are missing and each has a clone on this host.
+   * renamed the block devices. No operator has confirmed these disks, so each needs evidence that
+   * it is the original and not a clone. A clone that was mistaken for the member would be
+   * overwritten, or served as if it were up to date. Clones go undetected if all original disks are
+   * missing and each has a clone on this host.
    *
    * @param host the array's disks among the block devices of the host
    * @param recordedDisks see {@link #originals}
@@ -290,7 +291,9 @@ record ScannedDiskSet(ImmutableList<FoundMember> list) {
   }
 
   /**
-   * Returns whether the scan found more local disks than the array had when it last ran. If so, the extra disk presumably belongs to a disk server on this host that has not started yet. If the node opened that disk directly, the disk server could no longer open it.
+   * Returns whether the scan found more local disks than the array had when it last ran. If so, the
+   * extra disk presumably belongs to a disk server on this host that has not started yet. If the
+   * node opened that disk directly, the disk server could no longer open it.
    */
   private boolean includesServedDisk(List<String> recordedDisks) {
     long served = recordedDisks.stream().filter(NbdUri::hasNbdScheme).count();

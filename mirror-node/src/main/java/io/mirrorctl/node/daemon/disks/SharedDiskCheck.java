@@ -17,7 +17,8 @@ public final class SharedDiskCheck {
   private SharedDiskCheck() {}
 
   /**
-   * Returns whether all nodes see the same data on the disk. For an NBD disk, the server must guarantee this, or the operator must declare it in the URL.
+   * Returns whether all nodes see the same data on the disk. For an NBD disk, the server must
+   * guarantee this, or the operator must declare it in the URL.
    */
   public static boolean isConsistent(BlockDevice disk) {
     return !NbdUri.hasNbdScheme(disk.name())

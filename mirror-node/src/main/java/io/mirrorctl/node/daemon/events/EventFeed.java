@@ -27,8 +27,8 @@ public final class EventFeed implements AutoCloseable {
   private static final System.Logger LOG = System.getLogger(EventFeed.class.getName());
 
   /**
-   * The name of the logger that records when incidents begin, change and end. The INFO lines of this
-   * logger are shown by default.
+   * The name of the logger that records when incidents begin, change and end. The INFO lines of
+   * this logger are shown by default.
    */
   public static final String INCIDENT_LOG = "io.mirrorctl.incidents";
 

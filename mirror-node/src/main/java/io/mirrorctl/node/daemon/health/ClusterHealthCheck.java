@@ -21,7 +21,10 @@ import java.util.stream.Stream;
 record ClusterHealthCheck(
     String self, ClusterSnapshot cluster, List<OfflineNode> offlineNodes, boolean hasSharedArrays) {
   /**
-   * Adds the nodes that are being removed from the cluster to the new snapshot. A dead node leaves the node list when the membership change starts, but is recorded as lost only when the change ends. In between, it would be missing from reports. While the change pauses I/O, this method therefore carries over the unresponsive nodes from the previous snapshot.
+   * Adds the nodes that are being removed from the cluster to the new snapshot. A dead node leaves
+   * the node list when the membership change starts, but is recorded as lost only when the change
+   * ends. In between, it would be missing from reports. While the change pauses I/O, this method
+   * therefore carries over the unresponsive nodes from the previous snapshot.
    */
   static ClusterSnapshot withDepartingPeers(ClusterSnapshot now, Optional<ClusterSnapshot> before) {
     if (now.hold().filter(hold -> hold.cause() == HoldCause.REGROUP).isEmpty()) {

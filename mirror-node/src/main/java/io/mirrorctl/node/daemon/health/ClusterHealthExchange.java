@@ -28,9 +28,10 @@ import tools.jackson.core.JacksonException;
 import tools.jackson.databind.json.JsonMapper;
 
 /**
- * Exchanges health reports between the nodes of a cluster. Each node keeps its own problems in an ephemeral
- * ZooKeeper entry (docs/reference/formats.md). Entries are written and read only after a change, so
- * a quiet cluster sends no requests. The entries are informational: no decision depends on them.
+ * Exchanges health reports between the nodes of a cluster. Each node keeps its own problems in an
+ * ephemeral ZooKeeper entry (docs/reference/formats.md). Entries are written and read only after a
+ * change, so a quiet cluster sends no requests. The entries are informational: no decision depends
+ * on them.
  *
  * <p>Threading: one thread at a time. {@link #exchange} blocks while ZooKeeper does not respond.
  */

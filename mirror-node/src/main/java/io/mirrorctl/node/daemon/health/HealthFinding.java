@@ -11,7 +11,8 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * A condition that a health check currently observes. {@link HealthProblemTracker} follows findings over time and reports them as problems. A finding is modified only by the check that created it.
+ * A condition that a health check currently observes. {@link HealthProblemTracker} follows findings
+ * over time and reports them as problems. A finding is modified only by the check that created it.
  */
 final class HealthFinding {
   /** The key by which a problem is recognized from one health check to the next. */

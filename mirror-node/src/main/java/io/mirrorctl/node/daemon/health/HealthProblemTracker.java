@@ -21,8 +21,9 @@ import java.util.function.Supplier;
 import org.jspecify.annotations.Nullable;
 
 /**
- * Tracks each problem from its start to its end. It records start times, and raises an alarm if planned work, such as a reboot, takes too long. It also logs the start and end of each problem, and publishes both as
- * events.
+ * Tracks each problem from its start to its end. It records start times, and raises an alarm if
+ * planned work, such as a reboot, takes too long. It also logs the start and end of each problem,
+ * and publishes both as events.
  *
  * <p>Threading: any thread. Writing to the log can block, so {@link #flushAnnouncements} logs
  * without holding the lock.

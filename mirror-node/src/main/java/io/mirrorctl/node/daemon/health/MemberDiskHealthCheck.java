@@ -34,7 +34,8 @@ final class MemberDiskHealthCheck {
   private final Map<UUID, ErrorCount> errors = new HashMap<>();
 
   /**
-   * The result of inspecting one disk. The inspection runs in the background, because its system calls can block.
+   * The result of inspecting one disk. The inspection runs in the background, because its system
+   * calls can block.
    */
   private record Inspection(Optional<String> fault, HostResourceStatus host) {}
 
@@ -97,8 +98,8 @@ final class MemberDiskHealthCheck {
   }
 
   /**
-   * Starts a background inspection of each open disk of the array, if one is due. Faulty disks are included, because a full
-   * file system may be the reason for their failure.
+   * Starts a background inspection of each open disk of the array, if one is due. Faulty disks are
+   * included, because a full file system may be the reason for their failure.
    */
   private void refreshProbes(ArrayStatus status) {
     List<MeteredDisk> disks =

@@ -45,7 +45,9 @@ public final class NodeHealthMonitor implements AutoCloseable {
 
   private static final Duration INTERVAL = Duration.ofSeconds(1);
 
-  /** How long a health query waits for another thread to supply a snapshot of its in-memory state. */
+  /**
+   * How long a health query waits for another thread to supply a snapshot of its in-memory state.
+   */
   private static final Duration SNAPSHOT_TIMEOUT = Duration.ofMillis(100);
 
   private final String name;

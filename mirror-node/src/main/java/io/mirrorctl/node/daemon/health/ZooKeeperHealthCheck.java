@@ -51,7 +51,8 @@ final class ZooKeeperHealthCheck {
   }
 
   /**
-   * Returns the finding for a ZooKeeper server that is down. The server may only be rebooting, so the outage always counts as planned work and raises no alarm at first.
+   * Returns the finding for a ZooKeeper server that is down. The server may only be rebooting, so
+   * the outage always counts as planned work and raises no alarm at first.
    */
   private static HealthFinding down(String server) {
     return new HealthFinding(

@@ -27,7 +27,8 @@ import java.util.TreeMap;
 
 /**
  * A directory of the NBD addresses and disk servers of a cluster's nodes. Each node publishes its
- * own record when it starts. The record remains while the node is down, so a host always learns the addresses of all nodes when it attaches an array.
+ * own record when it starts. The record remains while the node is down, so a host always learns the
+ * addresses of all nodes when it attaches an array.
  */
 public final class NodeAddressRegistry {
   private static final System.Logger LOG = System.getLogger(NodeAddressRegistry.class.getName());
@@ -85,7 +86,8 @@ public final class NodeAddressRegistry {
   }
 
   /**
-   * Converts a listening address to one that other hosts can connect to. Returns empty if the address is valid only on this host, such as a loopback address.
+   * Converts a listening address to one that other hosts can connect to. Returns empty if the
+   * address is valid only on this host, such as a loopback address.
    */
   static Optional<Endpoint> advertisedAddress(Endpoint address) {
     if (!(address instanceof Endpoint.Tcp(String host, int port)) || host.equals("localhost")) {

@@ -184,7 +184,8 @@ public final class RememberedArrays implements Closeable {
   }
 
   /**
-   * Stops an array on this node and records that it must no longer start automatically. The other nodes then stop it too.
+   * Stops an array on this node and records that it must no longer start automatically. The other
+   * nodes then stop it too.
    */
   public void forget(String name) throws IOException, InterruptedException {
     lock.lockInterruptibly();

@@ -38,11 +38,12 @@ import java.util.function.Consumer;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The component that serves the cluster's iSCSI targets on this node. A multi-head target has a multipath mode, and the nodes serve it jointly. A failover target has none, and one node serves it while the others stand by. The node that
- * serves the failover targets holds the cluster lock named {@code head}. Another node acquires the
- * {@code head} lock when this node has released it or can no longer write. This node counts as
- * unable to write once it is out of the cluster and its lease has expired. If fencing is required,
- * this node must also have been fenced.
+ * The component that serves the cluster's iSCSI targets on this node. A multi-head target has a
+ * multipath mode, and the nodes serve it jointly. A failover target has none, and one node serves
+ * it while the others stand by. The node that serves the failover targets holds the cluster lock
+ * named {@code head}. Another node acquires the {@code head} lock when this node has released it or
+ * can no longer write. This node counts as unable to write once it is out of the cluster and its
+ * lease has expired. If fencing is required, this node must also have been fenced.
  *
  * <p>Threading: each incarnation of the node has one thread for each kind of target.
  */
@@ -379,9 +380,9 @@ final class ClusterIscsiTargetService implements ClusterMembership.MembershipLis
     }
 
     /**
-     * Returns whether this node is guaranteed to still hold the {@code head}
-     * lock. The result is true while this node's lease is valid according to its own clocks. The
-     * caller must have acquired the {@code head} lock.
+     * Returns whether this node is guaranteed to still hold the {@code head} lock. The result is
+     * true while this node's lease is valid according to its own clocks. The caller must have
+     * acquired the {@code head} lock.
      */
     private boolean isHead() {
       return node.remainingLease().isPositive();

@@ -31,7 +31,8 @@ final class IscsiHeadEventReporter {
   private final Map<String, String> masters = new HashMap<>();
 
   /**
-   * The peer that was reported as unreachable over the interlink. Empty if no outage was reported, or if it has ended.
+   * The peer that was reported as unreachable over the interlink. Empty if no outage was reported,
+   * or if it has ended.
    */
   private Optional<String> reportedDown = Optional.empty();
 

@@ -55,8 +55,9 @@ final class NodeLunArrayProvider implements LunArrayProvider {
   }
 
   /**
-   * Updates the LUN label of a newly assembled array, so that the label stays valid even if this node crashes. An array may have a label even if this node does not serve
-   * it as a LUN. The label is needed if the array is later mapped with {@code target map}.
+   * Updates the LUN label of a newly assembled array, so that the label stays valid even if this
+   * node crashes. An array may have a label even if this node does not serve it as a LUN. The label
+   * is needed if the array is later mapped with {@code target map}.
    */
   private static void maintainLabel(RunningArray array) {
     try {
@@ -215,7 +216,8 @@ final class NodeLunArrayProvider implements LunArrayProvider {
   }
 
   /**
-   * The LUN labels of the arrays that this node uses. Each label is stored in a metadata area on the array's disks.
+   * The LUN labels of the arrays that this node uses. Each label is stored in a metadata area on
+   * the array's disks.
    */
   private record DiskLabels(
       String node, RunningArrayRegistry arrays, Optional<ClusterMembership> membership)

@@ -78,7 +78,8 @@ public final class InFlightRequests {
   }
 
   /**
-   * Returns the number of in-flight requests in a generation. The count of completed requests is read before the count of started ones, so a race can only make the result too high.
+   * Returns the number of in-flight requests in a generation. The count of completed requests is
+   * read before the count of started ones, so a race can only make the result too high.
    */
   private long count(int generation) {
     long completedCount = completed[generation].sum();

@@ -13,9 +13,9 @@ import java.util.Optional;
 import java.util.concurrent.ConcurrentHashMap;
 
 /**
- * Remembers why a device's requests failed, until there is evidence that the device
- * works again. A period without errors is not sufficient evidence, because a client that has
- * received an error often stops sending requests.
+ * Remembers why a device's requests failed, until there is evidence that the device works again. A
+ * period without errors is not sufficient evidence, because a client that has received an error
+ * often stops sending requests.
  *
  * <p>Threading: any thread. Successful requests do not touch this class.
  */
@@ -23,7 +23,8 @@ public final class RequestFailureTracker {
   private static final Duration QUIET_PERIOD = Duration.ofSeconds(10);
 
   /**
-   * The latest failure of each kind of request (read, write or flush). The key is that kind's latency histogram, whose count shows whether a request has succeeded since.
+   * The latest failure of each kind of request (read, write or flush). The key is that kind's
+   * latency histogram, whose count shows whether a request has succeeded since.
    */
   private final Map<LatencyHistogram, LastFailure> latest = new ConcurrentHashMap<>();
 

@@ -96,7 +96,9 @@ public final class NbdFrontEnd implements ProtocolFrontEnd {
     return servers.stream().flatMap(server -> server.addresses().stream()).toList();
   }
 
-  /** Returns the {@link #addresses}, or the address of the {@link LocalNbdSocket} if there are none. */
+  /**
+   * Returns the {@link #addresses}, or the address of the {@link LocalNbdSocket} if there are none.
+   */
   public List<Endpoint> attachAddresses() {
     return servers.isEmpty() ? localSocket.addresses() : addresses();
   }

@@ -20,8 +20,11 @@ import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.IntFunction;
 
 /**
- * The cluster lock that prevents NBD clients and iSCSI initiators from both writing to the same array.
- * The lock is named {@code users} in the array's lockspace. A node holds it in concurrent write (CW) mode if its NBD clients may write. It uses protected read (PR) mode if it knows that the array is a LUN. The two modes are incompatible. An idle node keeps CW until another node requests PR, so its clients can reconnect without a lock request.
+ * The cluster lock that prevents NBD clients and iSCSI initiators from both writing to the same
+ * array. The lock is named {@code users} in the array's lockspace. A node holds it in concurrent
+ * write (CW) mode if its NBD clients may write. It uses protected read (PR) mode if it knows that
+ * the array is a LUN. The two modes are incompatible. An idle node keeps CW until another node
+ * requests PR, so its clients can reconnect without a lock request.
  *
  * <p>Threading: safe to call from any thread. Only {@link #acquire}, {@link #awaitReserved} and
  * {@link #release} block.

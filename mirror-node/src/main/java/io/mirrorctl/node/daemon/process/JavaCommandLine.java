@@ -8,7 +8,8 @@ import java.util.Map;
 import java.util.regex.Pattern;
 
 /**
- * Builds the command line for another {@code mirrorctl} process. That process uses the same Java runtime and class path as this one.
+ * Builds the command line for another {@code mirrorctl} process. That process uses the same Java
+ * runtime and class path as this one.
  */
 public final class JavaCommandLine {
   /** The garbage collector option for processes with a small heap. */

@@ -36,8 +36,8 @@ public final class SystemdNotifier {
   private static final int MAX_NAME_BYTES = 107;
 
   /**
-   * The message that gives this process 150 seconds to stop, counted from when systemd receives it. Repeated
-   * extensions do not add up.
+   * The message that gives this process 150 seconds to stop, counted from when systemd receives it.
+   * Repeated extensions do not add up.
    */
   private static final String EXTEND_TIMEOUT =
       "EXTEND_TIMEOUT_USEC=" + TimeUnit.SECONDS.toMicros(150);

@@ -108,7 +108,8 @@ final class HttpConnection {
   /**
    * Returns whether the server is waiting for the client. The server waits when the request is
    * incomplete or the client is not reading the response. The server also waits when a client, such
-   * as a streaming client, stays connected after the response. If a busy server has not yet read a request that has arrived, the result is false.
+   * as a streaming client, stays connected after the response. If a busy server has not yet read a
+   * request that has arrived, the result is false.
    */
   boolean isWaitingForClient() {
     if (streaming) {

@@ -55,7 +55,8 @@ public final class HttpEndpoint implements Closeable {
       Response.text(404, "the available paths are /metrics, /health and /ready");
 
   /**
-   * The minimum age at which a connection may be closed to make room for another. The request of a younger connection may still be in transit.
+   * The minimum age at which a connection may be closed to make room for another. The request of a
+   * younger connection may still be in transit.
    */
   private static final long EVICTION_GRACE_MILLIS = 100;
 

@@ -132,7 +132,10 @@ final class StatusPageFeed {
       }
     }
 
-    /** Hashes the contents of an HTML element for the content security policy. The tag must occur only once in the page. */
+    /**
+     * Hashes the contents of an HTML element for the content security policy. The tag must occur
+     * only once in the page.
+     */
     private static String hash(String html, String tag) {
       String begin = "<" + tag + ">";
       String inside =

@@ -15,7 +15,8 @@ import java.util.Set;
 import java.util.function.Predicate;
 
 /**
- * Explains what the blocked operations of one array are waiting for; see {@link WaitChainBuilder}. Each instance is used once.
+ * Explains what the blocked operations of one array are waiting for; see {@link WaitChainBuilder}.
+ * Each instance is used once.
  */
 final class ArrayWaitChainBuilder {
   private static final String TOKEN = "token";
@@ -274,7 +275,8 @@ final class ArrayWaitChainBuilder {
 
   /**
    * Returns whether a lock entry shows a node that is actually blocked. To receive broadcasts, each
-   * node normally keeps a request queued on its own acknowledgment lock. Such a request delays no work, so it is ignored.
+   * node normally keeps a request queued on its own acknowledgment lock. Such a request delays no
+   * work, so it is ignored.
    */
   private static boolean isBlocked(ArrayLockReport.Entry lock) {
     return lock.place().isPresent() && !lock.resource().equals(ackLockName(lock.slot()));

@@ -11,7 +11,8 @@ import java.util.Map;
 import java.util.Optional;
 
 /**
- * A snapshot of a node's state, used to explain why operations are blocked. Times are in milliseconds.
+ * A snapshot of a node's state, used to explain why operations are blocked. Times are in
+ * milliseconds.
  *
  * @param self the name of the node
  * @param cluster the state of the cluster, or empty if the node is standalone or its membership

@@ -7,8 +7,8 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * Explains the waits that affect the whole node, and therefore all its arrays; see
- * {@link WaitChainBuilder}.
+ * Explains the waits that affect the whole node, and therefore all its arrays; see {@link
+ * WaitChainBuilder}.
  */
 record NodeWaitChainBuilder(BlockedIoStateSnapshot snapshot) {
   String self() {
@@ -115,8 +115,7 @@ record NodeWaitChainBuilder(BlockedIoStateSnapshot snapshot) {
   }
 
   /**
-   * Returns a report entry for each node that is presumed down but has not been declared dead
-   * yet.
+   * Returns a report entry for each node that is presumed down but has not been declared dead yet.
    */
   private static List<BlockedOperation> pendingTakeover(ClusterSnapshot cluster) {
     return cluster.peers().stream().flatMap(peer -> pendingTakeover(peer).stream()).toList();

@@ -60,7 +60,10 @@ public final class AssembledArrayState {
 
   private final boolean bitmapLost;
 
-  /** Whether the bitmap on disk is in Linux md's lockless format. Such a bitmap is replaced by an ordinary internal one. */
+  /**
+   * Whether the bitmap on disk is in Linux md's lockless format. Such a bitmap is replaced by an
+   * ordinary internal one.
+   */
   private final boolean wasLockless;
 
   private AssembledArrayState(
@@ -369,8 +372,8 @@ public final class AssembledArrayState {
   }
 
   /**
-   * Returns a chunk size that makes a new bitmap fit into the space of the old one. A bitmap
-   * that exists only in memory uses this chunk size too.
+   * Returns a chunk size that makes a new bitmap fit into the space of the old one. A bitmap that
+   * exists only in memory uses this chunk size too.
    */
   private static long chunkThatFits(AssemblyPlan plan) {
     Superblock freshest = plan.freshest();
@@ -438,7 +441,8 @@ public final class AssembledArrayState {
   }
 
   /**
-   * Returns the largest sector size to expect from current or future members, in bytes. The result is at least 512. A request smaller than this size needs a read-modify-write.
+   * Returns the largest sector size to expect from current or future members, in bytes. The result
+   * is at least 512. A request smaller than this size needs a read-modify-write.
    */
   public int maxSectorBytes() {
     return maxSectorBytes(plan);

@@ -118,7 +118,8 @@ public record AssemblyPlan(
 
   /**
    * Returns a copy of this plan with the given disk states and notices. If no disk would remain in
-   * sync, this method returns the plan unchanged. Such a result is implausible, and would leave no disk to rebuild from.
+   * sync, this method returns the plan unchanged. Such a result is implausible, and would leave no
+   * disk to rebuild from.
    */
   AssemblyPlan with(List<Placement> next, List<String> newNotices) {
     return next.stream().anyMatch(Placement::isInSync)

@@ -129,7 +129,9 @@ final class CandidateDisks {
   }
 
   /**
-   * Schedules a rebuild of each disk that has a partition with data that no other member has. Only a forced assembly accepts such a disk. Nothing is scheduled if no in-sync member would remain as the source. No node may write to the array during this call.
+   * Schedules a rebuild of each disk that has a partition with data that no other member has. Only
+   * a forced assembly accepts such a disk. Nothing is scheduled if no in-sync member would remain
+   * as the source. No node may write to the array during this call.
    */
   static AssemblyPlan rebuildReusedDisks(AssemblyPlan plan) throws IOException {
     List<CandidateDisk> all =

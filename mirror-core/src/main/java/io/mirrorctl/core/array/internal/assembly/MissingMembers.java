@@ -98,8 +98,9 @@ public record MissingMembers(
   /**
    * Returns whether the array has at least two roles and an in-sync member for each of them.
    * Replacement disks are not counted. If every role has an in-sync member, no missing disk can
-   * hold newer data. A missing disk could be newer only if the array had removed all of these members and kept running. The array records every removal in the superblocks of the remaining members, and
-   * never removes its last in-sync member.
+   * hold newer data. A missing disk could be newer only if the array had removed all of these
+   * members and kept running. The array records every removal in the superblocks of the remaining
+   * members, and never removes its last in-sync member.
    */
   private boolean areAllRolesInSync() {
     long inSyncRoles =
@@ -133,8 +134,9 @@ public record MissingMembers(
   }
 
   /**
-   * Returns an available member whose replacement disk is missing. The
-   * replacement may have finished, in which case the missing disk has taken the member's place. The old member's superblock would still show it as in sync.
+   * Returns an available member whose replacement disk is missing. The replacement may have
+   * finished, in which case the missing disk has taken the member's place. The old member's
+   * superblock would still show it as in sync.
    */
   private Optional<Placement> findMemberBeingReplaced() {
     return placements.stream()

@@ -69,7 +69,10 @@ public final class SplitBrainDetection {
 
   /**
    * Returns the disks that have not diverged from the array. The result always includes the members
-   * in use. A former member's superblock lists its last peers, and only they can have recorded its removal. The former member is therefore included if one of those peers is. It is also included if a peer is unavailable, because that peer may have recorded the removal. Any other former member must have been used separately.
+   * in use. A former member's superblock lists its last peers, and only they can have recorded its
+   * removal. The former member is therefore included if one of those peers is. It is also included
+   * if a peer is unavailable, because that peer may have recorded the removal. Any other former
+   * member must have been used separately.
    */
   private static Set<CandidateDisk> connected(List<AssemblyPlan.Placement> placements) {
     Set<CandidateDisk> connected = new HashSet<>();
@@ -94,10 +97,10 @@ public final class SplitBrainDetection {
   }
 
   /**
-   * Returns whether this disk and the freshest disk each record the other as removed from the array. The
-   * freshest disk's superblock must show that the removal of this disk began but did not finish.
-   * This disk's own superblock must assign no role to the freshest disk. A lower event count on
-   * this disk does not rule out a mutual removal, because a member change can take several
+   * Returns whether this disk and the freshest disk each record the other as removed from the
+   * array. The freshest disk's superblock must show that the removal of this disk began but did not
+   * finish. This disk's own superblock must assign no role to the freshest disk. A lower event
+   * count on this disk does not rule out a mutual removal, because a member change can take several
    * attempts.
    */
   private static boolean removedEachOther(Superblock own, Superblock freshest) {

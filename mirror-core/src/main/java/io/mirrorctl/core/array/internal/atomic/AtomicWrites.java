@@ -28,8 +28,9 @@ import java.util.Optional;
  * locked until the record is cleared, because a replay of the write could otherwise overwrite newer
  * data.
  *
- * <p>An atomic write first reads the old content, in order to restore it after a failure. The write therefore fails if a block in its range is unreadable on all members. An ordinary
- * write to the unreadable block makes atomic writes possible again.
+ * <p>An atomic write first reads the old content, in order to restore it after a failure. The write
+ * therefore fails if a block in its range is unreadable on all members. An ordinary write to the
+ * unreadable block makes atomic writes possible again.
  */
 public final class AtomicWrites implements AtomicWriteExecutor {
   private static final System.Logger LOG = System.getLogger(AtomicWrites.class.getName());

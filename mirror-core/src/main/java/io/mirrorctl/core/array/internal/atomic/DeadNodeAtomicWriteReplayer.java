@@ -72,7 +72,8 @@ public final class DeadNodeAtomicWriteReplayer {
   }
 
   /**
-   * Fails if another node is copying the range. Waiting for the copy could deadlock: the caller holds the array's cluster-wide lock, which the copying node may need.
+   * Fails if another node is copying the range. Waiting for the copy could deadlock: the caller
+   * holds the array's cluster-wide lock, which the copying node may need.
    */
   private void checkNotBeingCopied(SectorRange range) throws DeviceException {
     for (List<SectorRange> windows : suspended.windows().values()) {

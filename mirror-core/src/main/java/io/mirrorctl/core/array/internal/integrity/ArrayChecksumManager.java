@@ -45,8 +45,9 @@ import java.util.stream.IntStream;
  * <p>A label, stored after the array's data, records that checksums are enabled. In addition, a
  * flag in each superblock shows whether the program that wrote it maintains checksums. The
  * checksums are valid as long as all in-sync members have this superblock flag. Linux md and
- * earlier mirrorctl releases do not maintain checksums. They rewrite the superblocks before writing data, which clears the flag. Using the array with Linux or an earlier release
- * therefore invalidates the checksums, and they are recomputed afterwards.
+ * earlier mirrorctl releases do not maintain checksums. They rewrite the superblocks before writing
+ * data, which clears the flag. Using the array with Linux or an earlier release therefore
+ * invalidates the checksums, and they are recomputed afterwards.
  *
  * <p>Threading: any thread. While a thread turns checksums on or off, it locks the whole array and
  * holds the resync permit (the exclusive right to copy data). The other nodes pause their I/O and
@@ -389,7 +390,8 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
   }
 
   /**
-   * Turns checksums off. Until all superblocks record the change, each write still marks its checksum pages as outdated.
+   * Turns checksums off. Until all superblocks record the change, each write still marks its
+   * checksum pages as outdated.
    */
   private void disableOnAllNodes() throws IOException {
     Optional<ChecksumArea> area =
@@ -429,7 +431,8 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
   }
 
   /**
-   * Grows the array, and moves the checksum area if the array has one. The caller must hold the resync permit, so that no other node copies data.
+   * Grows the array, and moves the checksum area if the array has one. The caller must hold the
+   * resync permit, so that no other node copies data.
    */
   public void growArray(long sectors, IoTask grow) throws IOException {
     ChecksumSubsystem active = subsystem.orElse(null);
@@ -608,9 +611,7 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
     rangeLock.rangesInUse().forEach(active.table()::invalidate);
   }
 
-  /**
-   * Takes over the list of outdated checksum pages from a slot whose node can no longer write.
-   */
+  /** Takes over the list of outdated checksum pages from a slot whose node can no longer write. */
   public void adopt(int slot) throws IOException {
     ChecksumSubsystem active = subsystem.orElse(null);
     if (active != null) {

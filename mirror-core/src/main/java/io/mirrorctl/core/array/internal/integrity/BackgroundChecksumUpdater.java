@@ -16,13 +16,15 @@ import java.util.function.IntPredicate;
 /**
  * The component that maintains checksums in the background. Checksums that exist only in memory are
  * called <em>notes</em>, and this class writes them to their checksum pages. This class also
- * computes missing checksums from the data, which is called <em>filling</em>. A checksum counts as missing if it is stale or if its whole page has no valid checksums. The
- * resync package decides when and how fast missing checksums are computed.
+ * computes missing checksums from the data, which is called <em>filling</em>. A checksum counts as
+ * missing if it is stale or if its whole page has no valid checksums. The resync package decides
+ * when and how fast missing checksums are computed.
  *
  * <p>On a shared array, each node recomputes the checksum pages that it has marked as outdated. A
  * <em>turn</em> is the period in which a node holds the resync permit (the exclusive right to copy
  * data). A node does not release the resync permit between computing a checksum page and storing
- * it. Checksum pages are therefore stored in the order in which their data was read. If a node writes data after it was read for a checksum page, that node keeps the page marked as outdated.
+ * it. Checksum pages are therefore stored in the order in which their data was read. If a node
+ * writes data after it was read for a checksum page, that node keeps the page marked as outdated.
  *
  * <p>Threading: one thread does the work that needs the resync permit, and another calls {@link
  * #tick}. The other methods may be called from any thread.
@@ -44,7 +46,8 @@ public final class BackgroundChecksumUpdater {
   private static final long STOP_TIMEOUT_NANOS = TimeUnit.SECONDS.toNanos(10);
 
   /**
-   * How many timer ticks an outdated checksum page waits for clients to stop writing to its blocks. After one to two times this delay, the page is recomputed even if the writes continue.
+   * How many timer ticks an outdated checksum page waits for clients to stop writing to its blocks.
+   * After one to two times this delay, the page is recomputed even if the writes continue.
    */
   private static final int AGING_TICKS = 12;
 
@@ -149,8 +152,8 @@ public final class BackgroundChecksumUpdater {
   }
 
   /**
-   * Called when this node acquires the exclusive right to copy or compare data.
-   * Clears the checksum cache, because other nodes may have changed the stored pages.
+   * Called when this node acquires the exclusive right to copy or compare data. Clears the checksum
+   * cache, because other nodes may have changed the stored pages.
    */
   public void beginTurn() {
     checksums.subsystem().ifPresent(subsystem -> subsystem.table().clearCache());

@@ -30,7 +30,9 @@ import java.util.concurrent.Executor;
  *
  * <p>Clients keep running while the checksum pages are copied. The area also contains a bitmap of
  * outdated checksum pages, which client writes keep changing. That bitmap is therefore copied just
- * before the superblocks are written, while I/O is paused on all nodes. The array size determines where nodes look for the checksum area. Writing the new size to the superblocks therefore switches to the new area atomically.
+ * before the superblocks are written, while I/O is paused on all nodes. The array size determines
+ * where nodes look for the checksum area. Writing the new size to the superblocks therefore
+ * switches to the new area atomically.
  *
  * <p>If the array grows by less than the size of the checksum area, the new area overwrites the old
  * one. If the areas overlap, an interrupted move can lose checksums, which are then computed again.

@@ -61,7 +61,8 @@ public final class ChecksumIoInterceptor implements DataIntegrityHook {
   }
 
   /**
-   * Prepares for a write from a client's buffer, which may be modified during the write. This method may pin the buffer, so the caller must unpin it when the write has completed.
+   * Prepares for a write from a client's buffer, which may be modified during the write. This
+   * method may pin the buffer, so the caller must unpin it when the write has completed.
    */
   @Override
   public Runnable beforeWrite(ParallelMemberIo.Write write) {

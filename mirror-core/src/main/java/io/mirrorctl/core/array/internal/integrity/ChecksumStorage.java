@@ -196,9 +196,8 @@ final class ChecksumStorage {
   }
 
   /**
-   * Reads one block of a slot's bitmap of outdated checksum pages. Returns the union of
-   * the marks on all members. If no member has a valid copy of the block, every page counts as
-   * outdated.
+   * Reads one block of a slot's bitmap of outdated checksum pages. Returns the union of the marks
+   * on all members. If no member has a valid copy of the block, every page counts as outdated.
    */
   BitSet readMarks(int slot, int index) throws IOException {
     List<BitSet> valid =
@@ -230,8 +229,8 @@ final class ChecksumStorage {
   }
 
   /**
-   * Writes part of a slot's bitmap of outdated checksum pages. The
-   * blocks go to each member that receives writes and satisfies the predicate {@code to}.
+   * Writes part of a slot's bitmap of outdated checksum pages. The blocks go to each member that
+   * receives writes and satisfies the predicate {@code to}.
    *
    * @param into the area to which the marks belong; nothing is written if it is no longer the
    *     current area
@@ -266,8 +265,9 @@ final class ChecksumStorage {
   }
 
   /**
-   * Returns the dirty chunks from {@code first} to {@code last}, inclusive. A chunk is dirty if any member has its bit set in the given bitmap slot. Returns all of those chunks if a member cannot read that part of the
-   * bitmap.
+   * Returns the dirty chunks from {@code first} to {@code last}, inclusive. A chunk is dirty if any
+   * member has its bit set in the given bitmap slot. Returns all of those chunks if a member cannot
+   * read that part of the bitmap.
    */
   BitSet dirtyChunks(int slot, long first, long last) throws IOException {
     BitmapGeometry geometry = bitmap.geometry();

@@ -24,8 +24,8 @@ import java.util.concurrent.locks.ReentrantReadWriteLock;
 public final class ChecksumSubsystemFactory {
   /**
    * The memory budget for checksums that are not stored yet. Cached pages have a separate budget of
-   * the same size. A small heap reduces the budget. With the maximum budget, the cache
-   * covers 67 GB of data.
+   * the same size. A small heap reduces the budget. With the maximum budget, the cache covers 67 GB
+   * of data.
    */
   private static final long BUDGET_BYTES =
       Math.min(64 << 20, Runtime.getRuntime().maxMemory() / 16);

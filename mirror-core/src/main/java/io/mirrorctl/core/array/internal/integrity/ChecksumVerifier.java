@@ -194,8 +194,9 @@ public final class ChecksumVerifier implements ReadRepairDataVerifier {
   }
 
   /**
-   * Verifies one block of data before a read repair writes it over unreadable sectors. If the data is corrupt and another member's copy matches the checksum, the data is
-   * corrected from that copy.
+   * Verifies one block of data before a read repair writes it over unreadable sectors. If the data
+   * is corrupt and another member's copy matches the checksum, the data is corrected from that
+   * copy.
    *
    * @return false if the data is corrupt and cannot be corrected; the unreadable copy may then be
    *     the only correct one
@@ -225,7 +226,8 @@ public final class ChecksumVerifier implements ReadRepairDataVerifier {
   }
 
   /**
-   * Updates the damage log for a range. A block is listed if its copies still differ or if none of them matches its checksum.
+   * Updates the damage log for a range. A block is listed if its copies still differ or if none of
+   * them matches its checksum.
    */
   public void recordDamage(MemberRangeBuffers copies, BlockChecksums values) {
     SectorRange range = copies.range();
@@ -273,8 +275,9 @@ public final class ChecksumVerifier implements ReadRepairDataVerifier {
   }
 
   /**
-   * Overwrites a member's corrupt copy, and returns whether that succeeded. The write is not recorded in the write-intent bitmap: if the write is interrupted, the checksum still identifies the corrupt member. A member
-   * that does not retain the written data is failed.
+   * Overwrites a member's corrupt copy, and returns whether that succeeded. The write is not
+   * recorded in the write-intent bitmap: if the write is interrupted, the checksum still identifies
+   * the corrupt member. A member that does not retain the written data is failed.
    */
   private boolean rewrite(Member member, SectorRange range, ByteBuffer correctData)
       throws IOException {

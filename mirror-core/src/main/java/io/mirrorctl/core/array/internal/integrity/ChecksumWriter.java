@@ -78,7 +78,9 @@ final class ChecksumWriter {
   private final ReentrantLock marksLock = new ReentrantLock();
 
   /**
-   * The {@link Epoch} in which this node last wrote its bitmap of outdated checksum pages. If the epoch has changed, a member may have lost writes, so the whole bitmap must be written again. Guarded by {@code marksLock}.
+   * The {@link Epoch} in which this node last wrote its bitmap of outdated checksum pages. If the
+   * epoch has changed, a member may have lost writes, so the whole bitmap must be written again.
+   * Guarded by {@code marksLock}.
    */
   private @Nullable Epoch marksEpoch;
 
@@ -183,7 +185,8 @@ final class ChecksumWriter {
   }
 
   /**
-   * Clears the flags for outdated checksum pages in the given slots. This node's own flags take their place, and are therefore made durable first.
+   * Clears the flags for outdated checksum pages in the given slots. This node's own flags take
+   * their place, and are therefore made durable first.
    */
   void clearAdoptedMarks(List<Integer> slots) throws IOException {
     writeMarks(true);

@@ -155,8 +155,9 @@ final class ClusteredReadVerifier {
   }
 
   /**
-   * Temporarily stops verifying the given blocks if their copies still differ. Otherwise, every read of such a block would take cluster locks for another repair. This method is called after a repair attempt,
-   * while the cluster locks for the repair are still held.
+   * Temporarily stops verifying the given blocks if their copies still differ. Otherwise, every
+   * read of such a block would take cluster locks for another repair. This method is called after a
+   * repair attempt, while the cluster locks for the repair are still held.
    */
   void suspendVerificationIfUnresolved(SectorRange blocks) throws IOException {
     if (comparison.commonData(blocks).isPresent()) {

@@ -25,8 +25,9 @@ import java.util.function.UnaryOperator;
  * The log that maintains an array's {@link DamageRecord}. The record is stored on the members, so
  * that findings survive a restart and are visible on all nodes.
  *
- * <p>A change takes effect in memory immediately. It is saved later, by applying it to the newest record on disk. Saving takes the cluster-wide token lock, so that nodes do
- * not undo each other's changes.
+ * <p>A change takes effect in memory immediately. It is saved later, by applying it to the newest
+ * record on disk. Saving takes the cluster-wide token lock, so that nodes do not undo each other's
+ * changes.
  *
  * <p>Threading: any thread. The only blocking methods are {@link #close} and the methods that throw
  * {@link IOException}. A thread that needs both locks takes the cluster's token lock first and the
@@ -63,8 +64,8 @@ public final class DamageLog {
   private volatile DamageRecord current = DamageRecord.EMPTY;
 
   /**
-   * All sectors listed in the damage record, merged into one set so that writes can check it quickly.
-   * A published set is never modified.
+   * All sectors listed in the damage record, merged into one set so that writes can check it
+   * quickly. A published set is never modified.
    */
   private volatile RangeSet<Long> listed = TreeRangeSet.create();
 
@@ -94,14 +95,16 @@ public final class DamageLog {
   }
 
   /**
-   * Returns the collector that archives copies of data before recovery overwrites them. A copy is archived unless recovery can prove that it is wrong.
+   * Returns the collector that archives copies of data before recovery overwrites them. A copy is
+   * archived unless recovery can prove that it is wrong.
    */
   public OverwrittenCopyArchiver discarded() {
     return archiver;
   }
 
   /**
-   * Clears the list of uncertain sectors. A sector is uncertain if recovery had to pick one of its copies without proof that it was correct.
+   * Clears the list of uncertain sectors. A sector is uncertain if recovery had to pick one of its
+   * copies without proof that it was correct.
    */
   public void acknowledge() throws IOException {
     refresh();
@@ -162,8 +165,8 @@ public final class DamageLog {
   }
 
   /**
-   * Durably records that it is uncertain which copy of these sectors is correct. This method must be called before the differing copies are
-   * overwritten.
+   * Durably records that it is uncertain which copy of these sectors is correct. This method must
+   * be called before the differing copies are overwritten.
    */
   public void uncertain(BadBlockLog sectors) throws IOException {
     sectors.ranges().forEach(recentWrites::onCheckStarted);
@@ -278,7 +281,9 @@ public final class DamageLog {
 
   /**
    * Saves this node's changes and, on a shared array, reads the changes of other nodes. This method
-   * is called after each sweep, the periodic pass that clears idle bits in the bitmap. Saving needs the cluster-wide token lock. A stopping node holds that lock while it waits for the sweep to finish. To avoid a deadlock, the changes are saved on another thread.
+   * is called after each sweep, the periodic pass that clears idle bits in the bitmap. Saving needs
+   * the cluster-wide token lock. A stopping node holds that lock while it waits for the sweep to
+   * finish. To avoid a deadlock, the changes are saved on another thread.
    */
   public void tick() throws IOException {
     recentWrites.tick();

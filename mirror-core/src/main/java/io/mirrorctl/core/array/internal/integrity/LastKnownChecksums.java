@@ -43,8 +43,9 @@ record LastKnownChecksums(ChecksumArea area, Map<Integer, Page> pages, BlockChec
   }
 
   /**
-   * Returns whether this block lies in an area whose checksums have been computed at least once. The result is false for
-   * space that was recently added to the array, where the members are expected to differ.
+   * Returns whether this block lies in an area whose checksums have been computed at least once.
+   * The result is false for space that was recently added to the array, where the members are
+   * expected to differ.
    */
   boolean wasCovered(long block) {
     Page page = pageOf(block);

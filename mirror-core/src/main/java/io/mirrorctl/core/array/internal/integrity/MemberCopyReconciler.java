@@ -20,10 +20,11 @@ import java.util.Optional;
 import java.util.stream.IntStream;
 
 /**
- * A reconciler that resolves differences between the in-sync members before a range is copied. {@link RepairSourceSelector} selects the data to keep. The reconciler writes
- * the selected data to the source member, from which the range is then copied. Unless a valid
- * checksum confirms the selected data, the reconciler first archives the other copies and lists the
- * sectors as uncertain in the {@link DamageLog}.
+ * A reconciler that resolves differences between the in-sync members before a range is copied.
+ * {@link RepairSourceSelector} selects the data to keep. The reconciler writes the selected data to
+ * the source member, from which the range is then copied. Unless a valid checksum confirms the
+ * selected data, the reconciler first archives the other copies and lists the sectors as uncertain
+ * in the {@link DamageLog}.
  *
  * <p>Threading: any thread. The caller must hold the range lock and, if the array is shared, a
  * resync window.
@@ -44,8 +45,9 @@ public final class MemberCopyReconciler {
   private final boolean isShared;
 
   /**
-   * The checksum pages that have never been written to disk. Only pages for chunks that await a resync are included. Remembering these pages avoids repeated page reads on a new array. Guarded by this
-   * object's monitor.
+   * The checksum pages that have never been written to disk. Only pages for chunks that await a
+   * resync are included. Remembering these pages avoids repeated page reads on a new array. Guarded
+   * by this object's monitor.
    */
   private final BitSet blankPages = new BitSet();
 
@@ -184,10 +186,11 @@ public final class MemberCopyReconciler {
   }
 
   /**
-   * Handles blocks whose checksum matches only the copy on a rebuilding member. That copy is archived, and the block is listed as uncertain in the damage log. The
-   * matching copy must not be used for a repair, because the in-sync members may have newer data
-   * rather than corrupt data. Data that was written just before a restart can be correct and still
-   * not match its stored checksum.
+   * Handles blocks whose checksum matches only the copy on a rebuilding member. That copy is
+   * archived, and the block is listed as uncertain in the damage log. The matching copy must not be
+   * used for a repair, because the in-sync members may have newer data rather than corrupt data.
+   * Data that was written just before a restart can be correct and still not match its stored
+   * checksum.
    */
   private void recordRebuildingCopies(
       ChecksumVerifier verifier, MemberRangeBuffers copies, BlockChecksums unmarked)

@@ -113,7 +113,9 @@ public final class MemberRangeBuffers implements AutoCloseable {
     return areEqual(List.copyOf(images.values()));
   }
 
-  /** Returns whether all members have the same data for a block, which must lie within the range. */
+  /**
+   * Returns whether all members have the same data for a block, which must lie within the range.
+   */
   boolean areEqualAt(long block) {
     return areEqual(images.keySet().stream().map(leg -> blocks(leg, block, 1)).toList());
   }
@@ -145,8 +147,8 @@ public final class MemberRangeBuffers implements AutoCloseable {
   }
 
   /**
-   * Returns {@code preferred} if the range was read from it. Otherwise,
-   * returns the first member from which the range was read.
+   * Returns {@code preferred} if the range was read from it. Otherwise, returns the first member
+   * from which the range was read.
    */
   MirrorLeg preferredOrFirst(Optional<MirrorLeg> preferred) {
     return images.keySet().stream()

@@ -40,7 +40,8 @@ final class PeerWrittenBlockFinder {
    * Returns the parts of the given range that other nodes may have written. The result may include
    * extra blocks but never omits a written block. The caller must hold a resync window for the
    * range. This method reads each slot's list of outdated checksum pages, and blocks takeovers
-   * while it does so. A takeover moves entries between slots, so the scan could otherwise miss some.
+   * while it does so. A takeover moves entries between slots, so the scan could otherwise miss
+   * some.
    */
   List<SectorRange> findWrittenRanges(SectorRange range) throws IOException {
     List<SectorRange> written = new ArrayList<>();

@@ -33,7 +33,9 @@ final class PostScrubWriteTracker {
   private static final int MAX_RANGES = 4096;
 
   /**
-   * The activity between two consecutive bitmap sweeps. The record holds the ranges that other nodes finished checking in this interval. It also holds the parts of those ranges that this node has written since.
+   * The activity between two consecutive bitmap sweeps. The record holds the ranges that other
+   * nodes finished checking in this interval. It also holds the parts of those ranges that this
+   * node has written since.
    */
   private record Interval(RangeSet<Long> examined, RangeSet<Long> written) {
     Interval() {
@@ -49,7 +51,10 @@ final class PostScrubWriteTracker {
 
   private volatile boolean isWatching;
 
-  /** Records that another node has finished checking or copying the ranges in {@code before}, and is now working on those in {@code after}. */
+  /**
+   * Records that another node has finished checking or copying the ranges in {@code before}, and is
+   * now working on those in {@code after}.
+   */
   synchronized void onWindowsChanged(List<SectorRange> before, List<SectorRange> after) {
     for (SectorRange range : before) {
       intervals.getFirst().examined.add(toRange(range));

@@ -23,7 +23,9 @@ import java.util.Optional;
  *       supplies the copy.
  * </ol>
  *
- * <p>Only a match with a valid checksum proves that the chosen copy is correct. The other rules are safe only among in-sync members, because each of those holds every flushed write. They must therefore never be applied to a member that is being rebuilt.
+ * <p>Only a match with a valid checksum proves that the chosen copy is correct. The other rules are
+ * safe only among in-sync members, because each of those holds every flushed write. They must
+ * therefore never be applied to a member that is being rebuilt.
  */
 final class RepairSourceSelector {
   private RepairSourceSelector() {}

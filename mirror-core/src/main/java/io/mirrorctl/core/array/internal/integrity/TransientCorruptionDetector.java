@@ -44,7 +44,8 @@ public record TransientCorruptionDetector(
   }
 
   /**
-   * Calls {@link ChecksumIoInterceptor#verify}, and reports each block that was corrupted in transit. The report names the member that served the read.
+   * Calls {@link ChecksumIoInterceptor#verify}, and reports each block that was corrupted in
+   * transit. The report names the member that served the read.
    */
   @Override
   public void verify(

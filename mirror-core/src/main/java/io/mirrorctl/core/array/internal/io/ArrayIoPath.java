@@ -150,7 +150,8 @@ public final class ArrayIoPath {
   }
 
   /**
-   * Throws if the array is being stopped. The caller must hold a range lock. A shutdown that begins after this check waits for the caller to release the range lock.
+   * Throws if the array is being stopped. The caller must hold a range lock. A shutdown that begins
+   * after this check waits for the caller to release the range lock.
    */
   public void checkNotStopping() throws DeviceException {
     if (stopping) {
@@ -264,7 +265,10 @@ public final class ArrayIoPath {
     return read.flip();
   }
 
-  /** Reads the range, and returns which member served each part. Parts that had a read error are omitted from the result. */
+  /**
+   * Reads the range, and returns which member served each part. Parts that had a read error are
+   * omitted from the result.
+   */
   private List<ReadMemberSelector.Part> readParts(long offset, ByteBuffer into, boolean rangeHeld)
       throws IOException {
     List<ReadMemberSelector.Part> sources = new ArrayList<>(1);

@@ -19,7 +19,8 @@ public interface ClientIoResyncHook {
   boolean awaitsResync(SectorRange range);
 
   /**
-   * Returns whether an unlocked read may have seen an incomplete write. Such a read must be repeated under the range lock.
+   * Returns whether an unlocked read may have seen an incomplete write. Such a read must be
+   * repeated under the range lock.
    */
   boolean mayHaveSeenWrite(SectorRange range, BooleanSupplier hasWriteFailed);
 

@@ -42,9 +42,7 @@ public final class MemberWriteDispatcher {
 
   private volatile String lastLossReason = "";
 
-  /**
-   * How many of the {@code losses} have already been reported to clients by failing a flush.
-   */
+  /** How many of the {@code losses} have already been reported to clients by failing a flush. */
   private volatile long reportedLosses;
 
   /**

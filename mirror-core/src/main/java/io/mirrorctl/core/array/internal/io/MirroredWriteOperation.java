@@ -23,8 +23,8 @@ import java.util.Map;
 import java.util.Set;
 
 /**
- * A write operation that is sent to all writable members. The operation is retried until every member that is still in use has completed it (docs/decisions.md,
- * decision 2).
+ * A write operation that is sent to all writable members. The operation is retried until every
+ * member that is still in use has completed it (docs/decisions.md, decision 2).
  *
  * <p>Threading: used by one thread at a time.
  */
@@ -91,7 +91,8 @@ public final class MirroredWriteOperation {
   private final Set<Member> completedMembers = new HashSet<>(4);
 
   /**
-   * For each member, the known bad sectors that this operation has overwritten with valid data. Only clustered arrays use this field.
+   * For each member, the known bad sectors that this operation has overwritten with valid data.
+   * Only clustered arrays use this field.
    */
   private Map<Member, BadBlockLog> overwritten = Map.of();
 

@@ -31,8 +31,8 @@ public final class RangeLock {
   private final List<Hold> queue = new ArrayList<>();
 
   /**
-   * The number of requests that hold or await a range. The field is changed only under the internal lock, but is volatile so
-   * that readers can detect an empty queue without locking.
+   * The number of requests that hold or await a range. The field is changed only under the internal
+   * lock, but is volatile so that readers can detect an empty queue without locking.
    */
   private volatile int size;
 

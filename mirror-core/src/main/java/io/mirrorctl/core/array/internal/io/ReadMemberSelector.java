@@ -67,7 +67,9 @@ public final class ReadMemberSelector {
   }
 
   /**
-   * Returns the end offset of the segment that starts at {@code at}. A segment is a contiguous range that is read from one member. Near bad blocks, a segment is limited to {@code BadBlocks.PIECE_BYTES}.
+   * Returns the end offset of the segment that starts at {@code at}. A segment is a contiguous
+   * range that is read from one member. Near bad blocks, a segment is limited to {@code
+   * BadBlocks.PIECE_BYTES}.
    */
   private static long endOfRun(MemberSet set, long at) {
     if (set.inSync().size() == 1) {

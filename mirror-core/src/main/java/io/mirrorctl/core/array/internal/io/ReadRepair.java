@@ -114,7 +114,8 @@ public final class ReadRepair {
   }
 
   /**
-   * Fills the buffer from a readable member. The caller must hold the range lock, and a resync window that keeps other nodes from copying or writing the range.
+   * Fills the buffer from a readable member. The caller must hold the range lock, and a resync
+   * window that keeps other nodes from copying or writing the range.
    */
   public void readInWindow(ParallelMemberIo.Failure failure, long offset, ByteBuffer into)
       throws IOException {

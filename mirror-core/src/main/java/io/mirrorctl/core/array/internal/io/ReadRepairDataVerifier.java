@@ -6,7 +6,8 @@ import java.nio.ByteBuffer;
 import java.util.Set;
 
 /**
- * A hook that verifies data before {@link ReadRepair} writes it over unreadable sectors. A higher-level feature, such as checksums, implements it.
+ * A hook that verifies data before {@link ReadRepair} writes it over unreadable sectors. A
+ * higher-level feature, such as checksums, implements it.
  */
 public interface ReadRepairDataVerifier {
   /**

@@ -168,7 +168,8 @@ public final class SectorAlignmentAdapter {
   }
 
   /**
-   * Discards the range. Later reads return zeroes, even if the members' own discard operation does not guarantee that. Zeroing keeps the members identical. In addition, clients might rely on a
+   * Discards the range. Later reads return zeroes, even if the members' own discard operation does
+   * not guarantee that. Zeroing keeps the members identical. In addition, clients might rely on a
    * discarded range reading as zeroes.
    */
   void discard(long offset, long length, Set<WriteOption> options) throws IOException {

@@ -19,9 +19,9 @@ import java.util.function.BiConsumer;
 /**
  * A list of resync windows, which are the ranges that other nodes are copying. This node must not
  * write inside another node's resync window (invariant I3). The list also tracks this node's writes
- * in flight, because those inside a new window must finish before the copy starts. A write checks for resync
- * windows and registers itself in one atomic step. With two separate steps, another node could
- * announce a window after the check but before the write is registered.
+ * in flight, because those inside a new window must finish before the copy starts. A write checks
+ * for resync windows and registers itself in one atomic step. With two separate steps, another node
+ * could announce a window after the check but before the write is registered.
  *
  * <p>Contract: after {@link #suspend} returns, no registered write overlaps the resync windows of
  * the given slot. The guarantee lasts until {@code suspend} is called again for the same slot. A
@@ -63,7 +63,10 @@ public final class SuspendedWriteRanges {
     this.ticker = ticker;
   }
 
-  /** Sets the listener to call when the ranges that another node is copying change. It receives the old and the new ranges. The listener must not block. */
+  /**
+   * Sets the listener to call when the ranges that another node is copying change. It receives the
+   * old and the new ranges. The listener must not block.
+   */
   public void onChange(BiConsumer<List<SectorRange>, List<SectorRange>> receiver) {
     listener = receiver;
   }
@@ -76,7 +79,8 @@ public final class SuspendedWriteRanges {
   }
 
   /**
-   * Registers a write as in flight, unless another node is copying part of its range. Returns whether the write was registered.
+   * Registers a write as in flight, unless another node is copying part of its range. Returns
+   * whether the write was registered.
    */
   public boolean tryEnter(SectorRange range) {
     if (!shared) {

@@ -265,8 +265,9 @@ public final class ArrayLifecycle {
   }
 
   /**
-   * Records in the cluster that the array has started. The first node to start the array stores the member list in the cluster. Only then does it raise the event count in the superblocks. In
-   * the opposite order, a crash between the two steps would leave an outdated member list in the
+   * Records in the cluster that the array has started. The first node to start the array stores the
+   * member list in the cluster. Only then does it raise the event count in the superblocks. In the
+   * opposite order, a crash between the two steps would leave an outdated member list in the
    * cluster. The outdated list could allow the array to start from a disk that the superblocks had
    * already dropped.
    */

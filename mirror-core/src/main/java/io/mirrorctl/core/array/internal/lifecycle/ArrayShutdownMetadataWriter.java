@@ -25,8 +25,9 @@ import java.util.Optional;
 import java.util.OptionalLong;
 
 /**
- * Performs this node's last metadata updates when it stops an array. These updates clear bitmap bits and record in the superblocks whether the members are identical. They also apply any requested change
- * of the bitmap or the logical block size.
+ * Performs this node's last metadata updates when it stops an array. These updates clear bitmap
+ * bits and record in the superblocks whether the members are identical. They also apply any
+ * requested change of the bitmap or the logical block size.
  */
 public final class ArrayShutdownMetadataWriter {
   private final ArrayAccessMode access;
@@ -202,7 +203,8 @@ public final class ArrayShutdownMetadataWriter {
   }
 
   /**
-   * Returns the sector at which the next resync must start, or {@code Superblock.MAX_SECTOR} if the array is clean.
+   * Returns the sector at which the next resync must start, or {@code Superblock.MAX_SECTOR} if the
+   * array is clean.
    */
   private long resyncOffsetAtStop() {
     if (writes.isDurabilityInDoubt()) {

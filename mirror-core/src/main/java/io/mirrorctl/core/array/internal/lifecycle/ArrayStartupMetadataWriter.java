@@ -23,7 +23,9 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * Performs this node's first metadata updates when it starts an array. Afterwards, the superblocks mark the array as dirty. This node's bitmap slot then also holds the dirty bits of any slots that it has taken over.
+ * Performs this node's first metadata updates when it starts an array. Afterwards, the superblocks
+ * mark the array as dirty. This node's bitmap slot then also holds the dirty bits of any slots that
+ * it has taken over.
  */
 public final class ArrayStartupMetadataWriter {
   private final BitmapKind kind;
@@ -100,7 +102,8 @@ public final class ArrayStartupMetadataWriter {
   /**
    * Records in the superblocks which members are being rebuilt. This method must run before the
    * bitmap slots are written, because writing the slots destroys the evidence that a member is
-   * outdated. On a degraded clustered array, this method also raises the event count. A missing member could otherwise have the same count but record a different state.
+   * outdated. On a degraded clustered array, this method also raises the event count. A missing
+   * member could otherwise have the same count but record a different state.
    */
   private void recordRebuildingMembers() throws IOException {
     MemberSet set = members.current();
@@ -118,7 +121,9 @@ public final class ArrayStartupMetadataWriter {
   }
 
   /**
-   * Schedules a resync wherever a write completed after this node's lease had expired. Such late writes may have left the members different. A late write may also have hit a bitmap slot that now belongs to another node. In that case, the whole array is resynced.
+   * Schedules a resync wherever a write completed after this node's lease had expired. Such late
+   * writes may have left the members different. A late write may also have hit a bitmap slot that
+   * now belongs to another node. In that case, the whole array is resynced.
    */
   private void markLateWritesForResync(LateWriteImpact lateWrites) throws IOException {
     List<SectorRange> needed =

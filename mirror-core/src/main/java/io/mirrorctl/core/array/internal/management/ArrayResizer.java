@@ -262,7 +262,8 @@ public final class ArrayResizer {
 
   /**
    * Records the new size in the superblocks. This method first checks again that the array can be
-   * resized. Since the first check, another node may have changed the array, for example by finishing the work of a dead node.
+   * resized. Since the first check, another node may have changed the array, for example by
+   * finishing the work of a dead node.
    */
   private void commitSize(MemberSet before, BitmapGeometry next) throws IOException {
     long sectors = next.syncSizeSectors();

@@ -232,7 +232,8 @@ public final class AutomaticReAdd {
   }
 
   /**
-   * Removes each faulty member whose address now belongs to another member. Two members can share an address if a new disk was added there by a node that never opened the old one.
+   * Removes each faulty member whose address now belongs to another member. Two members can share
+   * an address if a new disk was added there by a node that never opened the old one.
    */
   private void removeSuperseded(MemberSet set) throws IOException {
     for (MirrorLeg leg : set.legs()) {

@@ -20,8 +20,9 @@ import java.util.Set;
 import java.util.UUID;
 
 /**
- * Keeps the {@link DiskFailureRecord} consistent with the state of the array. This class records disk events that cause no I/O error: a member is missing at startup, returns, or is replaced. It also records read errors on the last in-sync
- * member.
+ * Keeps the {@link DiskFailureRecord} consistent with the state of the array. This class records
+ * disk events that cause no I/O error: a member is missing at startup, returns, or is replaced. It
+ * also records read errors on the last in-sync member.
  *
  * <p>Threading: one thread at a time.
  */

@@ -125,7 +125,8 @@ public final class NewMemberDiskInitializer {
   }
 
   /**
-   * Returns whether the disk has the temporary superblock that this array writes while adding a disk. The temporary superblock lists no members. A node leaves the temporary superblock behind
+   * Returns whether the disk has the temporary superblock that this array writes while adding a
+   * disk. The temporary superblock lists no members. A node leaves the temporary superblock behind
    * if it dies while adding the disk.
    */
   private boolean hasAnnouncement(BlockDevice device) throws IOException {
@@ -398,7 +399,8 @@ public final class NewMemberDiskInitializer {
 
   /**
    * Records in the disk's superblock that the disk needs a full rebuild. Call this method before
-   * overwriting the disk's bitmap slots. If the disk was restored from a snapshot, its old slots are what reveals that. If the re-add is interrupted after the slots are overwritten, only the
+   * overwriting the disk's bitmap slots. If the disk was restored from a snapshot, its old slots
+   * are what reveals that. If the re-add is interrupted after the slots are overwritten, only the
    * superblock shows that the disk needs a full rebuild.
    */
   static void markForFullRebuild(CandidateDisk candidate) throws IOException {

@@ -23,9 +23,10 @@ import java.util.UUID;
 import java.util.concurrent.TimeUnit;
 
 /**
- * The state that this node prepares before another node changes the array's members or size. An instance holds the disks to be added, the device numbers of the members to be
- * removed, and the new end of the array. A disk to be added (an incoming disk) is already open on
- * this node but is not a member yet.
+ * The state that this node prepares before another node changes the array's members or size. An
+ * instance holds the disks to be added, the device numbers of the members to be removed, and the
+ * new end of the array. A disk to be added (an incoming disk) is already open on this node but is
+ * not a member yet.
  *
  * <p>Threading: may be used from any thread.
  */
@@ -154,7 +155,8 @@ public final class PendingMemberChange {
   }
 
   /**
-   * Clears the prepared state after the membership change has been applied. Disks that were opened for the change but did not become members are closed.
+   * Clears the prepared state after the membership change has been applied. Disks that were opened
+   * for the change but did not become members are closed.
    */
   public void onApplied(MemberSet set) {
     List<Member> dropped;
@@ -185,8 +187,8 @@ public final class PendingMemberChange {
   }
 
   /**
-   * Clears the pending state and returns the disks that were to be added. The caller must hold this object's
-   * lock.
+   * Clears the pending state and returns the disks that were to be added. The caller must hold this
+   * object's lock.
    */
   private List<Member> clearPending() {
     List<Member> dropped = List.copyOf(incoming);

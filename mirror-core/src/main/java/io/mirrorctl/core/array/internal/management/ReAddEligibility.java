@@ -43,7 +43,8 @@ public final class ReAddEligibility {
   /**
    * Returns the membership change that re-adds a disk. When the change runs, it checks one last
    * time that the bitmap covers all writes that the disk missed. No other node can change the
-   * members during the bitmap check. The result stays valid afterwards, because no bit is cleared while the array lacks a disk in that role.
+   * members during the bitmap check. The result stays valid afterwards, because no bit is cleared
+   * while the array lacks a disk in that role.
    *
    * @param attached the faulty member that corresponds to the disk, or null if the disk has been
    *     removed from the array

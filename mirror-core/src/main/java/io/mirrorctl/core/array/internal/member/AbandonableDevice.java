@@ -419,8 +419,8 @@ public final class AbandonableDevice extends DelegatingBlockDevice {
   }
 
   /**
-   * Waits up to {@code nanos} for {@code inFlightCount} to reach zero, and returns whether
-   * it did. The caller holds the lock.
+   * Waits up to {@code nanos} for {@code inFlightCount} to reach zero, and returns whether it did.
+   * The caller holds the lock.
    */
   private boolean awaitDrained(IntSupplier inFlightCount, long nanos)
       throws InterruptedIOException {
@@ -445,7 +445,8 @@ public final class AbandonableDevice extends DelegatingBlockDevice {
   }
 
   /**
-   * Returns an error if an earlier write may still modify the disk. Such a disk cannot be put back into use.
+   * Returns an error if an earlier write may still modify the disk. Such a disk cannot be put back
+   * into use.
    */
   public Optional<ArrayException> pendingWritesError() {
     return detector.mutationsInFlight() > 0 || hasWritesInDoubt()
@@ -552,7 +553,8 @@ public final class AbandonableDevice extends DelegatingBlockDevice {
   }
 
   /**
-   * Advances the timers of the requests in flight. The timers pause while all requests are waiting for the node to renew its lease, because that delay is not the disk's fault.
+   * Advances the timers of the requests in flight. The timers pause while all requests are waiting
+   * for the node to renew its lease, because that delay is not the disk's fault.
    */
   void advanceTime(long nanos) {
     if (device instanceof LeasedDevice leased && !leased.hasRequestsInFlight()) {

@@ -10,7 +10,8 @@ import java.util.List;
 import java.util.concurrent.TimeUnit;
 
 /**
- * A write to a member that has a bad-block log. The sectors that are not in the log are written first, and any new bad blocks among them are located. The write then tries to overwrite the known
+ * A write to a member that has a bad-block log. The sectors that are not in the log are written
+ * first, and any new bad blocks among them are located. The write then tries to overwrite the known
  * bad blocks as well, unless the member has had a write error before. Sector numbers are relative
  * to the array.
  */

@@ -14,11 +14,13 @@ import java.util.concurrent.atomic.AtomicReference;
  * the log. If a member cannot complete a write, the array fails the member.
  *
  * <p>On a clustered array, the log also lists the sectors that the member cannot write. The class
- * {@link io.mirrorctl.core.format.BadBlockLogLayout} describes which members have a log. On a clustered array, the log is updated through the same procedure that adds or removes disks. Such a membership change pauses I/O on all nodes, and writing to a bad sector triggers one. The change removes the
- * sector from the log before the write is acknowledged. However, once a node has seen a write error
- * on the member, it stops writing to the member's bad sectors, as Linux does. The node keeps
- * skipping the bad sectors until a repair has fixed them. A write succeeds when each of its sectors
- * has reached at least one in-sync member.
+ * {@link io.mirrorctl.core.format.BadBlockLogLayout} describes which members have a log. On a
+ * clustered array, the log is updated through the same procedure that adds or removes disks. Such a
+ * membership change pauses I/O on all nodes, and writing to a bad sector triggers one. The change
+ * removes the sector from the log before the write is acknowledged. However, once a node has seen a
+ * write error on the member, it stops writing to the member's bad sectors, as Linux does. The node
+ * keeps skipping the bad sectors until a repair has fixed them. A write succeeds when each of its
+ * sectors has reached at least one in-sync member.
  *
  * <p>Sector numbers are relative to the start of the member device, so they include data_offset.
  * Threading: any thread.
@@ -123,7 +125,9 @@ public final class BadBlocks {
   }
 
   /**
-   * Adds sectors to the bad-block log. Unlike {@link #add}, this method may be called outside a membership change. If the log has no space for the sectors, this method adds nothing and returns false.
+   * Adds sectors to the bad-block log. Unlike {@link #add}, this method may be called outside a
+   * membership change. If the log has no space for the sectors, this method adds nothing and
+   * returns false.
    */
   public synchronized boolean addIfFits(BadBlockLog bad, Superblock superblock) {
     BadBlockLog after =
@@ -167,7 +171,8 @@ public final class BadBlocks {
   }
 
   /**
-   * Records that sectors have been repaired, so that the next cluster-wide update of the bad-block log removes them. The caller must keep writes away from these sectors until they have been
+   * Records that sectors have been repaired, so that the next cluster-wide update of the bad-block
+   * log removes them. The caller must keep writes away from these sectors until they have been
    * removed.
    */
   public void markRepaired(BadBlockLog good) {

@@ -171,7 +171,10 @@ public record CandidateDisk(BlockDevice device, MemberMetadata metadata, Superbl
     return device.name();
   }
 
-  /** Returns the highest {@code events_cleared} in this disk's bitmap slots. That field holds the event count at which a bit was last cleared. */
+  /**
+   * Returns the highest {@code events_cleared} in this disk's bitmap slots. That field holds the
+   * event count at which a bit was last cleared.
+   */
   public long eventsCleared() {
     long cleared = 0;
     for (BitmapHeaderReadResult read : metadata().bitmapHeaders()) {

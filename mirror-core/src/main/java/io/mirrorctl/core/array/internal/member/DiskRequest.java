@@ -38,7 +38,8 @@ public abstract class DiskRequest extends HangDetector.TrackedRequest implements
   private static final long THREAD_RETRY_NANOS = TimeUnit.MILLISECONDS.toNanos(10);
 
   /**
-   * An infinite latency threshold. It is used when the caller must wait for the request even if the disk is slow.
+   * An infinite latency threshold. It is used when the caller must wait for the request even if the
+   * disk is slow.
    */
   static final long NEVER_LATE = Long.MAX_VALUE;
 

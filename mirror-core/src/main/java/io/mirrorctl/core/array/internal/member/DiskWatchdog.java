@@ -56,9 +56,7 @@ public final class DiskWatchdog {
   private volatile Function<AbandonableDevice, Vote> shutdownVoter = _ -> Vote.IN_USE;
   private volatile boolean closing;
 
-  /**
-   * The number of callers that currently need the disk timeout to be shortened.
-   */
+  /** The number of callers that currently need the disk timeout to be shortened. */
   private final AtomicInteger urgentWaiters = new AtomicInteger();
 
   /** The ticker time of the previous timer tick. Ticks never run concurrently. */

@@ -23,7 +23,8 @@ import java.util.function.Predicate;
  * #OVERTAKEN_TIMEOUT_FACTOR} times the timeout.
  *
  * <p>The detector reads no clock; time advances only through {@link #advanceTime}. A pause of this
- * process therefore does not count towards a timeout. When a timeout is reset, for example by a completed request, it starts again only at the next timer tick. It therefore never expires early.
+ * process therefore does not count towards a timeout. When a timeout is reset, for example by a
+ * completed request, it starts again only at the next timer tick. It therefore never expires early.
  *
  * <p>Threading: any thread. The detector is lock-free, because it handles every disk request. Only
  * one thread at a time may advance the time.
@@ -145,7 +146,8 @@ final class HangDetector {
   }
 
   /**
-   * Returns the overdue requests for which a caller is still waiting. Each request has its own time limit.
+   * Returns the overdue requests for which a caller is still waiting. Each request has its own time
+   * limit.
    */
   ImmutableList<TrackedRequest> lateRequests() {
     return matching(

@@ -406,7 +406,9 @@ public final class Member {
   }
 
   /**
-   * Returns whether the given array sectors can be removed from the bad-block log. At least one of them must be listed. Removing sectors can split an entry in two, so the log must also have room for the result.
+   * Returns whether the given array sectors can be removed from the bad-block log. At least one of
+   * them must be listed. Removing sectors can split an entry in two, so the log must also have room
+   * for the result.
    */
   public boolean canClearBadBlocks(BadBlockLog good) {
     BadBlockLog rest = badBlocks.log().without(toDeviceSectors(good));

@@ -122,7 +122,8 @@ public final class ParallelMemberIo {
 
   /**
    * Submits the operation to all members and waits for it to complete. On some members, the
-   * operation may take several sequential requests and so needs a thread. The calling thread handles one such member, and the executor handles the rest. Once started, the operation runs to
+   * operation may take several sequential requests and so needs a thread. The calling thread
+   * handles one such member, and the executor handles the rest. Once started, the operation runs to
    * completion on every member.
    */
   public static List<Failure> run(List<MirrorLeg> legs, LegOperation operation, Executor io) {

@@ -25,7 +25,8 @@ public record SectorSize(int bytes, Source source) {
     /** The size is stored in the {@link SuperblockExtension}, which Linux ignores. */
     EXTENSION,
     /**
-     * The sector size is stored in the superblock extension, but may be wrong. It was guessed, because there was no clear evidence of which size clients had used before.
+     * The sector size is stored in the superblock extension, but may be wrong. It was guessed,
+     * because there was no clear evidence of which size clients had used before.
      */
     UNCERTAIN
   }
@@ -47,7 +48,8 @@ public record SectorSize(int bytes, Source source) {
 
   /**
    * Returns the superblock extension that records this size. The extension omits the size if md's
-   * {@code logical_block_size} field already holds it. If the size were stored in both places, an older version of mirrorctl could clear md's field and leave a stale value in the extension.
+   * {@code logical_block_size} field already holds it. If the size were stored in both places, an
+   * older version of mirrorctl could clear md's field and leave a stale value in the extension.
    */
   public SuperblockExtension extension(boolean expectsChecksums) {
     return new SuperblockExtension(

@@ -68,7 +68,8 @@ public final class DiskFailureRecorder {
   /**
    * Queues a failure report for a member. The array's event count went from {@code before} to
    * {@code after} when the member was marked as failed. The event count on the member itself can be
-   * far lower than the array's. This happens after a takeover from a dead node, which raises the event count but skips the disks that are about to be failed.
+   * far lower than the array's. This happens after a takeover from a dead node, which raises the
+   * event count but skips the disks that are about to be failed.
    */
   public void reportFailure(Member member, long before, long after) {
     long lastWritten = Math.min(before, member.superblock().events());

@@ -29,7 +29,10 @@ public final class DiskReAddConsensus {
     this.recorder = recorder;
   }
 
-  /** Records that this node has automatic re-add enabled, unless that is already recorded. Also learns which other nodes have it enabled. */
+  /**
+   * Records that this node has automatic re-add enabled, unless that is already recorded. Also
+   * learns which other nodes have it enabled.
+   */
   public void register() throws IOException {
     if (cluster.isShared() && !(enabledNodes.contains(ownIncarnation()) && allEnabled())) {
       enabledNodes =
@@ -74,8 +77,8 @@ public final class DiskReAddConsensus {
   }
 
   /**
-   * Returns a copy of the stored set of nodes, with this node added or removed as requested.
-   * The copy omits nodes that no longer use the array.
+   * Returns a copy of the stored set of nodes, with this node added or removed as requested. The
+   * copy omits nodes that no longer use the array.
    */
   private Set<Long> withSelf(Set<Long> stored, boolean included) {
     Set<Long> nodes = new TreeSet<>(stored);

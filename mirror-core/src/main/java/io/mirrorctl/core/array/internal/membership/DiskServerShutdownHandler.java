@@ -162,7 +162,8 @@ public final class DiskServerShutdownHandler {
 
   /**
    * Returns the set with the member marked as faulty, or the unchanged set if the array now needs
-   * that member. This is checked again because the disk with the other copy of the data may have failed in the meantime.
+   * that member. This is checked again because the disk with the other copy of the data may have
+   * failed in the meantime.
    */
   private MemberSet withMemberFailed(MemberSet set, Member member) {
     if (!isReleasable(set, member)) {

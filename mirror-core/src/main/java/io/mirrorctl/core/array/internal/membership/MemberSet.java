@@ -84,7 +84,8 @@ public final class MemberSet {
   }
 
   /**
-   * Returns whether a write has reached every writable member. The set {@code done} holds the members that have completed it.
+   * Returns whether a write has reached every writable member. The set {@code done} holds the
+   * members that have completed it.
    */
   public boolean reachedAllWritable(Set<Member> done) {
     for (MirrorLeg leg : writable) {
@@ -115,9 +116,7 @@ public final class MemberSet {
         .toList();
   }
 
-  /**
-   * Returns the members that are new, or newly writable, compared with {@code before}.
-   */
+  /** Returns the members that are new, or newly writable, compared with {@code before}. */
   List<Member> incoming(MemberSet before) {
     List<MirrorLeg> activated = newlyWritable(before);
     return legs.stream()
@@ -147,8 +146,8 @@ public final class MemberSet {
   }
 
   /**
-   * Returns whether the array has its full number of in-sync members and no member is being rebuilt. Only then may bitmap bits
-   * be cleared.
+   * Returns whether the array has its full number of in-sync members and no member is being
+   * rebuilt. Only then may bitmap bits be cleared.
    */
   public boolean isComplete() {
     return complete;

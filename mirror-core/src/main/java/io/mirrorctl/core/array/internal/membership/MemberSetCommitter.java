@@ -54,8 +54,8 @@ public final class MemberSetCommitter {
     List<ParallelMemberIo.Failure> writeSuperblocks(MemberSet before, MemberSet next);
 
     /**
-     * Records in the superblocks that the disks dropped by this change are now out of the array. Called after
-     * all nodes have adopted the new set of members.
+     * Records in the superblocks that the disks dropped by this change are now out of the array.
+     * Called after all nodes have adopted the new set of members.
      */
     List<ParallelMemberIo.Failure> conclude(MemberSet set);
 
@@ -94,7 +94,8 @@ public final class MemberSetCommitter {
   private final AtomicInteger urgentOperations = new AtomicInteger();
 
   /**
-   * The number of {@code runUrgentRead} calls in progress. Each call reads another node's changes from the disks while I/O is suspended on all nodes.
+   * The number of {@code runUrgentRead} calls in progress. Each call reads another node's changes
+   * from the disks while I/O is suspended on all nodes.
    */
   private final AtomicInteger urgentReads = new AtomicInteger();
 
@@ -406,7 +407,9 @@ public final class MemberSetCommitter {
   }
 
   /**
-   * Makes one attempt to commit the change, and returns whether the change is durable and active. A result of false means that a member failed during the attempt. The next attempt excludes that member.
+   * Makes one attempt to commit the change, and returns whether the change is durable and active. A
+   * result of false means that a member failed during the attempt. The next attempt excludes that
+   * member.
    */
   private boolean attempt(MemberSetManager.Step step) throws IOException {
     MemberSet before = members.current();

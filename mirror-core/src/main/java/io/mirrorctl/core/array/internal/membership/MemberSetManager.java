@@ -241,7 +241,8 @@ public final class MemberSetManager {
   }
 
   /**
-   * Records that the given array sectors cannot be rebuilt on a member, because no other member has a valid copy.
+   * Records that the given array sectors cannot be rebuilt on a member, because no other member has
+   * a valid copy.
    */
   public void recordMissingSectors(Member member, BadBlockLog sectors) {
     var next =
@@ -452,7 +453,9 @@ public final class MemberSetManager {
   }
 
   /**
-   * Resumes I/O after a change of members has completed on all nodes. Resuming earlier would acknowledge writes that skip a removed member. That is unsafe, because other nodes could still decide to keep using the member.
+   * Resumes I/O after a change of members has completed on all nodes. Resuming earlier would
+   * acknowledge writes that skip a removed member. That is unsafe, because other nodes could still
+   * decide to keep using the member.
    */
   public void resume() {
     // Update the in-memory superblocks to match those written by the node that made the change.
@@ -541,7 +544,8 @@ public final class MemberSetManager {
   }
 
   /**
-   * Returns the device numbers of the members with a failure that is not recorded yet. Members that only need to log bad blocks are omitted.
+   * Returns the device numbers of the members with a failure that is not recorded yet. Members that
+   * only need to log bad blocks are omitted.
    */
   Set<Integer> failingNumbers() {
     return numbers(verdict -> !verdict.onlyLogsBadBlocks());
@@ -624,7 +628,8 @@ public final class MemberSetManager {
   }
 
   /**
-   * Stops using a member, as {@link #markFailing} does. If the member already has an unrecorded failure, it is marked as faulty, even if that earlier failure would have left it in the array.
+   * Stops using a member, as {@link #markFailing} does. If the member already has an unrecorded
+   * failure, it is marked as faulty, even if that earlier failure would have left it in the array.
    */
   boolean escalateFailure(ParallelMemberIo.Failure failure) {
     Member member = failure.leg().member();

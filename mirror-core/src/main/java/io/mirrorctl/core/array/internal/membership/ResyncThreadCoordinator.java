@@ -11,7 +11,8 @@ import java.util.concurrent.locks.ReentrantLock;
 
 /**
  * The coordination point between the sync thread and the rest of the array. This class wakes the
- * sync thread when there may be data to copy. It also suspends copying during changes that must not run concurrently with it.
+ * sync thread when there may be data to copy. It also suspends copying during changes that must not
+ * run concurrently with it.
  *
  * <p>Threading: safe to call from any thread.
  */
@@ -69,7 +70,9 @@ public final class ResyncThreadCoordinator {
     }
   }
 
-  /** Suspends sync passes until the returned handle is closed. Returns when no pass is in progress. */
+  /**
+   * Suspends sync passes until the returned handle is closed. Returns when no pass is in progress.
+   */
   public Suspension suspend() {
     lock.lock();
     try {

@@ -89,9 +89,7 @@ final class SuperblockFailureRecorder {
     changed.signalAll();
   }
 
-  /**
-   * Starts recording any pending member failures, unless an attempt is already in progress.
-   */
+  /** Starts recording any pending member failures, unless an attempt is already in progress. */
   void startRecording() {
     if (running || !failuresPending) {
       return;

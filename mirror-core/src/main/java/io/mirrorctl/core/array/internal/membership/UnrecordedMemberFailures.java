@@ -50,8 +50,8 @@ final class UnrecordedMemberFailures {
   }
 
   /**
-   * Adds a member's failure to the pending list, together with what should happen to the member. The bad sectors of
-   * successive failures accumulate.
+   * Adds a member's failure to the pending list, together with what should happen to the member.
+   * The bad sectors of successive failures accumulate.
    */
   void add(Member member, Verdict verdict) {
     verdicts.merge(
@@ -93,7 +93,10 @@ final class UnrecordedMemberFailures {
         (member, verdict) -> numbers.contains(member.devNumber()) ? verdict.confirmed() : verdict);
   }
 
-  /** Stops waiting for in-flight requests to failed members. This applies only to members that all nodes will stop using. */
+  /**
+   * Stops waiting for in-flight requests to failed members. This applies only to members that all
+   * nodes will stop using.
+   */
   void abandonRequests() {
     verdicts.forEach((member, verdict) -> {
       if (verdict.isFinal() && verdict.next() instanceof MemberState.Faulty(var cause)) {
@@ -131,15 +134,16 @@ final class UnrecordedMemberFailures {
   }
 
   /**
-   * Removes failures from the pending list after they have been written to the superblocks. A member's entry stays if the
-   * member has failed again in the meantime.
+   * Removes failures from the pending list after they have been written to the superblocks. A
+   * member's entry stays if the member has failed again in the meantime.
    */
   void remove(FailureBatch recorded) {
     recorded.verdicts().forEach(verdicts::remove);
   }
 
   /**
-   * Removes failures from the pending list if another node has already recorded them in the given member set.
+   * Removes failures from the pending list if another node has already recorded them in the given
+   * member set.
    */
   void removeRecorded(MemberSet next) {
     verdicts.entrySet().removeIf(entry -> isRecorded(next, entry.getKey(), entry.getValue()));
@@ -165,7 +169,8 @@ final class UnrecordedMemberFailures {
   }
 
   /**
-   * The decision on what happens to a member after a failure, such as being marked as faulty or being rebuilt.
+   * The decision on what happens to a member after a failure, such as being marked as faulty or
+   * being rebuilt.
    *
    * @param next the member's next state, unless the member {@linkplain #onlyLogsBadBlocks stays} in
    *     its current state
@@ -243,7 +248,8 @@ final class UnrecordedMemberFailures {
     }
 
     /**
-     * Acknowledges that the member has lost writes, so that its device accepts requests again. The caller must first wait for all reads in flight on the member.
+     * Acknowledges that the member has lost writes, so that its device accepts requests again. The
+     * caller must first wait for all reads in flight on the member.
      */
     void acknowledgeLoss(Member member) {
       if (!onlyLogsBadBlocks() && !(next instanceof MemberState.Faulty)) {

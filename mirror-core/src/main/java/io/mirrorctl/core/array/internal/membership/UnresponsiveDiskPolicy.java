@@ -161,7 +161,8 @@ public final class UnresponsiveDiskPolicy {
    * to record the failure. If all disk servers of an idle array go down together, no member is
    * failed.
    *
-   * <p>This method does not read from a disconnected disk. Such a read would fail the member only after a long timeout. By then, the other members might be offline too.
+   * <p>This method does not read from a disconnected disk. Such a read would fail the member only
+   * after a long timeout. By then, the other members might be offline too.
    */
   public void poll() {
     Map<Member, Long> before = disconnectedSince;

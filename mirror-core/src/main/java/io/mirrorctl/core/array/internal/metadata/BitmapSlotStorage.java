@@ -65,7 +65,8 @@ public final class BitmapSlotStorage implements BitmapStorage {
   }
 
   /**
-   * Sets the task that writes other metadata, such as checksums. This metadata must be durable before bitmap bits are cleared.
+   * Sets the task that writes other metadata, such as checksums. This metadata must be durable
+   * before bitmap bits are cleared.
    */
   public void setPreFlushTask(IoTask task) {
     preFlushTask = task;
@@ -184,8 +185,9 @@ public final class BitmapSlotStorage implements BitmapStorage {
   }
 
   /**
-   * Clears the unused bitmap slots on a member that is not in sync. Each slot's {@code RollbackDetectionCounter} is copied from the in-sync members. Without these
-   * counters, the member would be mistaken for a restored snapshot after its next failure.
+   * Clears the unused bitmap slots on a member that is not in sync. Each slot's {@code
+   * RollbackDetectionCounter} is copied from the in-sync members. Without these counters, the
+   * member would be mistaken for a restored snapshot after its next failure.
    *
    * @param inUse the slots of other nodes
    */
@@ -202,8 +204,9 @@ public final class BitmapSlotStorage implements BitmapStorage {
   }
 
   /**
-   * Returns, for each bitmap slot, the highest rollback detection counter on the in-sync members. Read errors are ignored, because an error on an in-sync member must not cause the
-   * new member to fail. If a counter cannot be read, the worst result is a full rebuild later.
+   * Returns, for each bitmap slot, the highest rollback detection counter on the in-sync members.
+   * Read errors are ignored, because an error on an in-sync member must not cause the new member to
+   * fail. If a counter cannot be read, the worst result is a full rebuild later.
    */
   private RollbackDetectionCounter[] inSyncTraces(int slots) {
     var traces = new RollbackDetectionCounter[slots];
@@ -330,7 +333,8 @@ public final class BitmapSlotStorage implements BitmapStorage {
   }
 
   /**
-   * Raises events_cleared in this node's slot to the highest value of any slot. Otherwise, that value could be lost when another node's slot is cleared.
+   * Raises events_cleared in this node's slot to the highest value of any slot. Otherwise, that
+   * value could be lost when another node's slot is cleared.
    */
   public void raiseEventsCleared(WriteIntentBitmap bitmap) throws IOException {
     long cleared = maxEventsCleared();

@@ -205,9 +205,7 @@ public final class DiskIdentityMonitor {
         .toList();
   }
 
-  /**
-   * An unexpected disk at a member's address, and the ticker time when it was first seen.
-   */
+  /** An unexpected disk at a member's address, and the ticker time when it was first seen. */
   private record UnexpectedDisk(String disk, String contents, long since) {}
 
   private final class ExpectedDisk implements VolatileCacheDevice.ConnectionCheck {

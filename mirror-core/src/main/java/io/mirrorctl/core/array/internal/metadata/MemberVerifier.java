@@ -221,8 +221,9 @@ public final class MemberVerifier {
   }
 
   /**
-   * Returns the minimum rollback detection counter for each bitmap slot. A member with a lower counter is out of date. The value is 0 for a slot that has no counter. The counters are
-   * read from another member that is currently responsive.
+   * Returns the minimum rollback detection counter for each bitmap slot. A member with a lower
+   * counter is out of date. The value is 0 for a slot that has no counter. The counters are read
+   * from another member that is currently responsive.
    */
   private long[] readMinCounters(Member excluded, BitmapGeometry geometry) {
     long[] minCounter = new long[bitmap.header().slots()];

@@ -31,8 +31,8 @@ import java.util.Map;
 import java.util.Optional;
 
 /**
- * The component that writes the superblocks to all members except faulty ones. The array-wide fields are the
- * same on each member, and are durable before a write method returns (invariant I5).
+ * The component that writes the superblocks to all members except faulty ones. The array-wide
+ * fields are the same on each member, and are durable before a write method returns (invariant I5).
  */
 public final class SuperblockWriter {
   /**
@@ -246,7 +246,9 @@ public final class SuperblockWriter {
   }
 
   /**
-   * Returns the interim superblock for a member that is to be rebuilt. This superblock states that the member holds no data. It stays in place until the other members' superblocks list the member as active.
+   * Returns the interim superblock for a member that is to be rebuilt. This superblock states that
+   * the member holds no data. It stays in place until the other members' superblocks list the
+   * member as active.
    */
   private static Superblock interimSuperblock(MirrorLeg leg, Superblock newest) {
     Superblock.Builder next =
@@ -273,8 +275,10 @@ public final class SuperblockWriter {
   }
 
   /**
-   * Returns the superblock for the first phase of removing failed members. They are flagged as leaving instead of faulty, and keep their roles until all nodes have adopted the change. If another member takes over the role
-   * of a failed member, the failed one is listed as faulty immediately.
+   * Returns the superblock for the first phase of removing failed members. They are flagged as
+   * leaving instead of faulty, and keep their roles until all nodes have adopted the change. If
+   * another member takes over the role of a failed member, the failed one is listed as faulty
+   * immediately.
    */
   private static Superblock withLeavingFlags(Superblock own, Superblock next) {
     int[] roles = next.devRoles().toArray();

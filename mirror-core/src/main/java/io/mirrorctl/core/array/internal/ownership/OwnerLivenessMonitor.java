@@ -16,8 +16,9 @@ import java.util.function.LongSupplier;
 /**
  * A monitor that determines whether another owner is still renewing its ownership record (claim) or
  * has abandoned it. A claim is live if its on-disk block has changed since the monitor first read
- * it. A claim is silent if the owner has left it unchanged for more than three renewal intervals.
- * A host or disk stall that delays the polls may also delay the owner's renewals. The time between two polls therefore counts as at most one renewal interval.
+ * it. A claim is silent if the owner has left it unchanged for more than three renewal intervals. A
+ * host or disk stall that delays the polls may also delay the owner's renewals. The time between
+ * two polls therefore counts as at most one renewal interval.
  *
  * <p>Threading: thread-safe.
  */

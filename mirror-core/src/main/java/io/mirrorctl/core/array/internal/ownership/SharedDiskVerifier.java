@@ -28,8 +28,9 @@ public final class SharedDiskVerifier {
   private static final long TIMEOUT_MILLIS = 3L * OwnershipClaimManager.RENEWAL_INTERVAL_MILLIS;
 
   /**
-   * The number of polls needed before an unchanged disk is treated as a clone. If {@code TIMEOUT_MILLIS} passes without that many polls, this node's I/O must have been paused. The other nodes were then paused too, so they could not renew
-   * their ownership records.
+   * The number of polls needed before an unchanged disk is treated as a clone. If {@code
+   * TIMEOUT_MILLIS} passes without that many polls, this node's I/O must have been paused. The
+   * other nodes were then paused too, so they could not renew their ownership records.
    */
   private static final long MIN_POLLS =
       TIMEOUT_MILLIS / OwnerLivenessMonitor.POLL_INTERVAL.toMillis();
@@ -61,7 +62,9 @@ public final class SharedDiskVerifier {
    * declared first in this enum wins.
    */
   private enum Verdict {
-    /** Another node renewed its ownership record on this disk, which proves that the disk is shared. */
+    /**
+     * Another node renewed its ownership record on this disk, which proves that the disk is shared.
+     */
     SAME_DISK,
     NOT_YET_KNOWN,
     /**
@@ -118,7 +121,9 @@ public final class SharedDiskVerifier {
   }
 
   /**
-   * Checks whether the other nodes are renewing their ownership records on one member. One renewed record proves that the disk is shared. Renewals from every node are not required, because some nodes may have lost their paths to the disk.
+   * Checks whether the other nodes are renewing their ownership records on one member. One renewed
+   * record proves that the disk is shared. Renewals from every node are not required, because some
+   * nodes may have lost their paths to the disk.
    */
   private Verdict poll(Member member) throws IOException {
     Optional<OwnershipClaimArea> area = areas.claimArea(member);

@@ -23,9 +23,9 @@ import java.util.OptionalLong;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The outcome of another node's change to the array's member disks, as recorded in their superblocks. The
- * outcome determines the member set that all nodes use after the change. Reading the outcome
- * changes nothing.
+ * The outcome of another node's change to the array's member disks, as recorded in their
+ * superblocks. The outcome determines the member set that all nodes use after the change. Reading
+ * the outcome changes nothing.
  *
  * <p>The rules follow the kernel's check_sb_changes: the roles in the freshest superblock apply.
  */
@@ -153,7 +153,8 @@ final class MemberChangeOutcome {
   }
 
   /**
-   * Returns the active members that may have lost writes from this node. Members whose rebuild starts with this change are omitted.
+   * Returns the active members that may have lost writes from this node. Members whose rebuild
+   * starts with this change are omitted.
    */
   List<ParallelMemberIo.Failure> cacheLosses(MemberSet next) {
     List<ParallelMemberIo.Failure> losses = new ArrayList<>();
@@ -196,7 +197,9 @@ final class MemberChangeOutcome {
   /**
    * Returns the member set that all nodes adopt after an interrupted change, when no node knows how
    * far the change got. If a member was being re-added but its superblock was not updated, the
-   * member stays faulty. An unreadable member becomes faulty. Such a member may have newer metadata than all the others. The new event count is therefore set above any count that this member could hold.
+   * member stays faulty. An unreadable member becomes faulty. Such a member may have newer metadata
+   * than all the others. The new event count is therefore set above any count that this member
+   * could hold.
    */
   MemberSet memberSetAfterInterruption() throws ArrayException {
     if (events() < before.events()) {

@@ -112,7 +112,8 @@ public final class ResyncRangeCopier {
   }
 
   /**
-   * Copies a range from the source member to the target members. The range must not cross a {@code ReadBalancingStrategy.UNIT_BYTES} boundary.
+   * Copies a range from the source member to the target members. The range must not cross a {@code
+   * ReadBalancingStrategy.UNIT_BYTES} boundary.
    *
    * @param shouldContinue returns whether to continue. The condition is checked between pieces,
    *     because each piece may take a long time
@@ -486,9 +487,9 @@ public final class ResyncRangeCopier {
 
   /**
    * The ranges in which this node's late writes may have overwritten newer data, grouped by member.
-   * A late write is a write that completed after the node's lease had expired. The first time that such a range is copied, the source is an unaffected member if possible. Later
-   * copies of the range use the member that serves reads, just as all other nodes do (invariant
-   * I10).
+   * A late write is a write that completed after the node's lease had expired. The first time that
+   * such a range is copied, the source is an unaffected member if possible. Later copies of the
+   * range use the member that serves reads, just as all other nodes do (invariant I10).
    *
    * <p>Threading: the same as for {@link ResyncRangeCopier}.
    */

@@ -50,7 +50,8 @@ public final class SyncCopyPass {
   private boolean chunkNeedsCopy;
 
   /**
-   * Whether the current chunk needs a resync among the in-sync members, rather than only a copy to rebuilding members.
+   * Whether the current chunk needs a resync among the in-sync members, rather than only a copy to
+   * rebuilding members.
    */
   private boolean chunkNeedsResync;
 
@@ -175,7 +176,8 @@ public final class SyncCopyPass {
 
   /**
    * Returns the next contiguous run of sectors that is known to need copying, searching forward
-   * from {@code from}. The run ends when it is {@code sectors} long or reaches a sector that needs no copying. Its end is rounded up to the end of a range that {@link #next} would return.
+   * from {@code from}. The run ends when it is {@code sectors} long or reaches a sector that needs
+   * no copying. Its end is rounded up to the end of a range that {@link #next} would return.
    */
   public Optional<SectorRange> lookAhead(long from, long sectors) {
     long start = lookAheadStart(from);
@@ -255,8 +257,9 @@ public final class SyncCopyPass {
   /**
    * Resolves mismatches in the neighboring sectors that share a checksum page with the current
    * chunk. Checksums are discarded a whole page at a time, so this is the last chance to use them
-   * for these neighboring sectors. A shared array skips this step, because those sectors lie outside the resync window and other nodes may be writing to them. On a shared
-   * array, mismatches in the neighboring sectors are reported later instead of being reconciled.
+   * for these neighboring sectors. A shared array skips this step, because those sectors lie
+   * outside the resync window and other nodes may be writing to them. On a shared array, mismatches
+   * in the neighboring sectors are reported later instead of being reconciled.
    */
   private void reconcileRestOfPages() throws IOException {
     ChecksumSubsystem subsystem = checksums.subsystem().orElse(null);
