@@ -144,7 +144,7 @@ class MemberLayoutTest {
     assertThat(refusal(0, 0, BitmapKind.NONE, 0, 0)).contains("the device has 0 sectors");
     assertThat(refusal(2048, 0, BitmapKind.INTERNAL, 0, 0)).contains("metadata takes 2048");
     assertThat(refusal(2056, 0, BitmapKind.INTERNAL, 0, 0)).contains("data needs at least 10");
-    assertThat(refusal(65536, 63490, BitmapKind.INTERNAL, 0, 0)).contains("data 63490");
+    assertThat(refusal(65536, 63490, BitmapKind.INTERNAL, 0, 0)).contains("data needs 63490");
     assertThat(refusal(65536, Long.MAX_VALUE, BitmapKind.INTERNAL, 0, 512 << 3))
         .contains("the device has 65536 sectors");
     assertThat(refusal(65536, -2, BitmapKind.NONE, 0, 0)).contains("a size of -2 sectors");
