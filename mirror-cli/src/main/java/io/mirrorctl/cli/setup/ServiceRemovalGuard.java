@@ -4,7 +4,6 @@ import io.mirrorctl.cli.host.HostSystem;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.ArrayDetail;
-import io.mirrorctl.node.daemon.ArraySummary;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.control.NodeClient;
 import java.io.IOException;
@@ -12,6 +11,8 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.List;
 import java.util.Optional;
+import java.util.Set;
+import java.util.TreeSet;
 import java.util.function.Predicate;
 import java.util.stream.Stream;
 
@@ -59,16 +60,17 @@ record ServiceRemovalGuard(HostSystem host, HostNetwork network, NodeClient node
       return;
     }
     List<String> urls = disks.stream().map(settings::url).toList();
-    for (ArraySummary array : node.status()) {
+    for (String array : knownArrays()) {
       ArrayDetail detail;
       try {
-        detail = node.call(new NodeRequest.Detail(array.name()));
+        detail = node.call(new NodeRequest.Detail(array));
       } catch (CommandException e) {
-        // An array that is waiting or halted here may still be running on other nodes.
+        // An array that is stopped, waiting or halted here may still be running on other nodes.
         checkUnreachable(
             settings,
             disks,
-            array.name() + " is not running on this host; mirrorctl status shows why");
+            array
+                + " is not running on this host; start it, or check mirrorctl status for the cause");
         continue;
       }
       for (ArrayDetail.Member member : detail.members()) {
@@ -76,10 +78,20 @@ record ServiceRemovalGuard(HostSystem host, HostNetwork network, NodeClient node
           throw new CommandException(
               ExitCode.PROTECTED,
               "%1$s uses %2$s; first move its data with mirrorctl replace %1$s %2$s --with DISK, or run mirrorctl stop %1$s --forget"
-                  .formatted(array.name(), member.path()));
+                  .formatted(array, member.path()));
         }
       }
     }
+  }
+
+  /** Returns the arrays that the node reports, and those that it would assemble after a restart. */
+  private Set<String> knownArrays() throws IOException, InterruptedException {
+    Set<String> names = new TreeSet<>();
+    node.status().forEach(array -> names.add(array.name()));
+    NodeRequest.Autostart.Names autostart = node.call(new NodeRequest.Autostart());
+    names.addAll(autostart.configured());
+    names.addAll(autostart.remembered());
+    return names;
   }
 
   /**

@@ -8,8 +8,10 @@ import io.mirrorctl.cli.command.NodeRig;
 import io.mirrorctl.cli.host.FakeSystemd;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.daemon.NodeConfig;
+import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.ScanConfig;
 import io.mirrorctl.node.daemon.WantedArray;
+import io.mirrorctl.node.daemon.control.NodeClient;
 import io.mirrorctl.node.daemon.process.NodeDaemon;
 import java.io.IOException;
 import java.io.PrintWriter;
@@ -319,6 +321,12 @@ class SetupCommandTest {
           .contains("h2 may be using the disk h1:sdb", "vol is not running on this host");
       assertThat(h1.setupWithoutChanges(4, "--remove"))
           .contains("systemctl stop mirrorctl-disk@sdb");
+
+      var node = new NodeClient(h1.path("/run/mirrorctl/node.sock"));
+      var _ = node.call(new NodeRequest.Stop("vol"));
+      assertThat(node.status()).isEmpty();
+      assertThat(h1.setupWithoutChanges(4, "--remove-disk sdb"))
+          .contains("vol is not running on this host");
 
       listening.remove("192.0.2.1:10810");
       h1.setup(0, "--remove-disk sdb");
