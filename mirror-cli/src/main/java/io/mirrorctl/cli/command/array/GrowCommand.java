@@ -270,6 +270,7 @@ public final class GrowCommand extends ArraySubcommand {
           "--logical-block-size cannot be combined with other changes; use a separate command");
     }
     int bytes = parseArgument(() -> CreateCommand.checkLogicalBlock(logicalBlock));
+    reportIgnored(console, "--logical-block-size", "--nodes", "--bitmap-chunk", "--assume-clean");
     return change(console, new NodeRequest.ChangeLogicalBlocks(array(), bytes));
   }
 
@@ -287,6 +288,7 @@ public final class GrowCommand extends ArraySubcommand {
     if (nodes != null && (bitmap != CreateCommand.Bitmap.clustered || nodes < 2 || nodes > 256)) {
       throw usage("--nodes %d: the value must be 2 to 256, and requires --bitmap clustered", nodes);
     }
+    reportIgnored(console, "--bitmap", "--assume-clean");
     NodeRequest.ChangeBitmap change =
         new NodeRequest.ChangeBitmap(
             array(),
@@ -295,5 +297,17 @@ public final class GrowCommand extends ArraySubcommand {
             nodes == null ? OptionalInt.empty() : OptionalInt.of(nodes),
             force);
     return change(console, change);
+  }
+
+  /**
+   * Reports options that have no effect on a change. They remain accepted because existing scripts
+   * may pass them.
+   */
+  private void reportIgnored(Console console, String change, String... options) {
+    for (String option : options) {
+      if (command.commandLine().getParseResult().hasMatchedOption(option)) {
+        console.note("%s has no effect with %s and is ignored", option, change);
+      }
+    }
   }
 }

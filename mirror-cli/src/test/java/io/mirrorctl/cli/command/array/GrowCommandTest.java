@@ -103,4 +103,25 @@ class GrowCommandTest {
     run(0, "grow", "m", "--size", "2M", "--force");
     assertThat(detail("sizeBytes")).isEqualTo(2 << 20);
   }
+
+  @Test
+  void optionsThatHaveNoEffectAreReported() {
+    assertThat(
+            run(
+                    0,
+                    "grow",
+                    "m",
+                    "--logical-block-size",
+                    "4096",
+                    "--nodes",
+                    "8",
+                    "--bitmap-chunk",
+                    "1M")
+                .err())
+        .contains("--nodes has no effect", "--bitmap-chunk has no effect")
+        .doesNotContain("--assume-clean");
+    assertThat(detail("logicalBlockBytes")).isEqualTo(4096);
+    assertThat(run(0, "grow", "m", "--bitmap", "none", "--assume-clean").err())
+        .contains("--assume-clean has no effect with --bitmap");
+  }
 }
