@@ -86,18 +86,25 @@ record ShellCommandPredicate(String name, String command, Duration timeout, Exec
         .forEach(ProcessHandle::destroyForcibly);
   }
 
+  /** Returns the start of the last line that is not blank. The stream may be of any length. */
   private static String lastLine(InputStream stream) {
-    String last = "";
-    try (var lines = new BufferedReader(new InputStreamReader(stream, UTF_8))) {
-      for (String line = lines.readLine(); line != null; line = lines.readLine()) {
-        if (!line.isBlank()) {
-          last = line.strip();
+    var line = new StringBuilder();
+    boolean lineEnded = true;
+    try (var reader = new BufferedReader(new InputStreamReader(stream, UTF_8))) {
+      for (int next = reader.read(); next >= 0; next = reader.read()) {
+        if (next == '\n' || next == '\r') {
+          lineEnded = true;
+        } else if (lineEnded && !Character.isWhitespace(next)) {
+          lineEnded = false;
+          line.setLength(0);
+        }
+        if (!lineEnded && line.length() < MAX_REASON_LENGTH) {
+          line.append((char) next);
         }
       }
     } catch (IOException e) {
       throw new UncheckedIOException(e);
     }
-    return TerminalTextEscaper.escape(
-        last.length() > MAX_REASON_LENGTH ? last.substring(0, MAX_REASON_LENGTH) : last);
+    return TerminalTextEscaper.escape(line.toString().strip());
   }
 }

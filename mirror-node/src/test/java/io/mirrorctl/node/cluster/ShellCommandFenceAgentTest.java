@@ -67,4 +67,10 @@ class ShellCommandFenceAgentTest {
         .ifPresent(
             handle -> handle.onExit().orTimeout(TestTimeout.SECONDS, TimeUnit.SECONDS).join());
   }
+
+  @Test
+  void aLongErrorLineIsTruncatedAndBlankLinesAreIgnored() {
+    assertThat(fence("printf 'first\\r\\n  %0100000d\\n \\n' 0 >&2; exit 1"))
+        .isEqualTo(new Answer.NotYet("the fence command exited with status 1: " + "0".repeat(200)));
+  }
 }
