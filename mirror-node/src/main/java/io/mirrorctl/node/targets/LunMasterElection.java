@@ -96,8 +96,9 @@ final class LunMasterElection {
     record Unavailable() implements FailbackState {}
 
     /**
-     * This head is unavailable, and will not try to become the LUN's master again when it returns.
-     * The state changes to {@link Settled} when the head becomes available.
+     * Failback was suppressed before this head was known to be available again. The next check
+     * changes the state to {@link Settled} if the head is available, and otherwise to {@link
+     * Unavailable}.
      */
     record Suppressed() implements FailbackState {}
 
