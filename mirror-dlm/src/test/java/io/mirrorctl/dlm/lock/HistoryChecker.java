@@ -1,5 +1,6 @@
 package io.mirrorctl.dlm.lock;
 
+import com.google.common.base.Splitter;
 import io.mirrorctl.dlm.lock.History.Detail;
 import io.mirrorctl.dlm.lock.History.Event;
 import java.util.ArrayList;
@@ -57,6 +58,7 @@ final class HistoryChecker {
    */
   private final Map<String, Long> purged = new HashMap<>();
 
+  private final Map<String, Long> latestGrantGeneration = new HashMap<>();
   private final Map<String, Long> leases = new HashMap<>();
   private final Set<String> terminated = new HashSet<>();
   private final Set<Key> requestedAfterEnd = new HashSet<>();
@@ -159,9 +161,10 @@ final class HistoryChecker {
 
   private void grant(Event event, Detail.Granted grant) {
     grantCount++;
+    latestGrantGeneration.merge(event.node(), grant.generation(), Math::max);
     Key key = new Key(grant.resource(), event.node());
     if (!requested.containsKey(key)) {
-      reportViolation(event, "a grant of %s that nobody asked for".formatted(grant.resource()));
+      reportViolation(event, "a grant of %s that was not requested".formatted(grant.resource()));
     }
     if (frozen.containsKey(event.node())) {
       reportViolation(
@@ -364,16 +367,26 @@ final class HistoryChecker {
     return purged.computeIfAbsent(node, this::findPurge);
   }
 
-  private long findPurge(String node) {
-    for (NavigableMap<Long, List<String>> received : callbacks.values()) {
-      for (Map.Entry<Long, List<String>> generation : received.entrySet()) {
-        if (generation.getValue().stream()
-            .anyMatch(text -> text.startsWith("slot ") && text.endsWith(" of " + node))) {
-          return generation.getKey();
-        }
+  private long findPurge(String incarnation) {
+    // Callbacks contain only the node number, which later incarnations reuse. The first
+    // departure after a grant is therefore the one that belongs to this incarnation.
+    String number = Splitter.on(' ').splitToList(incarnation).get(1);
+    for (long generation = latestGrantGeneration.get(incarnation) + 1; ; generation++) {
+      List<String> texts = callbacksIn(generation);
+      if (texts.stream().anyMatch(text -> text.endsWith(" of node " + number))) {
+        return generation;
+      }
+      if (texts.isEmpty()
+          || texts.stream().anyMatch(text -> text.matches("(left|joined) " + number + " .*"))) {
+        return Long.MAX_VALUE;
       }
     }
-    return Long.MAX_VALUE;
+  }
+
+  private List<String> callbacksIn(long generation) {
+    return callbacks.values().stream()
+        .flatMap(received -> received.getOrDefault(generation, List.of()).stream())
+        .toList();
   }
 
   private void checkCallbacks() {
