@@ -1,11 +1,13 @@
 package io.mirrorctl.dlm.simulation;
 
 import static org.assertj.core.api.Assertions.assertThat;
+import static org.junit.jupiter.api.Assertions.assertAll;
 
 import com.google.common.primitives.Longs;
 import io.mirrorctl.core.Seeds;
 import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.dlm.simulation.WholeClusterSimulation.RunResult;
+import java.util.List;
 import java.util.stream.LongStream;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
@@ -33,19 +35,20 @@ class WholeClusterSimulationTest {
   }
 
   private static void nothingIsLost(long first, long last) {
-    LongStream.rangeClosed(first, last)
-        .parallel()
-        .mapToObj(WholeClusterSimulationTest::run)
-        .toList()
-        .forEach(result -> {
-          assertThat(result.finding()).as("%s, seed %d", result.profile(), result.seed()).isEmpty();
-          assertThat(result.steps())
-              .as("%s, seed %d", result.profile(), result.seed())
-              .isGreaterThan(1000);
-          assertThat(result.faults())
-              .as("%s, seed %d", result.profile(), result.seed())
-              .isGreaterThanOrEqualTo(3);
-        });
+    List<RunResult> results =
+        LongStream.rangeClosed(first, last)
+            .parallel()
+            .mapToObj(WholeClusterSimulationTest::run)
+            .toList();
+    assertAll(
+        results.stream()
+            .map(result ->
+                () -> {
+                  String label = "%s, seed %d".formatted(result.profile(), result.seed());
+                  assertThat(result.finding()).as(label).isEmpty();
+                  assertThat(result.steps()).as(label).isGreaterThan(1000);
+                  assertThat(result.faults()).as(label).isGreaterThanOrEqualTo(3);
+                }));
   }
 
   @Tag("slow")

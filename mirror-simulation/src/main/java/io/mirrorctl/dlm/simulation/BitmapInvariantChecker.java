@@ -61,6 +61,11 @@ final class BitmapInvariantChecker {
   /** The sectors in which in-sync members currently differ. */
   private final BitSet differing = new BitSet();
 
+  private long newestEvents = -1;
+
+  /** The members that were in sync before the event count reached {@link #newestEvents}. */
+  private List<SimulatedSharedDisk> previouslyInSync = List.of();
+
   /**
    * Creates a checker for the given disks.
    *
@@ -122,6 +127,17 @@ final class BitmapInvariantChecker {
 
   private void onSuperblockChanged(
       SimulatedSharedDisk disk, Optional<Superblock> before, Superblock after) {
+    if (after.events() > newestEvents) {
+      newestEvents = after.events();
+      previouslyInSync =
+          disks.stream()
+              .filter(one -> !removed.contains(one))
+              .filter(one ->
+                  (one == disk ? before : superblock(one))
+                      .filter(BitmapInvariantChecker::isInSync)
+                      .isPresent())
+              .toList();
+    }
     removed.remove(disk);
     for (SimulatedSharedDisk other : disks) {
       superblock(other)
@@ -150,17 +166,45 @@ final class BitmapInvariantChecker {
       onChange.onMembersChanged(
           "a different set of members is written to %s".formatted(disk.name()), excludedBy(after));
     }
-    List<SimulatedSharedDisk> inSync = inSync();
-    boolean eventCountChanged = before.filter(own -> own.events() == after.events()).isEmpty();
-    if (eventCountChanged
-        && inSync.stream()
-            .anyMatch(one -> after.events() == inSyncSinceEvents.getOrDefault(one, -1L))) {
-      Invariant.check(
-          differing.isEmpty(),
-          "I11: a member becomes in sync while it differs in sectors %s, or while its"
-              + " I/O is not held",
-          differing);
+    if (before.filter(own -> own.events() == after.events()).isEmpty()) {
+      checkRebuiltMembers(after);
     }
+  }
+
+  /** Checks the data of the members that became in sync at the event count of this superblock. */
+  private void checkRebuiltMembers(Superblock written) {
+    List<SimulatedSharedDisk> rebuilt =
+        inSync().stream()
+            .filter(one -> written.events() == inSyncSinceEvents.getOrDefault(one, -1L))
+            .toList();
+    if (rebuilt.isEmpty() || differing.isEmpty()) {
+      return;
+    }
+    // Without checksums, a rebuild also resyncs the dirty chunks of all nodes.
+    Invariant.check(
+        written.keepsChecksums(),
+        "I11: a member becomes in sync while it differs in sectors %s, or while its"
+            + " I/O is not held",
+        differing);
+    onChange.onMembersChanged("a member becomes in sync", excludedBy(written));
+    differing.stream()
+        .forEach(sector ->
+            RebuiltMemberChecker.check(
+                sector, copies(previouslyInSync, sector), copies(rebuilt, sector)));
+  }
+
+  private List<RebuiltMemberChecker.Copy> copies(List<SimulatedSharedDisk> members, int sector) {
+    return members.stream()
+        .filter(disk ->
+            superblock(disk).isPresent() && !validRanges(disk, sector, sector + 1).isEmpty())
+        .map(disk -> {
+          Superblock own = superblock(disk).orElseThrow();
+          return new RebuiltMemberChecker.Copy(
+              own.deviceUuid(),
+              own.isWriteMostly(),
+              ByteBuffer.wrap(data(disk, sector, sector + 1)));
+        })
+        .toList();
   }
 
   /**

@@ -5,6 +5,7 @@ import io.mirrorctl.core.array.internal.member.MirrorLeg;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
 import java.util.Comparator;
 import java.util.Optional;
+import java.util.UUID;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.function.Predicate;
 
@@ -99,7 +100,8 @@ public enum ReadBalancingStrategy {
     if (leg.member().isWriteMostly() != best.member().isWriteMostly()) {
       return best.member().isWriteMostly();
     }
-    int byHash = Long.compareUnsigned(hash(leg, unit), hash(best, unit));
+    int byHash =
+        Long.compareUnsigned(hash(leg.member().uuid(), unit), hash(best.member().uuid(), unit));
     return byHash != 0 ? byHash > 0 : leg.member().uuid().compareTo(best.member().uuid()) > 0;
   }
 
@@ -108,8 +110,7 @@ public enum ReadBalancingStrategy {
    * UNIT_BYTES} long. All nodes must use the same hash function. If you change the hash function,
    * also change the version number in the parameters with which nodes join the cluster.
    */
-  private static long hash(MirrorLeg leg, long unit) {
-    var uuid = leg.member().uuid();
+  public static long hash(UUID uuid, long unit) {
     return mix(
         mix(uuid.getMostSignificantBits() ^ mix(uuid.getLeastSignificantBits())) ^ mix(unit));
   }

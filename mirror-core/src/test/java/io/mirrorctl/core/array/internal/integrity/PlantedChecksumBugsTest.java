@@ -226,7 +226,16 @@ class PlantedChecksumBugsTest {
                 "durable || !now.equals(marksEpoch);",
                 "durable;"),
             "internal.integrity.SharedChecksumsTest#aNodeWritesAllItsMarksAgainAfterAChangeOfMembers",
-            STALE_CHECKSUM));
+            STALE_CHECKSUM),
+        new BugCase(
+            bug(
+                "C23",
+                "a rebuild copies from a member that does not serve the reads",
+                "array/internal/sync/ResyncRangeCopier",
+                "return policy.choose(set,",
+                "return ReadBalancingStrategy.LOCAL.choose(set,"),
+            "internal.integrity.RebuildBeforeResyncTest#readsStayStableUntilTheOtherNodeHasResynced",
+            "I10:"));
   }
 
   @ParameterizedTest
