@@ -62,7 +62,7 @@ final class StorageFenceAgent implements FenceAgent {
         if (fenceAtDisks(victim) instanceof Answer.NotYet) {
           LOG.log(
               Level.INFO,
-              "{0} could not be fenced on every disk; this node will fence it on each remaining disk before using that disk again",
+              "fencing of {0} failed on some disks; this node will not use any such disk until fencing has succeeded on it",
               victim);
         }
       });

@@ -66,7 +66,8 @@ public record ZooKeeperOptions(
     }
     StorePath.checkEntry(root);
     if (root.equals("/zookeeper") || root.startsWith("/zookeeper/")) {
-      throw new IllegalArgumentException("root %s belongs to ZooKeeper itself".formatted(root));
+      throw new IllegalArgumentException(
+          "root path %s is reserved for internal use by ZooKeeper".formatted(root));
     }
     checkTimeout("session timeout", sessionTimeout);
     checkTimeout("connect timeout", connectTimeout);

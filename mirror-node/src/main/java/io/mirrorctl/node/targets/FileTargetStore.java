@@ -113,7 +113,7 @@ final class FileTargetStore implements TargetStore {
       return ReleasedLunNumbers.decode(SizeLimitedFileIo.readText(file));
     } catch (CharacterCodingException | IllegalArgumentException e) {
       throw new IOException(
-          ("%s, which records previously used LUN numbers, cannot be used: %s; restore it"
+          ("%s cannot be used: %s. This file lists previously assigned LUN numbers; restore it"
                   + " from a backup. Remove it only after all hosts have closed the unmapped LUNs of %s;"
                   + " otherwise, a host could overwrite another array when a LUN number is reused")
               .formatted(file, e.getMessage(), target),

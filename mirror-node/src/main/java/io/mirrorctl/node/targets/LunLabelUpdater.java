@@ -176,7 +176,7 @@ final class LunLabelUpdater {
           && !labelRecord.get().reservations().equals(localRecord.reservations())) {
         LOG.log(
             Level.ERROR,
-            "{0} is not served, because the reservations in its LUN label and those stored on this node may both be outdated; stop the hosts that rely on reservations, and then unmap the LUN and map it again to clear the reservations",
+            "{0} is not served, because its current reservations are unknown: the LUN label and this node have different copies, and both may be outdated. Stop the hosts that rely on reservations. Then unmap the LUN and map it again, which clears the reservations",
             lun.array());
         return false;
       }

@@ -106,7 +106,7 @@ public final class TargetConfigApplier {
     if (registry.all().stream().noneMatch(entry::matches)) {
       LOG.log(
           Level.WARNING,
-          "node {0} ignores the settings for target {1} in its configuration file, because the cluster has stored different ones. Change the target with mirrorctl target if necessary, then save the output of mirrorctl config on every node",
+          "the configuration file of node {0} and the cluster have different settings for target {1}; the settings in the file are ignored. To change the target, use mirrorctl target. Then update the file on every node with the output of mirrorctl config",
           registry.node(),
           entry.name());
     }

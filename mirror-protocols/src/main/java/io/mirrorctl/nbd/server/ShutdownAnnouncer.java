@@ -88,7 +88,7 @@ final class ShutdownAnnouncer {
           logged = true;
           LOG.log(
               Level.WARNING,
-              "waiting up to {0} s for a rebuild before stopping, because this is the array''s only in-sync disk; run mirrorctl status on a node to see the progress",
+              "delaying shutdown for up to {0} s so that a rebuild can finish, because this server exports the array''s only in-sync disk; run mirrorctl status on a node to see the progress",
               Long.toString(rebuildTimeout.toSeconds()));
         }
         releaseStart = ticker.read();

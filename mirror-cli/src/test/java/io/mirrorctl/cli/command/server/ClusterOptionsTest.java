@@ -26,7 +26,7 @@ class ClusterOptionsTest {
           --cluster c --zookeeper h:1/r --zookeeper-root /s            | specify different roots; omit one of them
           --cluster c --zookeeper h:1/r,i:1/r                          | after the last server
           --cluster c --zookeeper h:1 --zookeeper-root r               | path "r" does not begin with /
-          --cluster c --zookeeper h:1 --zookeeper-root /zookeeper      | belongs to ZooKeeper itself
+          --cluster c --zookeeper h:1 --zookeeper-root /zookeeper      | is reserved for internal use
           --cluster c --embedded-zookeeper d --zookeeper-root /r       | omit --zookeeper-root
           --cluster c --zookeeper h:1 --session-timeout soon           | --session-timeout requires a duration
           --cluster c --zookeeper h:1 --session-timeout 10ms           | must be 1 s to 10 min

@@ -70,7 +70,7 @@ public final class ReAddEligibility {
       MemberSet without = now.minus(attached);
       if (without.findByNumber(member.devNumber()).isPresent()) {
         throw ArrayException.failed(
-            "device number %d was assigned to another disk during the operation; try again"
+            "another disk was assigned device number %d while this disk was being added; try again"
                 .formatted(member.devNumber()));
       }
       if (cluster.isShared() && !isSuperblockUnchanged(candidate)) {
@@ -104,8 +104,8 @@ public final class ReAddEligibility {
                 : members.current().inSync().stream().map(MirrorLeg::member).toList());
     if (foreignData.isPresent()) {
       throw ArrayException.refused(
-          ("%s has %s, which may be newer than its md superblock; use another disk to keep"
-                  + " that data. Otherwise, %sadd --force overwrites it, and that data is lost")
+          ("%s has %s, which may be newer than its md superblock. To keep that data, use another"
+                  + " disk. Otherwise, %sadd --force overwrites this disk, and that data is lost")
               .formatted(
                   candidate.disk(),
                   foreignData.get(),
