@@ -74,7 +74,10 @@ final class AttachmentStateTracker {
     enter(AttachmentStatus.State.RESTARTING, reason);
   }
 
-  /** Records why a reload has failed, or an empty string if it has succeeded. */
+  /**
+   * Records the result of a reload. The {@code failure} argument is the error message, or an empty
+   * string if the reload succeeded.
+   */
   synchronized void onReloaded(String failure) {
     reloadFailure = failure;
     if (!failure.isEmpty()) {

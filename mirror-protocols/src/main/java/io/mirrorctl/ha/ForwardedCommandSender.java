@@ -41,8 +41,8 @@ import org.jspecify.annotations.Nullable;
  *
  * <p>Each command has a validity period, during which the initiator is certain to keep waiting for
  * it. After that period, the LUN's master refuses to start the command if it would modify the LUN.
- * If the link goes down, this head therefore only has to wait until its forwarded commands have
- * expired.
+ * This limits the wait after an interlink failure: this head only has to wait for the validity
+ * periods of its forwarded commands to end.
  *
  * <p>Commands are sent as soon as their batch is submitted. Holding commands back to send several
  * at once would save system calls, but would increase latency. It would also cost one thread switch

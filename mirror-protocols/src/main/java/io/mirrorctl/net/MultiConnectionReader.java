@@ -29,9 +29,9 @@ import org.jspecify.annotations.Nullable;
  * The reader never blocks for a connection; a connection that needs to block continues on its own
  * threads.
  *
- * <p>One thread reads at a time. If a disk blocks that thread during a submission, the watchdog's
- * periodic {@code check} wakes another thread. Because a disk can block a whole batch, requests to
- * different devices are never started together.
+ * <p>One thread reads at a time. The reading thread can block while it submits I/O to a disk. The
+ * watchdog detects this in its periodic {@code check} and wakes another thread to continue reading.
+ * Because a disk can block a whole batch, requests to different devices are never started together.
  *
  * <p>Threading: thread-safe.
  */

@@ -301,9 +301,9 @@ public interface ClusterPort {
     Set<Integer> suspects();
 
     /**
-     * Confirms that the given members are to be failed on all nodes, because no other node has a
-     * better path to them. If one of these members {@linkplain ArrayControl#isBack responds again},
-     * it is re-added after the change.
+     * Confirms that every node must mark the given members as faulty. This method is called when no
+     * other node has a better path to those disks than this node has. If one of these members
+     * {@linkplain ArrayControl#isBack responds again}, it is re-added after the change.
      */
     void confirm(Set<Integer> numbers);
 

@@ -29,8 +29,8 @@ import java.util.function.BooleanSupplier;
  * without holding the lock, so interrupting a waiting thread does not stop a batch.
  *
  * <p>Failure: the pages of a failed batch stay dirty, and are written again in the next batch that
- * a caller waits for. A failure is reported only to the callers that were already waiting when the
- * batch began.
+ * a caller waits for. When a batch fails, the callers that were waiting before it started receive
+ * the error. Callers that arrived later do not.
  */
 final class BitmapPageBatchWriter {
   /**
@@ -147,8 +147,9 @@ final class BitmapPageBatchWriter {
   /**
    * Registers an asynchronous data write that must wait until its bitmap bits are durable. The
    * waiting write is notified when {@code durable} returns true, or when a bitmap page cannot be
-   * written. The {@code durable} condition must be true once all scheduled bitmap pages have
-   * reached the disks. The caller must also call {@link #requestWrite} to have the pages written.
+   * written. The caller must ensure that {@code durable} returns true, at the latest, when all
+   * scheduled bitmap pages are on disk. The caller must also call {@link #requestWrite} to have the
+   * pages written.
    */
   void whenDurable(BooleanSupplier durable, BitmapWaiter write) {
     asyncWaiters.add(durable, write);

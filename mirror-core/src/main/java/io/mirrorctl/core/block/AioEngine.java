@@ -229,8 +229,8 @@ public final class AioEngine implements Closeable {
   /**
    * Returns the I/O batch that belongs to the calling thread. Using the batch may block the thread,
    * as with a batch from {@link #blockingBatch}. The caller must leave the batch empty after use.
-   * The batch cannot take file I/O if the caller is a virtual thread or if Linux AIO is
-   * unavailable.
+   * File I/O can be added to the batch only on a platform thread, and only if Linux AIO is
+   * available.
    */
   public static Batch blockingThreadBatch() {
     return Thread.currentThread().isVirtual() ? Batch.withoutFiles() : Shared.BLOCKING_BATCH.get();

@@ -15,8 +15,8 @@ public final class Timeouts {
   public static final Duration RECONNECT = Duration.ofSeconds(2);
 
   /**
-   * The maximum time that a reconnection takes after a network outage. The time includes the
-   * backoff delay before the successful attempt.
+   * The maximum time from the end of a network outage until a connection is reestablished. The time
+   * includes the backoff delay before the successful attempt.
    */
   public static final Duration RECONNECT_AFTER_OUTAGE = RECONNECT.multipliedBy(2);
 

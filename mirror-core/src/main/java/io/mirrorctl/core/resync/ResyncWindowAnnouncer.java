@@ -96,7 +96,10 @@ sealed interface ResyncWindowAnnouncer {
     /** The windows that all nodes have acknowledged. */
     private List<Window> acknowledged = List.of();
 
-    /** The window that is being copied, which is one of the acknowledged windows. */
+    /**
+     * The resync window that this node is currently copying, if any. It is always an element of
+     * {@link #acknowledged}.
+     */
     private Optional<Window> current = Optional.empty();
 
     private long enteredAt;

@@ -225,8 +225,9 @@ public final class ClusterTextRecordStore {
     }
 
     /**
-     * Checks whether an earlier attempt already stored the change. If only its response was lost,
-     * the retry is refused although the change succeeded.
+     * Checks whether an earlier attempt already stored the change. An attempt can succeed even
+     * though its response is lost. The store then rejects the retry, so a rejection does not prove
+     * that the change failed.
      */
     private void checkAlreadyCommitted(int index, Reason reason) {
       BackgroundTasks.onCompletion(

@@ -29,9 +29,9 @@ import java.util.function.BiFunction;
 import java.util.function.BooleanSupplier;
 
 /**
- * The service that serves multi-head targets on this node; see docs/protocols/heads.md. A
- * multi-head target is served by several cluster nodes (heads) together. An instance serves one
- * incarnation of the node.
+ * A service that runs this node's multi-head iSCSI targets. A multi-head target is served by
+ * several cluster nodes (heads) concurrently; see docs/protocols/heads.md. Each instance belongs to
+ * one incarnation of the node.
  *
  * <p>Threading: safe to call from any thread. A thread that changes the targets holds the lock of
  * {@link NodeTargetManager}.

@@ -510,8 +510,8 @@ final class ReconnectingServerLink {
   }
 
   /**
-   * Starts using a session. Returns false, and discards the session, if the server has not yet been
-   * told about every node that it must fence.
+   * Starts using a session. If any fence request has not yet been sent to the server, this method
+   * discards the session instead and returns false.
    */
   private boolean install(ClientSession next) {
     List<NbdRequest> waiting;

@@ -93,8 +93,8 @@ public final class AssemblyDiskSelector {
   }
 
   /**
-   * Returns whether the request only inspects the array. An inspection starts the array read-only
-   * and uses only the named disks, even if their data is old.
+   * Returns whether the request only inspects the array. Such a request assembles the array
+   * read-only from exactly the disks that it lists, even if those disks are stale.
    */
   public static boolean isInspection(NodeRequest.Assemble request) {
     return request.run() && request.readOnly();

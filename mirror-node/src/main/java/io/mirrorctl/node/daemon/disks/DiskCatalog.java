@@ -99,7 +99,10 @@ public record DiskCatalog(
       return named;
     }
 
-    /** Returns the members on all disks that the node was configured with or has used. */
+    /**
+     * Returns the array members found on the node's known disks. A disk is known if it is in the
+     * node's configuration or if the node has used it.
+     */
     ScannedDiskSet knownMembers() {
       return ScannedDiskSet.fromProbes(known.get().values());
     }

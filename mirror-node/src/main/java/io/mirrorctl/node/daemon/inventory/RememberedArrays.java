@@ -70,7 +70,10 @@ public final class RememberedArrays implements Closeable {
   private final AtomicBoolean outdated = new AtomicBoolean(true);
   private final Map<String, StoredRecord> recordsByName = new ConcurrentHashMap<>();
 
-  /** The state of each array when its disks were last recorded. Guarded by {@link #lock}. */
+  /**
+   * The disk list and degraded flag that were last saved for each array, by array name. They are
+   * used to detect when a stored record needs an update. Guarded by {@link #lock}.
+   */
   private final Map<String, Members> recordedMembers = new HashMap<>();
 
   private record Members(List<String> disks, boolean degraded) {}

@@ -55,7 +55,10 @@ final class ChecksumCoverageTracker {
     this.readCache = readCache;
   }
 
-  /** Reads the next block of the bitmaps in which the other nodes mark outdated checksum pages. */
+  /**
+   * Polls for checksum pages that other nodes have marked as outdated. Each node stores its marks
+   * in a bitmap, and each call reads the next block of those bitmaps.
+   */
   void pollMarks() throws IOException {
     nextMarkBlock %= table.area().markBlocks();
     pollMarks(nextMarkBlock++);

@@ -155,9 +155,8 @@ public final class MemberCopyReconciler {
       throws IOException {
     // The member that serves reads must win if a client may have read its copy. On a shared array,
     // other nodes keep reading during a takeover, whereas on a single node UnsyncedBlockGuard
-    // delays
-    // reads. With write-behind, Linux acknowledges writes that only the reading member has, so that
-    // member must win in this case too.
+    // delays reads. With write-behind, Linux acknowledges writes that only the reading member has,
+    // so that member must win in this case too.
     boolean mayHaveBeenRead = isShared || !equalizes || bitmap.header().writeBehind() > 0;
     Map<Long, ByteBuffer> chosen = new HashMap<>();
     for (long block : ChecksumBlockSectorConverter.blocksWithin(copies.range())) {

@@ -327,8 +327,8 @@ public final class ArrayIoPath {
 
   /**
    * Returns whether a part of a read must be repeated because a write started or failed during the
-   * read. No repeat is needed if the data came from the member that would be the source of a
-   * resync.
+   * read. Data from the member that a resync would copy from does not have to be read again,
+   * because a resync would preserve that data.
    */
   boolean racedWithWrite(MemberSet set, ReadMemberSelector.Part part, long failedBefore)
       throws IOException {

@@ -569,9 +569,9 @@ public final class MemberSetManager {
   }
 
   /**
-   * Returns whether a previously unresponsive member has now completed all its requests. The result
-   * is always false if the member had any other fault besides being unresponsive. This method may
-   * take several seconds.
+   * Returns whether a previously unresponsive member has now completed all its requests. If the
+   * member also failed for another reason, this method returns false. This method may take several
+   * seconds.
    */
   public boolean respondsAgain(int number) {
     return withLock(() -> pendingFailures.findUnresponsive(number))

@@ -134,9 +134,9 @@ public final class SuperblockWriter {
   /**
    * Returns the creation time to write, without the microseconds that earlier releases stored.
    *
-   * <p>The mdadm tool refuses to assemble disks whose creation times differ. The creation time is
-   * therefore not truncated to seconds while a member is missing or faulty, because that member
-   * cannot be updated. However, if the time has already been truncated on one member, it is
+   * <p>The mdadm tool refuses to assemble disks whose creation times differ. The superblock of a
+   * missing or faulty member cannot be updated, so the microseconds are kept as long as the array
+   * has such a member. However, if the time has already been truncated on one member, it is
    * truncated on all the others too.
    */
   private static long ctime(Superblock own, MemberSet set) {
