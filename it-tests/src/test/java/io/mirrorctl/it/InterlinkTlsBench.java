@@ -58,7 +58,7 @@ final class InterlinkTlsBench {
       Thread.ofPlatform().daemon().start(master);
       long[] clientNanos = exchange(TlsStream.connect(client, engine(context, true)), true);
       long[] serverNanos = master.get();
-      System.out.println("| requests in one write | CPU time, us |\n|--:|--:|");
+      System.out.println("| requests per write | CPU time (us) |\n|--:|--:|");
       for (int i = WARM_UP; i < BATCHES.length; i++) {
         System.out.printf(
             "| %d | %.1f |%n", BATCHES[i], (clientNanos[i] + serverNanos[i]) / 1e3 / REQUESTS);

@@ -39,13 +39,13 @@ final class IdleCostBench {
     warmUp.measureIdleNodes(1);
     warmUp.measureIdleLocks(999);
     out.printf(
-        "%nIdle nodes with a channel, after a broadcast of each, for %d ms:%n%n", IDLE_MILLIS);
+        "%nIdle nodes with a channel, after one broadcast each, over %d ms:%n%n", IDLE_MILLIS);
     out.println("| nodes | commits | reads | events | watches per node | KiB per node |");
     out.println("|--:|--:|--:|--:|--:|--:|");
     for (int nodes : NODES) {
       measureIdleNodes(nodes);
     }
-    out.printf("%nLocks of one node that rest in NL after EX, for %d ms:%n%n", IDLE_MILLIS);
+    out.printf("%nIdle locks on one node, converted from EX to NL, over %d ms:%n%n", IDLE_MILLIS);
     out.println("| resources | commits | reads | events | watches | bytes per lock |");
     out.println("|--:|--:|--:|--:|--:|--:|");
     for (int resources : RESOURCES) {

@@ -53,8 +53,8 @@ final class KeptLocksBench {
   }
 
   private void measureReacquisition(Lock lock, InterProcessMutex mutex) throws Exception {
-    out.printf("%nOne client takes a lock and gives it up, for %d ms each:%n%n", ROUND.toMillis());
-    out.println("| round | Curator's mutex, a second | lock, a second | times |");
+    out.printf("%nOne client acquires and releases a lock, for %d ms each:%n%n", ROUND.toMillis());
+    out.println("| round | Curator mutex ops/s | lock ops/s | speedup |");
     out.println("|--:|--:|--:|--:|");
     List<Double> ratios = new ArrayList<>();
     for (int round = 0; round <= ROUNDS; round++) {
@@ -108,10 +108,10 @@ final class KeptLocksBench {
       }
       kept.add(micros(theirs));
     }
-    out.println("| a lock that another node has just given up | median us |");
+    out.println("| acquiring a lock that another node has just released | median us |");
     out.println("|---|--:|");
-    out.printf("| and had taken once | %.0f |%n", median(once));
-    out.printf("| and had kept | %.0f |%n%n", median(kept));
+    out.printf("| acquired once by that node | %.0f |%n", median(once));
+    out.printf("| cached by that node | %.0f |%n%n", median(kept));
   }
 
   private static double micros(Lock lock) {

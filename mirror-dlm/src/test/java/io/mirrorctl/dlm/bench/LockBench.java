@@ -70,7 +70,7 @@ public final class LockBench {
     for (int receivers : RECEIVERS) {
       broadcast(receivers, false);
     }
-    heading("Broadcasts as md-cluster has them, with one ack for all");
+    heading("md-cluster-style broadcasts, with one ack for all receivers");
     for (int receivers : RECEIVERS) {
       broadcast(receivers, true);
     }
@@ -83,7 +83,7 @@ public final class LockBench {
   private void heading(String title) {
     out.printf("%n%s:%n%n", title);
     out.println(
-        "| receivers | setData us | broadcast us | p90 us | times setData | commits in all | reads"
+        "| receivers | setData us | broadcast us | p90 us | ratio to setData | total commits | reads"
             + " | events |");
     out.println("|--:|--:|--:|--:|--:|--:|--:|--:|");
   }
@@ -167,7 +167,7 @@ public final class LockBench {
     curatorHandOver.close();
 
     double plain = samples.median("setData");
-    out.println("| operation | median us | p90 us | times setData |");
+    out.println("| operation | median us | p90 us | ratio to setData |");
     out.println("|---|--:|--:|--:|");
     for (String name :
         List.of(

@@ -68,7 +68,7 @@ public final class RecipesBench {
         clients.add(new Client(curator, resources.closeLater(Locks.using(curator, "/recipes"))));
       }
       out.printf(
-          "%n| load | Curator, per second | Locks, per second | ratio |%n|---|--:|--:|--:|%n");
+          "%n| workload | Curator ops/s | Locks ops/s | ratio |%n|---|--:|--:|--:|%n");
       for (Load load : loads()) {
         double[] theirs = new double[ROUNDS];
         double[] ours = new double[ROUNDS];
