@@ -174,7 +174,7 @@ class ConflictingCommandsIT {
       String answer = answers.get(i).orTimeout(TestTimeout.SECONDS, TimeUnit.SECONDS).join();
       history.add("n%d %s: %s".formatted(i + 1, requests[i], answer));
       assertThat(answer)
-          .as("the answer to %s", requests[i])
+          .as("the response to %s", requests[i])
           .isNotBlank()
           .doesNotContain("bug:", "Exception");
     }

@@ -35,7 +35,7 @@ class SanitizeFailoverIT {
       MultiHeadFixture.Lun lun = heads.luns().getFirst();
       int done;
       try (LibiscsiSession session = login(heads, 0, lun)) {
-        assertThat(notReadyReason(session)).as("all is told").isEmpty();
+        assertThat(notReadyReason(session)).as("no condition is left to report").isEmpty();
         byte[] overwriteOnce = {1, 0, 0, 1, PATTERN};
         assertThat(session.command(0, "48 81 0000000000 0005 00", overwriteOnce, 0).status())
             .isEqualTo(RawIscsi.GOOD);
@@ -46,7 +46,7 @@ class SanitizeFailoverIT {
 
       try (LibiscsiSession session = login(heads, 1, lun)) {
         assertThat(notReadyReason(session)).isEqualTo("2/041b");
-        assertThat(progress(session)).as("goes on from there").isGreaterThanOrEqualTo(done);
+        assertThat(progress(session)).as("resumes from the earlier progress").isGreaterThanOrEqualTo(done);
         await().atMost(TestTimeout.AFTER).until(() -> notReadyReason(session).isEmpty());
       }
       assertWiped(heads, lun);

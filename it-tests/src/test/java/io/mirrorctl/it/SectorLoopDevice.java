@@ -69,7 +69,7 @@ public final class SectorLoopDevice implements AutoCloseable {
     String file = file();
     Tool.of("losetup", "--detach", device).run();
     // Another process may reuse the device immediately.
-    Awaitility.await("nobody holds " + device)
+    Awaitility.await("no process holds " + device)
         .atMost(TestTimeout.AFTER)
         .until(() -> !attached() || !file().equals(file));
   }

@@ -38,7 +38,7 @@ class CachedLocksThreadsTest {
   private void use(Lock lock) {
     LockOutcome outcome = lock.convert(LockMode.EX).join();
     assertThat(outcome).isInstanceOf(Granted.class);
-    assertThat(holder.compareAndSet(null, lock)).as("nobody else is inside").isTrue();
+    assertThat(holder.compareAndSet(null, lock)).as("no other thread holds the lock").isTrue();
     long number = ((Granted) outcome).grant().version();
     assertThat(highest.getAndSet(number)).isLessThan(number);
     acquisitions.release();

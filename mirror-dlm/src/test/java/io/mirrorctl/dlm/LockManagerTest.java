@@ -248,15 +248,15 @@ class LockManagerTest {
   void aDeadNodeBlocksNeitherALockspaceNorItsBroadcasts() throws Exception {
     var two = new LockspaceSettings(2, Map.of());
     var channel = ChannelSettings.DEFAULT.with(two);
-    var nobody = new LockspaceListener() {};
+    var noOpListener = new LockspaceListener() {};
     MessageListener silent = applying(_ -> {});
     try (LockManager survivor = LockManager.join(cluster(), 1)) {
-      assertThat(survivor.lockspace("plain", two, nobody).slot()).isZero();
-      assertThat(survivor.channel("told", channel, nobody, silent).lockspace().slot()).isZero();
+      assertThat(survivor.lockspace("plain", two, noOpListener).slot()).isZero();
+      assertThat(survivor.channel("told", channel, noOpListener, silent).lockspace().slot()).isZero();
       for (int incarnation = 0; incarnation < 2; incarnation++) {
         LockManager victim = LockManager.join(cluster(), 2);
-        assertThat(victim.lockspace("plain", two, nobody).slot()).isEqualTo(1);
-        assertThat(victim.channel("told", channel, nobody, silent).lockspace().slot()).isEqualTo(1);
+        assertThat(victim.lockspace("plain", two, noOpListener).slot()).isEqualTo(1);
+        assertThat(victim.channel("told", channel, noOpListener, silent).lockspace().slot()).isEqualTo(1);
         victim.membership().close();
       }
     }
@@ -352,12 +352,12 @@ class LockManagerTest {
   @Tag("slow")
   @Test
   void unreachableServersAreReported() {
-    var nobody =
+    var noOpListener =
         ZooKeeperOptions.of("127.0.0.1:1", "/shop").withConnectTimeout(Duration.ofMillis(100));
     var listener = new MembershipListener() {};
     assertThatThrownBy(() ->
             LockManager.join(
-                    nobody,
+                    noOpListener,
                     MemberSettings.of(1),
                     listener,
                     Arbiter.zooKeeperMajority(),

@@ -391,9 +391,9 @@ class ClusterLunAdmissionGateTest {
         .withThrowableThat()
         .withCauseInstanceOf(ScsiStatusException.class);
     assertThat(b.state.isServed()).isFalse();
-    assertThat(hasRecord(b)).as("nobody has accepted it").isFalse();
+    assertThat(hasRecord(b)).as("the loss of the record has not been accepted").isFalse();
     assertThat(notifications)
-        .as("sessions hear of a reset")
+        .as("sessions are notified of a reset")
         .containsExactly(LunRecord.initial(SimulatedHead.IDENTITY));
 
     c.call(() -> {

@@ -152,9 +152,9 @@ final class HeadSimulation {
           "%s cannot change the record in the end",
           head);
       for (SimulatedHead other : last) {
-        var look = other.begin(() -> look(other));
+        var recordRead = other.begin(() -> readLunRecord(other));
         check(
-            simulation.runUntil(look::isDone, RECOVERY_TIMEOUT),
+            simulation.runUntil(recordRead::isDone, RECOVERY_TIMEOUT),
             "%s lets nobody in at the end",
             other);
       }
@@ -447,7 +447,7 @@ final class HeadSimulation {
             var _ = isOfModes ? selectModes(head, initiator) : register(head, initiator);
           }
           case 1 -> preempt(head, env(head).nextInt(INITIATORS));
-          case 2 -> look(head);
+          case 2 -> readLunRecord(head);
           default -> write(head, initiator);
         }
       } catch (ScsiStatusException e) {
@@ -486,7 +486,7 @@ final class HeadSimulation {
     }
   }
 
-  private LunRecord look(SimulatedHead head) throws ScsiStatusException, InterruptedException {
+  private LunRecord readLunRecord(SimulatedHead head) throws ScsiStatusException, InterruptedException {
     long before = answered;
     LunRecord record = head.state.enter();
     long number = number(record);

@@ -86,8 +86,8 @@ class HeadsWithArbiterTest {
 
       await().atMost(TestTimeout.AFTER).until(() -> byA.end.isDone() || byB.end.isDone());
       await().atMost(TestTimeout.AFTER).until(() -> master(b).equals(Optional.of("b")));
-      assertThat(byB.end).as("the other head goes on").isNotDone();
-      await("this one lets nobody in")
+      assertThat(byB.end).as("the other head keeps running").isNotDone();
+      await("this head admits no commands")
           .atMost(TestTimeout.AFTER)
           .until(() -> a.node.iscsiAddresses().isEmpty());
       assertThat(byA.end).isDone();

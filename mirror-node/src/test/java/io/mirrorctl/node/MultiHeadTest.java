@@ -65,7 +65,7 @@ class MultiHeadTest {
 
       b.change(new TargetChangeRequest.Deny(TARGET, TargetChangeRequest.ANY));
       assertThatThrownBy(() -> PlainInitiator.login(a.awaitPortal()))
-          .as("known to all heads when it is answered")
+          .as("all heads apply the change before it returns")
           .isInstanceOf(AssertionError.class);
     }
   }

@@ -133,7 +133,7 @@ class StaleWritesTest {
       cut.pong(ping);
       clock.forward(Duration.ofMillis(4100));
       queued.turn.countDown();
-      assertThat(cut.receive().opcode()).as("it is asked first").isEqualTo(PduConstants.NOP_IN);
+      assertThat(cut.receive().opcode()).as("it is queried first").isEqualTo(PduConstants.NOP_IN);
       clock.forward(Duration.ofMillis(900));
       for (int newer = 2; newer <= 3; newer++) {
         assertThat(other.exchange(other.write(0, 1, filled(newer))).u8(3)).isZero();
@@ -203,7 +203,7 @@ class StaleWritesTest {
       host.send(unproven);
       OutgoingPdu later = host.command("00 00000000 00");
       host.send(later);
-      assertThat(host.receive().tag()).as("no ping before this answer").isEqualTo(later.tag());
+      assertThat(host.receive().tag()).as("no ping before this response").isEqualTo(later.tag());
 
       clock.forward(InitiatorLivenessLease.DURATION);
 

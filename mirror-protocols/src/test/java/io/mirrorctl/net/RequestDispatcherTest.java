@@ -74,7 +74,7 @@ class RequestDispatcherTest {
       dispatcher.complete("answer");
     }
     dispatcher.send(NOTICE);
-    assertThat(dispatcher.next().unpipelined()).as("while another is under way").isFalse();
+    assertThat(dispatcher.next().unpipelined()).as("while another request is in flight").isFalse();
   }
 
   @Test

@@ -67,7 +67,7 @@ class CacheCommandsTest {
     assertThat(back.outcome(FLUSH)).isEqualTo("GOOD");
 
     back.nexus().close();
-    assertThat(new Initiator(target, 1).outcome(FLUSH)).as("heard it before").isEqualTo("GOOD");
+    assertThat(new Initiator(target, 1).outcome(FLUSH)).as("already reported").isEqualTo("GOOD");
   }
 
   /** The response that reported the loss may have been lost with the session. */

@@ -240,7 +240,7 @@ class OversizedCommandSplitterTest {
 
     assertThat(isBlocked(OVERLAPPING)).isTrue();
     assertThat(isBlocked("41 00 00008000 00 0000 00")).as("WRITE SAME up to the end").isTrue();
-    assertThat(isUnmapBlocked(0x8802, 1)).as("UNMAP, of what its list says").isTrue();
+    assertThat(isUnmapBlocked(0x8802, 1)).as("UNMAP of the ranges in its parameter list").isTrue();
     assertThat(isUnmapBlocked(0, 4)).isTrue();
     assertThat(isUnmapBlocked(0, 3)).isFalse();
     assertThat(isUnmapBlocked(0x8803, 1)).isFalse();

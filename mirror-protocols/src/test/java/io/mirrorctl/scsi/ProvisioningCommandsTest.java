@@ -77,7 +77,7 @@ class ProvisioningCommandsTest {
     byte[] cut = java.util.Arrays.copyOf(list(0, 5, 7, 1), 39);
     assertThat(unmap(cut)).isEqualTo("5/1a00");
     assertThat(outcome(initiator.run("42 00 00000000 00 0028 00", list(0, 5))))
-        .as("less than the CDB says")
+        .as("less than the CDB specifies")
         .isEqualTo("5/1a00");
     assertThat(disk.takeCalls()).isEmpty();
   }

@@ -150,7 +150,7 @@ class SanitizeCommandsTest {
   void aWipeContinuesWhenItsCommandIsAbandoned() throws Exception {
     var executor = new ManualExecutor();
     Initiator initiator = initiator(executor.env());
-    assertThat(details(initiator.run("48 82 0000000000 0000 00"))).as("at once").isEqualTo("GOOD");
+    assertThat(details(initiator.run("48 82 0000000000 0000 00"))).as("returns immediately").isEqualTo("GOOD");
 
     assertThat(details(initiator.run(READ))).isEqualTo("2/041b done 0");
     assertThat(details(initiator.run("00 00000000 00"))).isEqualTo("2/041b done 0");
@@ -158,13 +158,13 @@ class SanitizeCommandsTest {
     assertThat(details(initiator.run("12 00 00 0024 00"))).isEqualTo("GOOD");
     ByteBuffer sense = ByteBuffer.wrap(Initiator.bytes(initiator.run("03 00 0000 12 00")));
     assertThat(sense.getShort(12)).isEqualTo((short) 0x041b);
-    assertThat(sense.get(15)).as("progress is told").isEqualTo((byte) 0x80);
+    assertThat(sense.get(15)).as("progress is reported").isEqualTo((byte) 0x80);
     initiator.nexus().reset(0).orElseThrow().await();
     initiator.nexus().close();
     assertThat(disk.takeCalls()).isEmpty();
 
     executor.work.take().run();
-    assertThat(executor.work).as("nobody else does it").isEmpty();
+    assertThat(executor.work).as("no second task is queued").isEmpty();
     assertThat(disk.content()).containsOnly(0);
     assertThat(state.record().sanitizing()).isEmpty();
   }
@@ -297,7 +297,7 @@ class SanitizeCommandsTest {
     ends.add(() -> second.powerCut(random));
     atSecond.work.take().run();
     assertThat(state.record().sanitizing().orElseThrow().wipedBlocks())
-        .as("the other head has gone on, and is not done")
+        .as("the other head has made progress but has not finished")
         .isBetween(before + 1, blocks - 1L);
 
     SimDisk third = second.reopen();

@@ -333,18 +333,18 @@ class ArrayIdentityTest {
       start(config());
     }
 
-    for (List<String> halves : List.of(List.of("a", "b"), List.of("c", "d"), List.of("b", "a"))) {
-      Cli.Run left = run("assemble", "left", at(halves.get(0)), "--run", "--readonly");
-      Cli.Run right = run("assemble", "right", at(halves.get(1)), "--run", "--readonly");
+    for (List<String> pair : List.of(List.of("a", "b"), List.of("c", "d"), List.of("b", "a"))) {
+      Cli.Run left = run("assemble", "left", at(pair.get(0)), "--run", "--readonly");
+      Cli.Run right = run("assemble", "right", at(pair.get(1)), "--run", "--readonly");
 
       assertThat(left.code()).as(left.err()).isZero();
       assertThat(right.code()).as(right.err()).isZero();
-      String array = halves.contains("a") ? "v" : "w";
+      String array = pair.contains("a") ? "v" : "w";
       assertThat(served("left")).isEqualTo(array);
       assertThat(served("right")).isEqualTo(array);
       assertThat(run("config").out())
           .as("a file has each UUID once")
-          .contains(at(halves.get(0)).toString(), at(halves.get(1)).toString())
+          .contains(at(pair.get(0)).toString(), at(pair.get(1)).toString())
           .doesNotContain("uuid");
       assertThat(run("stop", "left").code()).isZero();
       assertThat(run("stop", "right").code()).isZero();

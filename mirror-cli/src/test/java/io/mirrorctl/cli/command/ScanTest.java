@@ -114,7 +114,7 @@ class ScanTest {
 
     Cli.Run scan = run("assemble", "--scan", "--json");
 
-    assertThat(scan.code()).as("one was left out").isEqualTo(1);
+    assertThat(scan.code()).as("one array was skipped").isEqualTo(1);
     assertThat(running()).containsExactly("a", "b");
     assertThat(scan.json().get("disks").asInt()).isEqualTo(5);
     assertThat(array(scan, "a").get("outcome").asString()).isEqualTo("assembled");

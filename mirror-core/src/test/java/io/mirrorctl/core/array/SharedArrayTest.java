@@ -135,7 +135,7 @@ class SharedArrayTest {
       two.write(0, 8, CHUNK);
       assertThat(three.read(0, CHUNK)).isEqualTo(filled(8));
       assertThat(disks.get(1).peek(ArrayRig.dataStart(disks.get(0)), CHUNK))
-          .as("nobody writes to it")
+          .as("no node writes to the disk")
           .isEqualTo(new byte[CHUNK]);
     }
   }

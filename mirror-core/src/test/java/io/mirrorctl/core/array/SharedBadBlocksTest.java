@@ -79,7 +79,7 @@ class SharedBadBlocksTest {
         assertThat(cluster.join().read(offset, CHUNK)).isEqualTo(filled(3));
         assertThat(logged(bad).sectors()).isEqualTo(PIECE / 512);
         assertThat(bad.peek(ArrayRig.dataStart(bad) + offset, PIECE))
-            .as("what lies beside it is written")
+            .as("the adjacent data is written")
             .isEqualTo(ArrayRig.bytes(3, PIECE));
       }
       try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {

@@ -284,7 +284,7 @@ class SharedCrashTest {
       int before = cluster.resyncsBegun();
       finish(start(() -> two.reAdd(1)));
       Thread.sleep(300);
-      assertThat(cluster.resyncsBegun() - before).as("turns that were asked for").isLessThan(8);
+      assertThat(cluster.resyncsBegun() - before).as("requested turns").isLessThan(8);
       assertThat(two.state(1)).isInstanceOf(MemberState.Recovering.class);
       cluster.recoverFrom(three);
       awaitInSync(one);

@@ -71,7 +71,7 @@ class WriteIntentBitmapTest {
     assertThat(disk.bit(5)).as("bit of the chunk that is written").isTrue();
     bitmap.endWrite(chunk(5), true);
     bitmap.flushClean();
-    assertThat(disk.bit(5)).as("bit of a chunk into which nobody writes").isFalse();
+    assertThat(disk.bit(5)).as("bit of a chunk with no write in flight").isFalse();
     assertThat(bitmap.tryStartWrite(chunk(5))).isFalse();
   }
 

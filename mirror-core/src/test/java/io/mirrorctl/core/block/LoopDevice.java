@@ -54,7 +54,7 @@ public record LoopDevice(Path path) implements Closeable {
   public void close() throws IOException {
     String file = attachedFile();
     HostCommands.run("losetup", "--detach", path.toString());
-    Awaitility.await("nobody holds " + path)
+    Awaitility.await("no process holds " + path)
         .atMost(TestTimeout.AFTER)
         .until(() -> !attachedFile().equals(file));
   }

@@ -241,7 +241,7 @@ class ResyncWindowAnnouncerTest {
           enter(chunk);
           SectorRange copied = chunk(chunk);
           assertThat(peers.acknowledged)
-              .as("seed %d, life %d, chunk %d", seed, run, chunk)
+              .as("seed %d, run %d, chunk %d", seed, run, chunk)
               .anyMatch(window -> window.holds(copied));
         }
         if (random.nextInt(20) == 0) {

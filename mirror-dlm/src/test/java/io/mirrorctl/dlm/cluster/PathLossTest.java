@@ -158,7 +158,7 @@ class PathLossTest {
       assertThatThrownBy(() -> second.write(0, 1, 4096))
           .isInstanceOf(RetryOnAnyNodeException.class);
       var _ = awaitLost(second);
-      assertThat(second.array().stoppedWithoutLoss()).as("others go on with the disks").isTrue();
+      assertThat(second.array().stoppedWithoutLoss()).as("other nodes keep using the disks").isTrue();
       assertThatThrownBy(() -> second.read(0, 4096)).hasMessageContaining("abandoned");
       first.awaitFree(1);
       first.write(0, 3, 4096);
@@ -451,7 +451,7 @@ class PathLossTest {
       while (!rebuilt) {
         rebuilt = third.states().equals(List.of("in-sync", "in-sync"));
         assertThat(Arrays.equals(third.read(4 << 20, written.length), written))
-            .as("what was read is still there; the member is filled: %s", rebuilt)
+            .as("the data that was read is preserved; member rebuilt: %s", rebuilt)
             .isTrue();
       }
       write.get(TestTimeout.SECONDS, TimeUnit.SECONDS);

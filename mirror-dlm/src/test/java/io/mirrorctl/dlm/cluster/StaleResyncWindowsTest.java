@@ -93,7 +93,7 @@ class StaleResyncWindowsTest {
       }
       long renewals = 2 + TimeUnit.NANOSECONDS.toMillis(System.nanoTime() - before) / 500;
       assertThat(commits(second) - commitsBefore)
-          .as("commits of who has nothing to answer, in %d turns", turns)
+          .as("commits by a node that need not respond, in %d turns", turns)
           .isLessThanOrEqualTo(renewals);
     }
   }

@@ -17,7 +17,7 @@ class LockModeTest {
     for (int held = 0; held < modes.length; held++) {
       for (int asked = 0; asked < modes.length; asked++) {
         assertThat(modes[held].isCompatibleWith(modes[asked]))
-            .as("%s held, %s asked", modes[held], modes[asked])
+            .as("%s held, %s requested", modes[held], modes[asked])
             .isEqualTo(MATRIX[held].charAt(asked) == '1');
       }
     }

@@ -63,7 +63,7 @@ class LockspaceTest {
     assertThat(lock.granted()).contains(EX);
     a.leaseExpired = true;
     assertThat(a.grant(lock, LockRequest.to(NL).writing(filled(1))).value().content())
-        .as("what it asks for stands by its record, not by its lease")
+        .as("a request depends on the node's record, not on its lease")
         .isEqualTo(filled(1));
   }
 
@@ -240,7 +240,7 @@ class LockspaceTest {
         .containsSubsequence("slot 1 3", "slot 2 5", "freed 1 6", "joined 1 7");
     assertThat(a.grant(a.lockspace.lock("r"), PR).value().valid()).isFalse();
     assertThat(rig.await(rig.node().join(three)))
-        .as("for who takes slots over they are work")
+        .as("with takeover enabled, the slots must be recovered first")
         .isEqualTo(new JoinOutcome.Full(1, 2));
   }
 

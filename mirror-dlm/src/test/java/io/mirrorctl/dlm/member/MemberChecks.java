@@ -184,11 +184,11 @@ final class MemberChecks {
 
   private void changed(ClusterView next, long session) {
     if (next.epoch() == view.epoch()) {
-      boolean nobodyLeft = next.members().stream().noneMatch(MembershipViewEntry::isParticipating);
+      boolean noParticipants = next.members().stream().noneMatch(MembershipViewEntry::isParticipating);
       check(
           next.stage() == view.stage()
               || next.stage() == view.stage().next()
-              || (nobodyLeft && next.isStable()),
+              || (noParticipants && next.isStable()),
           "from %s to %s in epoch %d".formatted(view.stage(), next.stage(), next.epoch()));
       if (next.stage() != view.stage()) {
         next.active().forEach(id -> checkIoPaused(id, next));

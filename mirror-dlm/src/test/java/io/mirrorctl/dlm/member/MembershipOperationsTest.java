@@ -413,7 +413,7 @@ class MembershipOperationsTest {
     run(1);
     two.awaitResult(two.membership().nodeUnreachable(1));
     run(1);
-    assertThat(info(two).epoch()).as("the arbiters are asked once").isEqualTo(3);
+    assertThat(info(two).epoch()).as("the arbiters are queried once").isEqualTo(3);
     decision.complete(true);
     run(5);
     assertThat(one.halted()).contains(HaltCode.ARBITRATION_LOST);

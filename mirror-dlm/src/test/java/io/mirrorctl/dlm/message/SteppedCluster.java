@@ -305,7 +305,7 @@ final class SteppedCluster {
     for (SteppedNode node : alive) {
       assertThat(node.locks.isIdle()).as("n%d waits for ever", node.slot).isTrue();
       assertThat(node.channel.sequence())
-          .as("all stand at one message")
+          .as("all nodes have the same sequence number")
           .isEqualTo(alive.getFirst().channel.sequence());
       assertThat(written.get(node.slot)).as("n%d has written", node.slot).isTrue();
     }
@@ -318,7 +318,7 @@ final class SteppedCluster {
         }
       }
     }
-    assertThat(open == 0 || alive.size() < nodes.size()).as("all messages have answers").isTrue();
+    assertThat(open == 0 || alive.size() < nodes.size()).as("all messages have responses").isTrue();
   }
 
   /**

@@ -204,6 +204,6 @@ class SimulationTest {
       assertThat(simulation.runUntil(read::isDone, TIMEOUT)).isTrue();
       assertThat(read.join()).isPresent();
     }
-    assertThat(late).as("one was not yet done when its answer was given up").isTrue();
+    assertThat(late).as("an operation was still pending when its response was abandoned").isTrue();
   }
 }

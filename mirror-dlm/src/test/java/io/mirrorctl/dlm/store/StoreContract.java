@@ -123,7 +123,7 @@ public abstract class StoreContract extends WatchesContract {
       Peer a = peer();
       List<SessionEvent> events = events(a);
       String path = "/" + done;
-      assertThat(awaitResult(a.store().read(path))).as("no other answer is under way").isEmpty();
+      assertThat(awaitResult(a.store().read(path))).as("no other response is in flight").isEmpty();
       a.loseNextAnswer(done);
       assertThat(failure(a.store().commit(List.of(create(path)))))
           .isInstanceOf(OutcomeUnknownException.class);

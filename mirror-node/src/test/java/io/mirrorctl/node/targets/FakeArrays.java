@@ -59,7 +59,7 @@ final class FakeArrays implements LunArrayProvider {
 
       @Override
       public void close() throws IOException {
-        assertThat(claimed).as("nobody else writes before").contains(array);
+        assertThat(claimed).as("the array is claimed before it is written").contains(array);
         if (stuck.filter(name::equals).isPresent()) {
           throw new IOException("a disk still has a request");
         }
@@ -89,7 +89,7 @@ final class FakeArrays implements LunArrayProvider {
 
   @Override
   public void setAtomicWrites(UUID array, boolean keeps, boolean force) throws IOException {
-    assertThat(claimed).as("nobody else writes before").contains(array);
+    assertThat(claimed).as("the array is claimed before it is written").contains(array);
     if (tailWriteFails) {
       throw new IOException("the end of the array cannot be written");
     }

@@ -100,7 +100,7 @@ class InterlinkForwardingServiceTest {
     assertThat(peerOf(3, heads)).contains("n2");
 
     assertThat(heads.candidates(ARRAY, true).map(head -> head.entry().group()))
-        .as("who becomes the master first")
+        .as("order of the candidates for master")
         .containsExactly(2, 3, 1);
 
     IscsiHeadsSnapshot left = heads.withLiveness(incarnation -> incarnation == 4);

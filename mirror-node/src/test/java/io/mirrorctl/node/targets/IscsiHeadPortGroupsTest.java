@@ -104,7 +104,7 @@ class IscsiHeadPortGroupsTest {
 
     now.set(both.withLiveness(incarnation -> incarnation == 2));
     assertThat(states(groups, assignment))
-        .as("the other head is away")
+        .as("the other head is down")
         .containsExactly(AccessState.OPTIMIZED, AccessState.UNAVAILABLE);
 
     now.set(both.with(entry(1, List.of())));

@@ -52,7 +52,7 @@ class LostRecordsTest extends MultiNodeFixture {
       node.create(A);
       node.map(A, "vol");
       UUID array = node.arrays.find("vol").uuid();
-      assertThat(isMaster(node, array)).as("who maps an array leads it").isTrue();
+      assertThat(isMaster(node, array)).as("the head that maps an array is its master").isTrue();
       other.follow();
 
       node.store.removeLun(array);
@@ -97,7 +97,7 @@ class LostRecordsTest extends MultiNodeFixture {
       one.follow();
       assertThatThrownBy(() -> one.targets.operations().headOperations().prefer("vol", "n3"))
           .hasMessageContaining("lost");
-      assertThat(hasRecord(one, array)).as("nobody has accepted it").isFalse();
+      assertThat(hasRecord(one, array)).as("the loss of the record has not been accepted").isFalse();
 
       assertThat(two.targets.operations().renew("vol"))
           .isEqualTo("vol is served again, with nothing reserved");
@@ -134,7 +134,7 @@ class LostRecordsTest extends MultiNodeFixture {
       assertThatThrownBy(() -> reset(unit(node, "vol"))).isInstanceOf(ScsiStatusException.class);
       other.store.removeLun(node.arrays.find("vol").uuid());
       until(() -> unit(other, "vol").isLost());
-      assertThat(outcome(session, 0, WRITE)).as("at once").isEqualTo("2/040c");
+      assertThat(outcome(session, 0, WRITE)).as("rejected immediately").isEqualTo("2/040c");
 
       assertThat(other.targets.operations().renew("vol")).contains("served again");
       until(() -> {

@@ -98,7 +98,7 @@ class MultiHeadTargetServiceTest extends MultiNodeFixture {
               .operations()
               .change(new TargetChangeRequest.Allow(target, TargetChangeRequest.ANY));
       UUID array = node.arrays.find("vol").uuid();
-      assertThat(isMaster(node, array)).as("who maps an array leads it").isTrue();
+      assertThat(isMaster(node, array)).as("the head that maps an array is its master").isTrue();
       var sessions = new ArrayList<Nexus>();
       String end = "GOOD";
       while (end.equals("GOOD")) {

@@ -93,7 +93,7 @@ class TargetOperationsTest extends SingleNodeFixture {
       targets.operations().change(new TargetChangeRequest.Deny(DISKS, HOST));
       assertThat(ended).hasValue(1);
       assertThat(targets.registry().list().getFirst().sessions())
-          .as("over when the change is answered")
+          .as("the session ends before the change returns")
           .singleElement()
           .returns(HOST + "2", TargetStatus.Session::initiator);
       assertThatThrownBy(() -> connect(targets, HOST, () -> {}))

@@ -242,7 +242,7 @@ class NbdDeviceFencingTest {
     });
     server.start();
     read(device);
-    assertThat(Files.readString(server.state)).as("told on the way").contains(" 2 7\n");
+    assertThat(Files.readString(server.state)).as("fence sent on reconnection").contains(" 2 7\n");
   }
 
   @Test

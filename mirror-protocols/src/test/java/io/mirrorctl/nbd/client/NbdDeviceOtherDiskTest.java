@@ -243,7 +243,7 @@ class NbdDeviceOtherDiskTest {
     }
     try (FencedServer back = serve("right", own)) {
       assertThat(first(device)).isEqualTo(1);
-      assertThat(Files.readString(back.state)).as("told on the way").contains(" 2 7\n");
+      assertThat(Files.readString(back.state)).as("fence sent on reconnection").contains(" 2 7\n");
       assertThat(device.fence(Map.of(3, 7L))).isEqualTo(FenceResult.DONE);
       device.close();
     }

@@ -358,7 +358,7 @@ class DiskFencingEnforcerTest {
         }
       }
       assertThat(fence(client, node(2, 7)).type())
-          .as("nobody has said who it is")
+          .as("the client has not identified itself")
           .isEqualTo(NbdProtocolConstants.REP_ERR_INVALID);
       assertThat(identify(client, node(1, 6)).getLast().type())
           .isEqualTo(NbdProtocolConstants.REP_ACK);

@@ -67,8 +67,8 @@ class LimitsTest {
         }
       }
     }
-    List<AddressRange> nobody = List.of(AddressRange.parse("203.0.113.7"));
-    try (var server = TestServer.start(c -> c.withAllowed(nobody)).with("vol", disk)) {
+    List<AddressRange> unrelatedRanges = List.of(AddressRange.parse("203.0.113.7"));
+    try (var server = TestServer.start(c -> c.withAllowed(unrelatedRanges)).with("vol", disk)) {
       server.client("vol", true).close(); // A Unix socket is protected by file permissions instead.
     }
   }

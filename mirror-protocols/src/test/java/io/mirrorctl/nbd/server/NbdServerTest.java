@@ -227,7 +227,7 @@ class NbdServerTest {
       try (RawClient writer = server.client("vol", true)) {
         assertThat(server.exports.allowWrites("vol", false)).hasSize(1);
         writer.sendWrite(0, 1, 0, new byte[512]);
-        assertThat(writer.error(1)).as("who is there goes on").isZero();
+        assertThat(writer.error(1)).as("a connected client can still write").isZero();
       }
       await().until(() -> server.exports.allowWrites("vol", false).isEmpty());
       try (RawClient reader = server.client("vol", true)) {

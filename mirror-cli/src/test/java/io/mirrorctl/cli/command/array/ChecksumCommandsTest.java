@@ -177,14 +177,14 @@ class ChecksumCommandsTest {
     corrupt(b, 1, "same");
     corrupt(a, 3, "rot");
 
-    String mended = expectFailure(advice(expectFailure("check", "m").out(), "check .*")).out();
-    assertThat(mended).contains("512 bytes differed and were repaired");
+    String repairOutput = expectFailure(advice(expectFailure("check", "m").out(), "check .*")).out();
+    assertThat(repairOutput).contains("512 bytes differed and were repaired");
     String left = expectFailure(advice(succeed("detail", "m").out(), "check .*(?= lists)")).out();
     succeed(advice(left, "repair .*"));
     succeed("check", "m");
 
     Path c = rig.file("c", NodeRig.DISK_BYTES);
-    succeed(advice(mended.replace("DISK", c.toString()), "replace .*"));
+    succeed(advice(repairOutput.replace("DISK", c.toString()), "replace .*"));
     succeed("wait", "m");
     assertThat(succeed("detail", "m").out()).containsPattern("in-sync .*" + c).contains("faulty");
   }

@@ -152,7 +152,7 @@ class NodeConfigFileTest {
     assertThat(file.argumentsNotOverridden(Set.of("--nbd")::contains))
         .containsExactly("--name=n1", "--zookeeper=h:1");
     assertThat(file.argumentsNotOverridden(Set.of("--embedded-zookeeper")::contains))
-        .as("of the ways to ZooKeeper there is only one")
+        .as("the ZooKeeper options are mutually exclusive")
         .containsExactly("--name=n1", "--nbd=h:1", "--nbd=h:2");
   }
 

@@ -206,7 +206,7 @@ class StaleMbrDetectorTest {
     put(END * 512 - 512, "conectix");
     assertThat(isMbrStale(member, NOW)).isTrue();
     assertThat(isMbrStale(member().dataOffset(DATA + 1024), NOW))
-        .as("too little to tell")
+        .as("too little data to decide")
         .isFalse();
     put((DATA + 2047) * 512, "x");
     assertThat(isMbrStale(member, NOW)).isFalse();

@@ -166,12 +166,12 @@ class AutoAssemblyDecisionTest {
   @Test
   void aConfiguredArrayWithoutDisksReportsTheUnreadableDisks() {
     var wanted = new WantedArray("vol", List.of(), Optional.of(ONE), true, false, false);
-    var look =
+    var scanResult =
         new MemberDiskScanner.Result(
             3, ImmutableList.of(member("/b", TWO, "vol")), ImmutableList.of("nbd://h/x: away"));
 
     AutoAssemblyDecision decision =
-        AutoAssemblyDecision.forConfiguredArrays(List.of(wanted), look, Map.of()).getFirst();
+        AutoAssemblyDecision.forConfiguredArrays(List.of(wanted), scanResult, Map.of()).getFirst();
 
     assertThat(decision.verdict())
         .isEqualTo(

@@ -66,7 +66,7 @@ class RevocableLunDeviceTest {
           }
         });
     closed.await();
-    assertThat(closedAfterWrite).as("a write is under way").isNotDone();
+    assertThat(closedAfterWrite).as("a write is in flight").isNotDone();
     proceed.countDown();
     assertThat(closedAfterWrite.join()).isTrue();
     write.join();

@@ -131,7 +131,7 @@ class AccessInterleavingsTest {
     private void use(String name) throws Exception {
       try (RangeLock.Hold _ = lock.acquire(LEFT)) {
         served.add(name);
-        assertThat(++holders).as("at once in one range").isEqualTo(1);
+        assertThat(++holders).as("concurrent holders of one range").isEqualTo(1);
         DeterministicScheduler.point();
         holders--;
       }
@@ -153,7 +153,7 @@ class AccessInterleavingsTest {
             "        if (earlier.overlaps(request) && earlier.blockerCount == 0) {\n"
                 + "          request.blockerCount++;");
     assertThatThrownBy(() -> ScheduleExplorer.of(RangeLockContention.class, overtaking).explore(2))
-        .hasStackTraceContaining("at once in one range");
+        .hasStackTraceContaining("concurrent holders of one range");
   }
 
   /**
@@ -190,7 +190,7 @@ class AccessInterleavingsTest {
                     () -> {},
                     leg -> written.add(leg.member()))
                 .runUntilAcknowledgeable();
-            assertThat(written).as("who has an acknowledged write").hasSize(2);
+            assertThat(written).as("members that have an acknowledged write").hasSize(2);
           });
       threads.start(
           "change",

@@ -112,7 +112,7 @@ class SuspendedWriteRangesTest {
   void waitersAreReportedWithTheWaitTimeOfTheFirst() {
     suspendedRanges.suspend(1, List.of(WINDOW));
     suspendedRanges.suspend(2, List.of(new SectorRange(500, 600)));
-    assertThat(suspendedRanges.waits()).as("nobody waits").isEmpty();
+    assertThat(suspendedRanges.waits()).as("no write is waiting").isEmpty();
     var first = start(() -> suspendedRanges.awaitFree(WINDOW));
     awaitThat("the first waits", () -> suspendedRanges.waits().size() == 1);
     nanos.addAndGet(TimeUnit.SECONDS.toNanos(3));
