@@ -59,7 +59,7 @@ public final class FileDevice implements KernelDisk {
   private final String name;
   private final OpenDeviceFile file;
   private final RefCountedDescriptor descriptor;
-  private final TruncationDetector length;
+  private final TruncationDetector truncationDetector;
   private final DevicePathVerifier pathVerifier;
   private final BlockingPolicy blockingPolicy;
   private final BlockingFileIo io;
@@ -92,7 +92,7 @@ public final class FileDevice implements KernelDisk {
     this.sizes =
         new BlockSizes(file.minBlockBytes(), file.preferredBlockBytes(), MAX_REQUEST_BYTES);
     this.sizeBytes = new AtomicLong(file.sizeBytes());
-    this.length = new TruncationDetector(name, file, sizeBytes::get);
+    this.truncationDetector = new TruncationDetector(name, file, sizeBytes::get);
     this.io = new BlockingFileIo(name, file, sizeBytes::get);
     this.readOnly = access instanceof DeviceAccess.ReadOnly;
     this.pathVerifier = new DevicePathVerifier(path, file, readOnly);
@@ -198,7 +198,7 @@ public final class FileDevice implements KernelDisk {
     int fd = beginRequest("read", offset, into.remaining(), MAX_REQUEST_BYTES);
     try {
       io.read(fd, into, offset);
-      length.check(fd);
+      truncationDetector.check(fd);
     } finally {
       descriptor.leave();
     }
@@ -239,7 +239,7 @@ public final class FileDevice implements KernelDisk {
     if (fd < 0) {
       return false;
     }
-    if (transfer.isWrite() && !length.isIntact(fd)) {
+    if (transfer.isWrite() && !truncationDetector.isIntact(fd)) {
       descriptor.leave();
       return false;
     }
@@ -258,14 +258,14 @@ public final class FileDevice implements KernelDisk {
                 blocker,
                 transfer::mayBegin,
                 result -> {
-                  boolean truncated = !transfer.isWrite() && !length.isIntact(fd);
+                  boolean truncated = !transfer.isWrite() && !truncationDetector.isIntact(fd);
                   descriptor.leave();
                   if (!mayBlock) {
                     blockingPolicy.recordNonBlockingResult(transfer, result);
                   }
                   String call = transfer.isWrite() ? "write" : "read";
                   if (truncated) {
-                    transfer.ended(new Transfer.Failed(length.failure()));
+                    transfer.ended(new Transfer.Failed(truncationDetector.failure()));
                   } else if (result == bytes) {
                     transfer.ended(Transfer.Outcome.DONE);
                   } else {
@@ -432,7 +432,7 @@ public final class FileDevice implements KernelDisk {
       return Optional.empty();
     }
     try {
-      return length.describeFault(fd);
+      return truncationDetector.describeFault(fd);
     } finally {
       descriptor.leave();
     }
@@ -465,7 +465,7 @@ public final class FileDevice implements KernelDisk {
     int fd = beginRequest(operation, offset, length, maxLength);
     boolean intact = false;
     try {
-      this.length.check(fd);
+      truncationDetector.check(fd);
       intact = true;
       return fd;
     } finally {

@@ -31,7 +31,7 @@ import org.jspecify.annotations.Nullable;
  */
 final class EventHookRunner implements AutoCloseable {
   /** The command to run, with its timeout and queue limit. */
-  record Settings(String command, Duration limit, int mostWaiting) {
+  record Settings(String command, Duration limit, int maxQueued) {
     private static final int MAX_QUEUED = 1000;
 
     Settings(String command, Duration timeout) {
@@ -68,7 +68,7 @@ final class EventHookRunner implements AutoCloseable {
   void submit(NodeEvent event) {
     lock.lock();
     try {
-      if (queue.size() >= settings.mostWaiting()) {
+      if (queue.size() >= settings.maxQueued()) {
         droppedEvents++;
         return;
       }
