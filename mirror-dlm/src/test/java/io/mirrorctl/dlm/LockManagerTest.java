@@ -352,12 +352,12 @@ class LockManagerTest {
   @Tag("slow")
   @Test
   void unreachableServersAreReported() {
-    var noOpListener =
+    var unreachable =
         ZooKeeperOptions.of("127.0.0.1:1", "/shop").withConnectTimeout(Duration.ofMillis(100));
     var listener = new MembershipListener() {};
     assertThatThrownBy(() ->
             LockManager.join(
-                    noOpListener,
+                    unreachable,
                     MemberSettings.of(1),
                     listener,
                     Arbiter.zooKeeperMajority(),
