@@ -61,6 +61,9 @@ final class BitmapInvariantChecker {
   /** The sectors in which in-sync members currently differ. */
   private final BitSet differing = new BitSet();
 
+  /** The superblocks that marked a member as leaving, by event count. */
+  private final Map<Long, Superblock> startedRemovals = new HashMap<>();
+
   private long newestEvents = -1;
 
   /** The members that were in sync before the event count reached {@link #newestEvents}. */
@@ -89,6 +92,9 @@ final class BitmapInvariantChecker {
     if (range.overlaps(SUPERBLOCK)) {
       Optional<Superblock> before = superblock(disk);
       superblocks.remove(disk);
+      storedSuperblock(disk)
+          .filter(own -> !own.isSettled())
+          .ifPresent(own -> startedRemovals.put(own.events(), own));
       checkRoles();
       compare(inSync(), 0, SimulatedCluster.ARRAY_SECTORS);
       superblock(disk).ifPresent(after -> onSuperblockChanged(disk, before, after));
@@ -245,6 +251,7 @@ final class BitmapInvariantChecker {
             Invariant.check(
                 other == null
                     || superblock(other).orElseThrow().devRoles().equals(own.devRoles())
+                    || isRemovalCancelled(superblock(other).orElseThrow(), own)
                     || storedSuperblock(other)
                         .orElseThrow()
                         .devRoles()
@@ -255,6 +262,20 @@ final class BitmapInvariantChecker {
                 own.events());
           });
     }
+  }
+
+  /**
+   * Returns whether two superblocks of the same event count differ only by a removal that was
+   * interrupted and then cancelled. A member that is being rebuilt cannot mark another as leaving,
+   * so it records the roles either before or after the removal.
+   */
+  private boolean isRemovalCancelled(Superblock one, Superblock other) {
+    Superblock removal = startedRemovals.get(one.events());
+    return removal != null
+        && !isInSync(one)
+        && !isInSync(other)
+        && List.of(removal.devRoles(), removal.settled().devRoles())
+            .containsAll(List.of(one.devRoles(), other.devRoles()));
   }
 
   /** Determines in which of the given sectors the in-sync members differ. */
