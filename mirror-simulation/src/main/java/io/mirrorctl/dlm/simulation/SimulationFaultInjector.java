@@ -15,6 +15,7 @@ import io.mirrorctl.dlm.cluster.ClusterArray;
 import io.mirrorctl.dlm.simulation.SimulationFaultTriggers.TriggerPoint;
 import java.io.IOException;
 import java.time.Duration;
+import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
 import java.util.SplittableRandom;
@@ -39,6 +40,7 @@ final class SimulationFaultInjector {
   private final Simulation simulation;
   private final SplittableRandom random;
   private final AllHostsCrashScenario blackouts;
+  private final List<ClusterArray> addsInProgress = new ArrayList<>();
   private int count;
   private boolean restartsDisabled;
 
@@ -553,7 +555,16 @@ final class SimulationFaultInjector {
 
   private void add(SimulatedHost host) {
     withUnusedDisk(
-        host, "add", (array, disk) -> array.add(disk, true, SearchTime.limited(host.env())));
+        host,
+        "add",
+        (array, disk) -> {
+          addsInProgress.add(array);
+          try {
+            array.add(disk, true, SearchTime.limited(host.env()));
+          } finally {
+            addsInProgress.remove(array);
+          }
+        });
   }
 
   private void replace(SimulatedHost host) {
@@ -666,7 +677,11 @@ final class SimulationFaultInjector {
               host,
               "re-add",
               cluster.profile().isUnattended() ? this::reAddFlapping : this::reAddAll);
-          if (cluster.profile().faults().contains(SimulatedFaultType.ADD)) {
+          // Each attempt to add a disk supersedes the earlier ones, so none would succeed if
+          // attempts
+          // were started faster than they finish.
+          if (cluster.profile().faults().contains(SimulatedFaultType.ADD)
+              && host.array().filter(addsInProgress::contains).isEmpty()) {
             add(host);
           }
         });
