@@ -63,7 +63,8 @@ class FencingIT {
 
       nodes.kill(third);
       eventually(
-          "no node can perform the fencing", () -> waiting(first, "n3").contains("no node that is up has"));
+          "no node can perform the fencing",
+          () -> waiting(first, "n3").contains("no node that is up has"));
       assertThat(slots(first)).contains("n3 active");
       assertThat(outcome(first, new NodeRequest.Eject("n3", true))).contains("counts as fenced");
       eventually("takeover", () -> slots(first).equals(List.of("n1 active")));

@@ -46,7 +46,9 @@ class SanitizeFailoverIT {
 
       try (LibiscsiSession session = login(heads, 1, lun)) {
         assertThat(notReadyReason(session)).isEqualTo("2/041b");
-        assertThat(progress(session)).as("resumes from the earlier progress").isGreaterThanOrEqualTo(done);
+        assertThat(progress(session))
+            .as("resumes from the earlier progress")
+            .isGreaterThanOrEqualTo(done);
         await().atMost(TestTimeout.AFTER).until(() -> notReadyReason(session).isEmpty());
       }
       assertWiped(heads, lun);

@@ -252,11 +252,13 @@ class LockManagerTest {
     MessageListener silent = applying(_ -> {});
     try (LockManager survivor = LockManager.join(cluster(), 1)) {
       assertThat(survivor.lockspace("plain", two, noOpListener).slot()).isZero();
-      assertThat(survivor.channel("told", channel, noOpListener, silent).lockspace().slot()).isZero();
+      assertThat(survivor.channel("told", channel, noOpListener, silent).lockspace().slot())
+          .isZero();
       for (int incarnation = 0; incarnation < 2; incarnation++) {
         LockManager victim = LockManager.join(cluster(), 2);
         assertThat(victim.lockspace("plain", two, noOpListener).slot()).isEqualTo(1);
-        assertThat(victim.channel("told", channel, noOpListener, silent).lockspace().slot()).isEqualTo(1);
+        assertThat(victim.channel("told", channel, noOpListener, silent).lockspace().slot())
+            .isEqualTo(1);
         victim.membership().close();
       }
     }

@@ -486,7 +486,8 @@ final class HeadSimulation {
     }
   }
 
-  private LunRecord readLunRecord(SimulatedHead head) throws ScsiStatusException, InterruptedException {
+  private LunRecord readLunRecord(SimulatedHead head)
+      throws ScsiStatusException, InterruptedException {
     long before = answered;
     LunRecord record = head.state.enter();
     long number = number(record);

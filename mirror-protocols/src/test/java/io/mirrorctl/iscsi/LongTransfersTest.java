@@ -315,7 +315,9 @@ class LongTransfersTest {
       assertThat(read).isEqualTo(expected);
       assertThat(data.u8(1)).isEqualTo(0x80 | PduConstants.WITH_STATUS | PduConstants.OVERFLOW);
       assertThat(data.u32(44)).isEqualTo(missing);
-      assertThat(other.exchange(overlapping(other)).u8(3)).as("overlapping commands are not blocked").isZero();
+      assertThat(other.exchange(overlapping(other)).u8(3))
+          .as("overlapping commands are not blocked")
+          .isZero();
     }
   }
 
@@ -343,7 +345,9 @@ class LongTransfersTest {
       assertThat(failed.sense()).isEqualTo("b/4705");
       assertThat(failed.u8(1)).isEqualTo(0x80 | PduConstants.UNDERFLOW);
       assertThat(failed.u32(44)).as("residual").isEqualTo(20 * MEBIBYTE - PIECE);
-      assertThat(other.exchange(overlapping(other)).u8(3)).as("overlapping commands are not blocked").isZero();
+      assertThat(other.exchange(overlapping(other)).u8(3))
+          .as("overlapping commands are not blocked")
+          .isZero();
     }
   }
 }

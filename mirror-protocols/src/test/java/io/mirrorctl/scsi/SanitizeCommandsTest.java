@@ -150,7 +150,9 @@ class SanitizeCommandsTest {
   void aWipeContinuesWhenItsCommandIsAbandoned() throws Exception {
     var executor = new ManualExecutor();
     Initiator initiator = initiator(executor.env());
-    assertThat(details(initiator.run("48 82 0000000000 0000 00"))).as("returns immediately").isEqualTo("GOOD");
+    assertThat(details(initiator.run("48 82 0000000000 0000 00")))
+        .as("returns immediately")
+        .isEqualTo("GOOD");
 
     assertThat(details(initiator.run(READ))).isEqualTo("2/041b done 0");
     assertThat(details(initiator.run("00 00000000 00"))).isEqualTo("2/041b done 0");

@@ -67,8 +67,7 @@ public final class RecipesBench {
         curator.start();
         clients.add(new Client(curator, resources.closeLater(Locks.using(curator, "/recipes"))));
       }
-      out.printf(
-          "%n| workload | Curator ops/s | Locks ops/s | ratio |%n|---|--:|--:|--:|%n");
+      out.printf("%n| workload | Curator ops/s | Locks ops/s | ratio |%n|---|--:|--:|--:|%n");
       for (Load load : loads()) {
         double[] theirs = new double[ROUNDS];
         double[] ours = new double[ROUNDS];

@@ -158,7 +158,9 @@ class PathLossTest {
       assertThatThrownBy(() -> second.write(0, 1, 4096))
           .isInstanceOf(RetryOnAnyNodeException.class);
       var _ = awaitLost(second);
-      assertThat(second.array().stoppedWithoutLoss()).as("other nodes keep using the disks").isTrue();
+      assertThat(second.array().stoppedWithoutLoss())
+          .as("other nodes keep using the disks")
+          .isTrue();
       assertThatThrownBy(() -> second.read(0, 4096)).hasMessageContaining("abandoned");
       first.awaitFree(1);
       first.write(0, 3, 4096);

@@ -184,7 +184,8 @@ final class MemberChecks {
 
   private void changed(ClusterView next, long session) {
     if (next.epoch() == view.epoch()) {
-      boolean noParticipants = next.members().stream().noneMatch(MembershipViewEntry::isParticipating);
+      boolean noParticipants =
+          next.members().stream().noneMatch(MembershipViewEntry::isParticipating);
       check(
           next.stage() == view.stage()
               || next.stage() == view.stage().next()

@@ -174,7 +174,9 @@ class ChannelChaosTest {
     int delivered = 0;
     for (Sender sender : all) {
       order.assertNoneMissed("seed %d".formatted(seed), sender.node.applied, sender.node.sent);
-      assertThat(received).as("seed %d: received by at least one node", seed).containsAll(sender.delivered);
+      assertThat(received)
+          .as("seed %d: received by at least one node", seed)
+          .containsAll(sender.delivered);
       assertThat(sender.node.bugs()).as("seed %d", seed).isEmpty();
       assertThat(sender.node.isAlive() || sender.node.mayEnd())
           .as("seed %d: node %d ends: %s", seed, sender.node.number, sender.node.haltReasons)

@@ -133,7 +133,9 @@ abstract class ChannelTestCluster {
         for (Node other : nodes) {
           if (other != this && other.joined && other.isAlive() && isMember(other.slot)) {
             assertThat(other.applied)
-                .as("%s: n%d continues, so n%d must have applied the message", simulation, slot, other.slot)
+                .as(
+                    "%s: n%d continues, so n%d must have applied the message",
+                    simulation, slot, other.slot)
                 .anyMatch(envelope -> envelope.message().equals(message));
           }
         }
@@ -228,7 +230,9 @@ abstract class ChannelTestCluster {
         numbers.add(node.channel.sequence());
       }
     }
-    assertThat(numbers).as("%s: all nodes have the same sequence number", simulation).hasSizeLessThan(2);
+    assertThat(numbers)
+        .as("%s: all nodes have the same sequence number", simulation)
+        .hasSizeLessThan(2);
   }
 
   final String locks() {

@@ -97,7 +97,9 @@ class LostRecordsTest extends MultiNodeFixture {
       one.follow();
       assertThatThrownBy(() -> one.targets.operations().headOperations().prefer("vol", "n3"))
           .hasMessageContaining("lost");
-      assertThat(hasRecord(one, array)).as("the loss of the record has not been accepted").isFalse();
+      assertThat(hasRecord(one, array))
+          .as("the loss of the record has not been accepted")
+          .isFalse();
 
       assertThat(two.targets.operations().renew("vol"))
           .isEqualTo("vol is served again, with nothing reserved");

@@ -76,7 +76,9 @@ class SingleHeadTargetsTest extends MultiNodeFixture {
       assertThat(outcome(other, 0, WRITE)).isEqualTo("GOOD");
       assertThat(outcome(other, 1, WRITE)).as("unavailable").isEqualTo("2/040c");
       assertThat(state(node)).isEqualTo("lost");
-      assertThat(hasRecord(node, array)).as("the loss of the record has not been accepted").isFalse();
+      assertThat(hasRecord(node, array))
+          .as("the loss of the record has not been accepted")
+          .isFalse();
 
       assertThat(node.targets.operations().renew("vol"))
           .isEqualTo("vol is served again, with nothing reserved");

@@ -177,7 +177,8 @@ class ChecksumCommandsTest {
     corrupt(b, 1, "same");
     corrupt(a, 3, "rot");
 
-    String repairOutput = expectFailure(advice(expectFailure("check", "m").out(), "check .*")).out();
+    String repairOutput =
+        expectFailure(advice(expectFailure("check", "m").out(), "check .*")).out();
     assertThat(repairOutput).contains("512 bytes differed and were repaired");
     String left = expectFailure(advice(succeed("detail", "m").out(), "check .*(?= lists)")).out();
     succeed(advice(left, "repair .*"));

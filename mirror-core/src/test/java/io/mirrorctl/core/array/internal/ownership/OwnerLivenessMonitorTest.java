@@ -93,7 +93,9 @@ class OwnerLivenessMonitorTest {
         new OwnershipClaimReadResult.Valid(
             new OwnershipRecord(ARRAY, 0, OTHER, State.RELEASED, 1, 2000, 1, 0));
     assertThat(poll(released)).isEqualTo(NONE);
-    assertThat(monitor.isForeign(released)).as("released records still identify the last owner").isTrue();
+    assertThat(monitor.isForeign(released))
+        .as("released records still identify the last owner")
+        .isTrue();
     assertThat(poll(heldClaim(new UUID(9, 9), OTHER, 1))).isEqualTo(NONE);
     assertThat(poll(new OwnershipClaimReadResult.Corrupt("a", "b", "c"))).isEqualTo(NONE);
     assertThat(poll(new OwnershipClaimReadResult.Absent())).isEqualTo(NONE);
