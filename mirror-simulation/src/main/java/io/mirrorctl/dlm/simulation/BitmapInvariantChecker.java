@@ -172,7 +172,8 @@ final class BitmapInvariantChecker {
       onChange.onMembersChanged(
           "a different set of members is written to %s".formatted(disk.name()), excludedBy(after));
     }
-    if (before.filter(own -> own.events() == after.events()).isEmpty()) {
+    // A returning disk receives the current event count long after a rebuild ended at that count.
+    if (isInSync(after) && before.filter(own -> own.events() == after.events()).isEmpty()) {
       checkRebuiltMembers(after);
     }
   }
