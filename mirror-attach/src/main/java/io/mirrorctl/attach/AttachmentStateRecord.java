@@ -460,7 +460,7 @@ public record AttachmentStateRecord(
           if (supervisor.isPresent() && !force) {
             throw new CommandException(
                 ExitCode.FAILED,
-                "%s: the array is detached, but its last writes may be lost; check the file system, and see %s"
+                "%s: the array is detached, but its last writes may have been lost; check the file system, and see %s"
                     .formatted(name, directory(name).resolve("log")));
           }
         }

@@ -639,7 +639,7 @@ public final class BlockDeviceAttachment implements Closeable {
         if (!supervisor.detach()) {
           throw new IOException(
               request.array()
-                  + ": the final flush failed, so the last writes may be lost; check the file system");
+                  + ": the final flush failed, so the last writes may have been lost; check the file system");
         }
         deleteFiles();
       } else {

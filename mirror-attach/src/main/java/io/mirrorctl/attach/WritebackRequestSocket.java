@@ -22,10 +22,10 @@ import java.util.function.Supplier;
 /**
  * The Unix socket on which a stopping server asks an attached device to write back its cached data.
  *
- * <p>The server requests a writeback simply by connecting. The attachment sends one byte per second
- * as a heartbeat, and closes the connection when the writeback has finished or stalled. The server
- * cannot call {@code sync} itself, because that call hangs uninterruptibly while the array is
- * stalled. Ending the stall may require a restart of the server, which is impossible while it
+ * <p>The server requests a writeback simply by connecting. The attach process sends one byte per
+ * second as a heartbeat, and closes the connection when the writeback has finished or stalled. The
+ * server cannot call {@code sync} itself, because that call hangs uninterruptibly while the array
+ * is stalled. Ending the stall may require a restart of the server, which is impossible while it
  * hangs.
  */
 final class WritebackRequestSocket implements Closeable {

@@ -301,7 +301,7 @@ public final class LockManager implements AutoCloseable {
     return new LockspaceChannel(new ApplicationLockspace(lockspace, callbacks), channel);
   }
 
-  /** Leaves the lockspace, so that it can be joined again. */
+  /** Removes this node from the lockspace. The node may join it again afterwards. */
   private void leave(BroadcastChannel channel, Lockspace lockspace) {
     try {
       await(

@@ -25,7 +25,7 @@ public final class OutgoingMessageQueue<R> {
    * time.
    */
   public interface BatchEncoder<R> extends Closeable {
-    /** Returns whether another reply of any kind still fits. */
+    /** Returns whether the queue has room for another reply, even one of the largest kind. */
     boolean hasRoom();
 
     void add(R reply);

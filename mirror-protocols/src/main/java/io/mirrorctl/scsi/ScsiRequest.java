@@ -30,7 +30,7 @@ sealed class ScsiRequest permits ScsiTask {
 
   /**
    * The list of blocks from the command's data. The list is null until the data has arrived, and
-   * stays null if the CDB specifies the blocks.
+   * stays null if the command has its block range in the CDB instead of a parameter list.
    */
   private volatile @Nullable UnmapList unmapList;
 

@@ -108,8 +108,7 @@ final class CompletionScript {
       case OptionSpec option -> option.longestName();
       case PositionalParamSpec positional -> Integer.toString(positional.index().min());
       default ->
-          throw new IllegalArgumentException(
-              "the argument is neither an option nor a parameter: " + arg);
+          throw new IllegalArgumentException("unsupported kind of command-line argument: " + arg);
     };
   }
 

@@ -30,8 +30,8 @@ import java.util.concurrent.locks.ReentrantLock;
 
 /**
  * A short text, such as a LUN label, that the array's user stores on the member disks. The note
- * moves with the disks, and is also copied to disks that are added later. Linux and earlier
- * releases do not modify the note.
+ * moves with the disks, and is also copied to disks that are added later. Linux md and earlier
+ * releases of mirrorctl do not modify the note.
  *
  * <p>The note can become obsolete if the array is used by a program that does not update notes. To
  * detect use by other programs, a clean stop records the array's event count in the note; this is

@@ -17,8 +17,8 @@ import io.mirrorctl.core.array.internal.integrity.DamageLog;
 import io.mirrorctl.core.array.internal.integrity.DamageRecordStorage;
 import io.mirrorctl.core.array.internal.integrity.HoleVerifyingExtentReader;
 import io.mirrorctl.core.array.internal.integrity.MemberRangeBuffers;
+import io.mirrorctl.core.array.internal.integrity.OnDemandBlockReconciler;
 import io.mirrorctl.core.array.internal.integrity.TransientCorruptionDetector;
-import io.mirrorctl.core.array.internal.integrity.UnsyncedBlockGuard;
 import io.mirrorctl.core.array.internal.io.ArrayDevice;
 import io.mirrorctl.core.array.internal.io.ArrayIoHalter;
 import io.mirrorctl.core.array.internal.io.ArrayIoPath;
@@ -428,7 +428,7 @@ public final class MirrorArray implements Closeable {
     Supplier<Optional<ChecksumSubsystem>> unshared =
         cluster.isShared() ? Optional::empty : checksums::subsystem;
     var guard =
-        new UnsyncedBlockGuard(
+        new OnDemandBlockReconciler(
             unshared, checksums.reconciler(), members, readSelector, rangeLock, bitmap);
     var corruptionDetector =
         new TransientCorruptionDetector(unshared, verifier, checksums.corruptionReporter());

@@ -53,7 +53,7 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
   private volatile RollbackDetectionCounter ownTrace = RollbackDetectionCounter.NONE;
 
   /**
-   * The lower bound for the next value of the rollback detection counter, or 0 if the counter is
+   * The smallest value that the rollback detection counter may take next, or 0 if the counter is
    * not used.
    */
   private long minTraceNumber;

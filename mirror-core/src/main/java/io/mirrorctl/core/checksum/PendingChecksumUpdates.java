@@ -48,7 +48,7 @@ final class PendingChecksumUpdates {
     this.amendsStoredPage = amends;
   }
 
-  /** Returns whether the checksum page on disk is still valid apart from these changes. */
+  /** Returns whether these changes amend the checksum page on disk, rather than replace it. */
   boolean amendsStoredPage() {
     return amendsStoredPage;
   }

@@ -53,7 +53,7 @@ final class ClusterViewStore {
      */
     record Refused<R>(StoreOp guard) implements Outcome<R> {}
 
-    /** The session or this node's membership has ended. */
+    /** Either the session has ended, or this node is no longer a cluster member. */
     record Closed<R>() implements Outcome<R> {}
   }
 

@@ -29,7 +29,7 @@ import java.util.function.Supplier;
  *     failover targets, which have a single head
  */
 record LogicalUnitFactory(
-    LunArrayProvider arrays,
+    BackingArrayProvider arrays,
     TargetStore store,
     Optional<IscsiHeadGroupMembership> headGroup,
     Optional<BiFunction<UUID, IscsiTargetMultipathMode, PortGroups>> groups,

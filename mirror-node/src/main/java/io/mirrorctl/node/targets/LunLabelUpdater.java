@@ -143,7 +143,7 @@ final class LunLabelUpdater {
     if (foreignLabel.isPresent()) {
       LOG.log(
           Level.ERROR,
-          "{0} is not served because its label says that it was {1}: {2}",
+          "{0} is not served because its LUN label shows that the array was {1}: {2}",
           lun.array(),
           foreignLabel.get(),
           TargetStatus.foreign(target, lun.number(), lun.array()));
@@ -229,7 +229,7 @@ final class LunLabelUpdater {
     } catch (IOException e) {
       LOG.log(
           Level.WARNING,
-          "array {0}: its LUN label still marks it as mapped: {1}",
+          "array {0}: cannot record in the LUN label that the array was unmapped: {1}",
           array,
           e.getMessage());
     }

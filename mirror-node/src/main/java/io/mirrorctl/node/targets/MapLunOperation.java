@@ -20,11 +20,11 @@ final class MapLunOperation {
 
   private final ServedTargets served;
   private final TargetStore store;
-  private final LunArrayProvider arrays;
+  private final BackingArrayProvider arrays;
   private final ServedTarget target;
   private final TargetRecord record;
   private final TargetChangeRequest.Map request;
-  private final LunArrayProvider.ArrayProperties array;
+  private final BackingArrayProvider.ArrayProperties array;
 
   /**
    * Prepares the operation.
@@ -35,7 +35,7 @@ final class MapLunOperation {
       ServedTargets served,
       ServedTarget target,
       TargetChangeRequest.Map request,
-      LunArrayProvider.ArrayProperties array) {
+      BackingArrayProvider.ArrayProperties array) {
     this.served = served;
     this.store = served.store();
     this.arrays = served.unitFactory().arrays();

@@ -95,7 +95,7 @@ public final class MultiHeadTargetService implements Closeable {
       IscsiHeadGroupMembership headGroup,
       ClusterTargetStore store,
       TargetChangeLock.ChangeFollower changeFollower,
-      LunArrayProvider arrays,
+      BackingArrayProvider arrays,
       NodeTargetManager.PortalControl portalControl,
       InterlinkForwardingService.Setup interlink,
       Env env) {

@@ -34,7 +34,7 @@ public final class NodeTargetManager implements Closeable {
   /** The portal group tag of failover targets, which is the same on every node. */
   private static final int SINGLE_HEAD_GROUP = 1;
 
-  private final LunArrayProvider arrays;
+  private final BackingArrayProvider arrays;
   private final Env env;
   private final TargetRegistry registry;
   private final TargetOperations operations;
@@ -85,7 +85,7 @@ public final class NodeTargetManager implements Closeable {
    * @param directory the directory in which the targets are stored
    */
   public NodeTargetManager(
-      String node, Path directory, LunArrayProvider arrays, LoginListener listener, Env env) {
+      String node, Path directory, BackingArrayProvider arrays, LoginListener listener, Env env) {
     this(new TargetRegistry(node, false, arrays), arrays, listener, env);
     registry.setFailoverTargets(
         newFailoverSet(Optional.empty(), new FileTargetStore(directory), null));
@@ -93,12 +93,13 @@ public final class NodeTargetManager implements Closeable {
   }
 
   /** Creates the manager for a cluster node. */
-  public NodeTargetManager(String node, LunArrayProvider arrays, LoginListener listener, Env env) {
+  public NodeTargetManager(
+      String node, BackingArrayProvider arrays, LoginListener listener, Env env) {
     this(new TargetRegistry(node, true, arrays), arrays, listener, env);
   }
 
   private NodeTargetManager(
-      TargetRegistry registry, LunArrayProvider arrays, LoginListener listener, Env env) {
+      TargetRegistry registry, BackingArrayProvider arrays, LoginListener listener, Env env) {
     this.arrays = arrays;
     this.env = env;
     this.registry = registry;

@@ -33,7 +33,7 @@ public final class TargetConfigApplier {
   private final List<WantedTarget> configured;
   private final TargetRegistry registry;
   private final TargetOperations operations;
-  private final LunArrayProvider arrays;
+  private final BackingArrayProvider arrays;
 
   /** The configured LUNs that could not be mapped yet, in the order of the file. */
   private final Set<TargetChangeRequest.Map> pending = new CopyOnWriteArraySet<>();

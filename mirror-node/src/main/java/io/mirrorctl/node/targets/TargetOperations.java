@@ -154,7 +154,7 @@ public final class TargetOperations {
 
   private String map(ServedTargets served, ServedTarget target, TargetChangeRequest.Map request)
       throws IOException {
-    LunArrayProvider.ArrayProperties array = registry.arrays().find(request.array());
+    BackingArrayProvider.ArrayProperties array = registry.arrays().find(request.array());
     Optional<TargetRegistry.LunUsage> use = registry.usageOnAnyNode(array.uuid());
     if (use.isPresent()) {
       throw refused(

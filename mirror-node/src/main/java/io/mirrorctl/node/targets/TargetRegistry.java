@@ -25,7 +25,7 @@ import org.jspecify.annotations.Nullable;
 public final class TargetRegistry {
   private final String node;
   private final boolean isClustered;
-  private final LunArrayProvider arrays;
+  private final BackingArrayProvider arrays;
 
   /**
    * The failover targets, which are served by one head at a time. The field is null when another
@@ -77,7 +77,7 @@ public final class TargetRegistry {
    *
    * @param isClustered whether the node belongs to a cluster
    */
-  TargetRegistry(String node, boolean isClustered, LunArrayProvider arrays) {
+  TargetRegistry(String node, boolean isClustered, BackingArrayProvider arrays) {
     this.node = node;
     this.isClustered = isClustered;
     this.arrays = arrays;
@@ -132,7 +132,7 @@ public final class TargetRegistry {
     return node;
   }
 
-  LunArrayProvider arrays() {
+  BackingArrayProvider arrays() {
     return arrays;
   }
 

@@ -45,7 +45,7 @@ public record TargetStatus(
       boolean isClustered,
       List<String> heads,
       List<Session> sessions,
-      LunArrayProvider arrays,
+      BackingArrayProvider arrays,
       Function<UUID, Optional<LogicalUnitFactory.Unit>> units,
       Map<UUID, Long> identities) {
     return new TargetStatus(
@@ -88,7 +88,7 @@ public record TargetStatus(
   private static Lun of(
       TargetRecord.Lun lun,
       boolean ordered,
-      LunArrayProvider arrays,
+      BackingArrayProvider arrays,
       Function<UUID, Optional<LogicalUnitFactory.Unit>> units,
       Map<UUID, Long> identities) {
     UUID array = lun.arrayUuid();

@@ -17,7 +17,7 @@ import java.util.Set;
 import java.util.UUID;
 
 /** A fake in which every array exists. Most tests use the one named vol. */
-final class FakeArrays implements LunArrayProvider {
+final class FakeArrays implements BackingArrayProvider {
 
   final Set<UUID> claimed = new HashSet<>();
   final List<UUID> opened = new ArrayList<>();

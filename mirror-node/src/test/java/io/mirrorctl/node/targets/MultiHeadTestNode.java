@@ -101,7 +101,7 @@ final class MultiHeadTestNode implements AutoCloseable {
   }
 
   /** A fake in which every array exists. */
-  static final class Arrays implements LunArrayProvider {
+  static final class Arrays implements BackingArrayProvider {
     /** The names of the arrays that LUNs are using. */
     final List<String> used = new CopyOnWriteArrayList<>();
 

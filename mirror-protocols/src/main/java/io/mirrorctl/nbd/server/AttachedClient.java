@@ -20,7 +20,7 @@ import org.jspecify.annotations.Nullable;
  * The single client that has an export attached, and its sessions. The client keeps the export
  * until its last session has ended and all its requests have completed. If another client is
  * waiting, sessions whose host is unresponsive are terminated. After a disconnect, the export stays
- * {@linkplain AttachGracePeriod reserved} for a grace period, unless the client has reported that
+ * {@linkplain ReattachGracePeriod reserved} for a grace period, unless the client has reported that
  * it detached the array.
  *
  * <p>Threading: thread-safe.
@@ -55,7 +55,7 @@ final class AttachedClient {
    * The grace period of a disconnected client. Only the thread that has set {@link #acquiring} may
    * use this field.
    */
-  private final AttachGracePeriod gracePeriod = new AttachGracePeriod();
+  private final ReattachGracePeriod gracePeriod = new ReattachGracePeriod();
 
   /** The number of threads in {@link #endUnresponsiveSessions}. */
   @GuardedBy("this")

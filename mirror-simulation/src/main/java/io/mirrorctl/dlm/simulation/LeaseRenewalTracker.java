@@ -14,8 +14,8 @@ final class LeaseRenewalTracker {
   private static final String LEASES_PATH = "/leases/";
 
   /**
-   * The limit on clock drift, expressed as a divisor. A simulated clock drifts by less than {@code
-   * 1/DRIFT} of the elapsed time.
+   * The limit on clock drift, expressed as a divisor. A simulated clock drifts by less than the
+   * elapsed time divided by this value.
    */
   private static final int DRIFT_DIVISOR = 200;
 

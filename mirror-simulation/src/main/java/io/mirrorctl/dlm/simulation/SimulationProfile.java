@@ -75,8 +75,8 @@ public record SimulationProfile(
     /** All clients use the same region. */
     SAME_REGION,
     /**
-     * All clients use the same region. After a short random delay, a client sends a write a second
-     * time if the first attempt is still in flight.
+     * All clients use the same region. After a short random delay, a client resends a write if the
+     * first attempt is still in flight.
      */
     DUPLICATE_WRITES,
     /** The clients of each node use a separate region, so that nodes do not set the same bits. */

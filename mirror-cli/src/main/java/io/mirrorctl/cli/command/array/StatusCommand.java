@@ -188,10 +188,7 @@ public final class StatusCommand extends NodeSubcommand {
     return text.isEmpty() ? "" : "  " + text;
   }
 
-  /**
-   * Returns a remark with the array's name in the superblocks, if that differs from its name on
-   * this node.
-   */
+  /** Returns a remark that shows the array's on-disk name, if this node uses a different name. */
   private static String alias(ArraySummary array) {
     String superblockName =
         array.setName().map(full -> full.substring(full.indexOf(':') + 1)).orElse("");

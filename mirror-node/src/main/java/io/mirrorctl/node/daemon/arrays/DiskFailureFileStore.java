@@ -90,7 +90,7 @@ final class DiskFailureFileStore implements DiskFailureRecordStore {
       }
     } catch (IOException e) {
       throw new IOException(
-          "cannot record in %s which disks must stay out of the array; make its directory writable and try again"
+          "cannot record in %s which disks must stay out of the array; make that file's directory writable and try again"
               .formatted(path),
           e);
     }

@@ -80,7 +80,7 @@ public final class NodeAddressRegistry {
     } catch (IOException e) {
       LOG.log(
           Level.WARNING,
-          "other hosts cannot discover this node until it is restarted: {0}",
+          "cannot publish the addresses of this node: {0}; restart the node so that other hosts can discover it",
           e.getMessage());
     }
   }

@@ -70,7 +70,7 @@ public final class IscsiFrontEnd implements ProtocolFrontEnd {
     this.membership = membership;
     this.events = events;
     this.env = env;
-    var luns = new NodeLunArrayProvider(name, arrays, writeGuard, membership, env);
+    var luns = new NodeBackingArrayProvider(name, arrays, writeGuard, membership, env);
     var logins = new LoginEventReporter(events);
     this.targets =
         membership.isPresent()

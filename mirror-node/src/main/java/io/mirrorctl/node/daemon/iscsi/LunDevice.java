@@ -16,7 +16,7 @@ import org.jspecify.annotations.Nullable;
 
 /**
  * The block device through which a LUN accesses an array of this node. See {@link
- * io.mirrorctl.node.targets.LunArrayProvider}.
+ * io.mirrorctl.node.targets.BackingArrayProvider}.
  */
 final class LunDevice extends RestartTolerantArrayDevice {
   /** The block sizes that are reported until the array has been found. */

@@ -12,7 +12,7 @@ import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.daemon.arrays.RunningArray;
 import io.mirrorctl.node.daemon.arrays.RunningArrayRegistry;
 import io.mirrorctl.node.daemon.nbd.LunNbdWriteGuard;
-import io.mirrorctl.node.targets.LunArrayProvider;
+import io.mirrorctl.node.targets.BackingArrayProvider;
 import io.mirrorctl.node.targets.LunLabel;
 import io.mirrorctl.node.targets.LunLabelStore;
 import io.mirrorctl.node.targets.TargetRecord;
@@ -27,8 +27,9 @@ import java.util.concurrent.ConcurrentHashMap;
 import org.jspecify.annotations.Nullable;
 
 /** The adapter that makes this node's arrays available to its iSCSI targets as LUNs. */
-final class NodeLunArrayProvider implements LunArrayProvider {
-  private static final System.Logger LOG = System.getLogger(NodeLunArrayProvider.class.getName());
+final class NodeBackingArrayProvider implements BackingArrayProvider {
+  private static final System.Logger LOG =
+      System.getLogger(NodeBackingArrayProvider.class.getName());
 
   private final RunningArrayRegistry arrays;
   private final LunNbdWriteGuard writeGuard;
@@ -39,7 +40,7 @@ final class NodeLunArrayProvider implements LunArrayProvider {
   /** The checks that decide whether this node's LUNs may use their arrays. */
   private final Set<AdmissionCheck> admissionChecks = ConcurrentHashMap.newKeySet();
 
-  NodeLunArrayProvider(
+  NodeBackingArrayProvider(
       String node,
       RunningArrayRegistry arrays,
       LunNbdWriteGuard writeGuard,
@@ -50,7 +51,7 @@ final class NodeLunArrayProvider implements LunArrayProvider {
     this.labels = new DiskLabels(node, arrays, membership);
     this.membership = membership;
     this.env = env;
-    arrays.addStartListener(NodeLunArrayProvider::maintainLabel);
+    arrays.addStartListener(NodeBackingArrayProvider::maintainLabel);
     arrays.addStartListener(array -> admissionChecks.forEach(lun -> lun.evaluate(array)));
   }
 

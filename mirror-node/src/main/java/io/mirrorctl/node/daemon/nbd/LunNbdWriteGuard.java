@@ -100,7 +100,8 @@ public final class LunNbdWriteGuard {
   }
 
   /**
-   * Claims an array for use as a LUN; see {@link io.mirrorctl.node.targets.LunArrayProvider#claim}.
+   * Claims an array for use as a LUN; see {@link
+   * io.mirrorctl.node.targets.BackingArrayProvider#claim}.
    */
   public void claim(UUID array) throws CommandException {
     exportsOf(array).keySet().forEach(exports::awaitDisconnectedSessions);
@@ -148,7 +149,7 @@ public final class LunNbdWriteGuard {
 
   /**
    * Waits until NBD clients on all nodes are prevented from writing to the array; see {@link
-   * io.mirrorctl.node.targets.LunArrayProvider#claimEverywhere}.
+   * io.mirrorctl.node.targets.BackingArrayProvider#claimEverywhere}.
    */
   public void claimEverywhere(UUID array) throws IOException {
     for (Map.Entry<String, Exported> export : exportsOf(array).entrySet()) {
@@ -183,7 +184,7 @@ public final class LunNbdWriteGuard {
 
   /**
    * Makes an array read-only for new NBD clients, because another node has mapped it as a LUN; see
-   * {@link io.mirrorctl.node.targets.LunArrayProvider#claimForRemoteLun}.
+   * {@link io.mirrorctl.node.targets.BackingArrayProvider#claimForRemoteLun}.
    */
   public List<String> claimElsewhere(UUID array) {
     lock.lock();
@@ -215,7 +216,7 @@ public final class LunNbdWriteGuard {
 
   /**
    * Gives up the use of an array as a LUN, so that NBD clients may write to it again; see {@link
-   * io.mirrorctl.node.targets.LunArrayProvider#release}.
+   * io.mirrorctl.node.targets.BackingArrayProvider#release}.
    */
   public void release(UUID array) {
     lock.lock();

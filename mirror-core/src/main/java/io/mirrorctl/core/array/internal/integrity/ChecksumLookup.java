@@ -181,8 +181,8 @@ public final class ChecksumLookup {
   /**
    * Removes the checksums that may no longer match their data from {@code values}. A block loses
    * its checksum if its chunk needs a resync. After a failed flush, all blocks lose their
-   * checksums. The caller must obtain the checksums before calling this method. A resync discards a
-   * chunk's checksums first, and only then records the chunk as in sync. Checking the chunk before
+   * checksums. This check must come after the checksums have been read. A resync discards a chunk's
+   * checksums first, and only then records the chunk as in sync. Checking the chunk before
    * obtaining its checksums could therefore give a wrong result.
    */
   BlockChecksums retainValid(SectorRange range, BlockChecksums values) {

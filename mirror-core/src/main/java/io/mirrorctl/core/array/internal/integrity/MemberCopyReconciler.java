@@ -154,7 +154,7 @@ public final class MemberCopyReconciler {
       boolean equalizes)
       throws IOException {
     // The member that serves reads must win if a client may have read its copy. On a shared array,
-    // other nodes keep reading during a takeover, whereas on a single node UnsyncedBlockGuard
+    // other nodes keep reading during a takeover, whereas on a single node OnDemandBlockReconciler
     // delays reads. With write-behind, Linux acknowledges writes that only the reading member has,
     // so that member must win in this case too.
     boolean mayHaveBeenRead = isShared || !equalizes || bitmap.header().writeBehind() > 0;

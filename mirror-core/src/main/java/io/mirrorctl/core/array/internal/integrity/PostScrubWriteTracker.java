@@ -87,7 +87,7 @@ final class PostScrubWriteTracker {
     }
   }
 
-  /** Returns the listed sectors that this node has rewritten. */
+  /** Returns the parts of the given ranges that this node has rewritten. */
   synchronized List<SectorRange> rewrittenAmong(RangeSet<Long> listed) {
     return intervals.stream()
         .flatMap(interval -> interval.written.asRanges().stream())

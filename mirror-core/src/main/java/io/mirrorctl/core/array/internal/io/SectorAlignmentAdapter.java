@@ -96,7 +96,7 @@ public final class SectorAlignmentAdapter {
     from.position(from.limit());
   }
 
-  /** Reads the partially written sectors first, so that only whole sectors are written. */
+  /** Extends an unaligned write to whole sectors by reading the surrounding data first. */
   private void readModifyWrite(long offset, ByteBuffer from, Set<WriteOption> durability)
       throws IOException {
     boolean _ =

@@ -243,8 +243,7 @@ public final class ArrayResizer {
       bitmap.resize(current, true);
       storage.setGeometry(current);
     } catch (IOException e) {
-      LOG.log(
-          Level.WARNING, "cannot restore the bitmap to the size of the array: {0}", e.getMessage());
+      LOG.log(Level.WARNING, "cannot undo the resize of the bitmap: {0}", e.getMessage());
     }
   }
 

@@ -127,7 +127,7 @@ class PlantedChecksumBugsTest {
                     "rangeHeld ? null : rangeLock.acquire(blocks)",
                     "offset >= 0 ? null : rangeLock.acquire(blocks)")
                 .with(
-                    "core/array/internal/integrity/UnsyncedBlockGuard",
+                    "core/array/internal/integrity/OnDemandBlockReconciler",
                     "!rangeLock.isFree(range)",
                     "false"),
             "internal.integrity.ChecksumSchedulesTest#aReadWaitsUntilAConcurrentWriteHasRecordedItsChecksum",

@@ -71,7 +71,7 @@ class PlantedRecoveryBugsTest {
         new BugCase(
             PlantedBug.of(
                 "source7: a partial write discards a checksum unused",
-                "core/array/internal/integrity/UnsyncedBlockGuard",
+                "core/array/internal/integrity/OnDemandBlockReconciler",
                 "if (subsystem.isPresent()) {",
                 "if (false) {"),
             SIMULATION,
@@ -103,7 +103,7 @@ class PlantedRecoveryBugsTest {
         new BugCase(
             PlantedBug.of(
                 "source11: a read returns an incomplete write",
-                "core/array/internal/integrity/UnsyncedBlockGuard",
+                "core/array/internal/integrity/OnDemandBlockReconciler",
                 "!rangeLock.isFree(range)",
                 "false"),
             "internal.integrity.RecoverySourceTest#aReadWaitsForAWriteThatOnlyOneMemberHas",

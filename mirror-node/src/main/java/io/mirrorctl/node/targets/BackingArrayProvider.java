@@ -11,7 +11,7 @@ import java.util.UUID;
  *
  * <p>Threading: any thread.
  */
-public interface LunArrayProvider {
+public interface BackingArrayProvider {
 
   /**
    * The properties of a running array.

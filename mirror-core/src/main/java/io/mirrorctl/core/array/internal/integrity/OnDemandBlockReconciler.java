@@ -41,7 +41,7 @@ import java.util.stream.LongStream;
  * @param checksums supplies the active checksums, or empty if the array has no checksums or is
  *     shared
  */
-public record UnsyncedBlockGuard(
+public record OnDemandBlockReconciler(
     Supplier<Optional<ChecksumSubsystem>> checksums,
     MemberCopyReconciler reconciler,
     MemberSetManager members,

@@ -13,11 +13,11 @@ import java.util.concurrent.ScheduledThreadPoolExecutor;
 import java.util.concurrent.TimeUnit;
 import org.junit.jupiter.api.Test;
 
-class AttachGracePeriodTest {
+class ReattachGracePeriodTest {
   private static final ExclusiveClientAttachLock.Client H1 =
       new ExclusiveClientAttachLock.Client(new UUID(1, 1), "h1");
 
-  private final AttachGracePeriod gracePeriod = new AttachGracePeriod();
+  private final ReattachGracePeriod gracePeriod = new ReattachGracePeriod();
   private final List<Runnable> later = new ArrayList<>();
   private long now = Long.MAX_VALUE - 5; // A ticker may overflow.
 
