@@ -370,17 +370,23 @@ final class HistoryChecker {
   private long findPurge(String incarnation) {
     // Callbacks contain only the node number, which later incarnations reuse. The first
     // departure after a grant is therefore the one that belongs to this incarnation.
-    String number = Splitter.on(' ').splitToList(incarnation).get(1);
-    for (long generation = latestGrantGeneration.get(incarnation) + 1; ; generation++) {
+    List<String> name = Splitter.on(' ').splitToList(incarnation);
+    String number = name.get(1);
+    boolean numberIsReused = name.size() > 2;
+    long last = callbacks.values().stream().mapToLong(NavigableMap::lastKey).max().orElse(0);
+    for (long generation = latestGrantGeneration.get(incarnation) + 1;
+        generation <= last;
+        generation++) {
       List<String> texts = callbacksIn(generation);
       if (texts.stream().anyMatch(text -> text.endsWith(" of node " + number))) {
         return generation;
       }
-      if (texts.isEmpty()
+      if ((numberIsReused && texts.isEmpty())
           || texts.stream().anyMatch(text -> text.matches("(left|joined) " + number + " .*"))) {
-        return Long.MAX_VALUE;
+        break;
       }
     }
+    return Long.MAX_VALUE;
   }
 
   private List<String> callbacksIn(long generation) {

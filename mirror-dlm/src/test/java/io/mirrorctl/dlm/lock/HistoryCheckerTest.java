@@ -47,6 +47,16 @@ class HistoryCheckerTest {
   }
 
   @Test
+  void aDeathIsFoundAfterAGenerationWithoutCallbacks() {
+    grantWithValidValue("node 1", 1);
+    add("node 1", new Detail.Terminated());
+    reportDeathOfNodeOne(3);
+    grantWithValidValue(SURVIVOR, 3);
+
+    assertThat(HistoryChecker.check(events)).singleElement().asString().contains("I7");
+  }
+
+  @Test
   void theDeathOfALaterIncarnationDoesNotCount() {
     grantWithValidValue("node 1 7", 1);
     add("node 1 7", new Detail.Terminated());
