@@ -61,7 +61,7 @@ final class BitmapInvariantChecker {
   /** The sectors in which in-sync members currently differ. */
   private final BitSet differing = new BitSet();
 
-  /** The superblocks that marked a member as leaving, by event count. */
+  /** The superblocks that started a removal which was not completed, by event count. */
   private final Map<Long, Superblock> startedRemovals = new HashMap<>();
 
   private long newestEvents = -1;
@@ -92,9 +92,7 @@ final class BitmapInvariantChecker {
     if (range.overlaps(SUPERBLOCK)) {
       Optional<Superblock> before = superblock(disk);
       superblocks.remove(disk);
-      storedSuperblock(disk)
-          .filter(own -> !own.isSettled())
-          .ifPresent(own -> startedRemovals.put(own.events(), own));
+      storedSuperblock(disk).ifPresent(this::trackRemoval);
       checkRoles();
       compare(inSync(), 0, SimulatedCluster.ARRAY_SECTORS);
       superblock(disk).ifPresent(after -> onSuperblockChanged(disk, before, after));
@@ -277,6 +275,14 @@ final class BitmapInvariantChecker {
         && !isInSync(other)
         && List.of(removal.devRoles(), removal.settled().devRoles())
             .containsAll(List.of(one.devRoles(), other.devRoles()));
+  }
+
+  private void trackRemoval(Superblock stored) {
+    if (!stored.isSettled()) {
+      startedRemovals.put(stored.events(), stored);
+    } else if (isInSync(stored)) {
+      startedRemovals.remove(stored.events());
+    }
   }
 
   /** Determines in which of the given sectors the in-sync members differ. */

@@ -8,7 +8,7 @@ import java.util.List;
 import java.util.UUID;
 
 /**
- * A check that the end of a rebuild does not change what clients read (invariant I10).
+ * A check that a rebuilt member returns the data that clients have been reading (invariant I10).
  *
  * <p>On an array with checksums, a rebuild can finish while the existing members still differ in a
  * chunk that another node has yet to resync. The rebuilt member takes over some of the reads, so it

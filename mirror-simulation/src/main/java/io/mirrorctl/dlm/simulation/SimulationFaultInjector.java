@@ -677,9 +677,8 @@ final class SimulationFaultInjector {
               host,
               "re-add",
               cluster.profile().isUnattended() ? this::reAddFlapping : this::reAddAll);
-          // Each attempt to add a disk supersedes the earlier ones, so none would succeed if
-          // attempts
-          // were started faster than they finish.
+          // Each attempt to add a disk supersedes the earlier ones, so none would succeed
+          // if attempts were started faster than they finish.
           if (cluster.profile().faults().contains(SimulatedFaultType.ADD)
               && host.array().filter(addsInProgress::contains).isEmpty()) {
             add(host);
