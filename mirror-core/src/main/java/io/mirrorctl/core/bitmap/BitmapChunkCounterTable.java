@@ -119,8 +119,8 @@ final class BitmapChunkCounterTable {
   }
 
   /**
-   * Makes room for more chunks, or drops the counters beyond the new end. The caller must hold the
-   * bitmap's lock.
+   * Changes the number of chunks. Shrinking the table drops the counters beyond the new end. The
+   * caller must hold the bitmap's lock.
    */
   void resize(long chunks) {
     var old = pages;

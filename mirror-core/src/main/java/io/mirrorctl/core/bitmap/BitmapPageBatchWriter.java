@@ -20,17 +20,17 @@ import java.util.function.BooleanSupplier;
 /**
  * A writer that sends dirty bitmap pages to the members, one batch at a time.
  *
- * <p>While a batch is being written, pages accumulate for the next batch. All threads that wait for
- * the same batch share one write and one flush. Because batches do not overlap, an older image of a
- * page never overwrites a newer image.
+ * <p>While a batch is being written, newly changed pages accumulate for the next batch. All threads
+ * that wait for the same batch share one write and one flush. Because batches do not overlap, an
+ * older image of a page never overwrites a newer image.
  *
  * <p>Threading: every method requires the bitmap's lock, with a hold count of exactly one. The
  * method {@link #await} releases the lock while it waits. A separate thread writes the batches
  * without holding the lock, so interrupting a waiting thread does not stop a batch.
  *
  * <p>Failure: the pages of a failed batch stay dirty, and are written again in the next batch that
- * a caller waits for. When a batch fails, the callers that were waiting before it started receive
- * the error. Callers that arrived later do not.
+ * a caller waits for. The error from a failed batch is reported only to the callers that were
+ * already waiting when that batch started.
  */
 final class BitmapPageBatchWriter {
   /**
@@ -70,12 +70,12 @@ final class BitmapPageBatchWriter {
   private long pagesWritten;
 
   /**
-   * The start time of the newest batch. While a batch is waiting to begin, this field holds the
-   * time at which a writer thread was requested.
+   * The start time of the newest batch. If the next batch is waiting for a thread, this field
+   * instead holds the time at which a writer thread was requested.
    */
   private long batchStartNanos;
 
-  /** Whether a thread is writing batches or is about to. */
+  /** Whether a thread is writing batches or is about to start. */
   private boolean running;
 
   /**
@@ -147,9 +147,8 @@ final class BitmapPageBatchWriter {
   /**
    * Registers an asynchronous data write that must wait until its bitmap bits are durable. The
    * waiting write is notified when {@code durable} returns true, or when a bitmap page cannot be
-   * written. The caller must ensure that {@code durable} returns true, at the latest, when all
-   * scheduled bitmap pages are on disk. The caller must also call {@link #requestWrite} to have the
-   * pages written.
+   * written. The {@code durable} condition must become true no later than when all scheduled bitmap
+   * pages are on disk. The caller must also call {@link #requestWrite} to have the pages written.
    */
   void whenDurable(BooleanSupplier durable, BitmapWaiter write) {
     asyncWaiters.add(durable, write);
@@ -216,8 +215,8 @@ final class BitmapPageBatchWriter {
   }
 
   /**
-   * Writes the given pages, and returns when they are durable. Changes made during the wait may be
-   * written too.
+   * Writes the given pages, and returns when they are durable. The write can also include changes
+   * that are made during the wait.
    */
   void write(BitSet pages) throws IOException {
     pages.stream().forEach(this::schedule);

@@ -182,7 +182,7 @@ final class BitmapSlotBits {
 
   /**
    * Encodes a page like {@link #encode}, but changes no state. A bit that is known to be set on
-   * disk stays set in the copy, even if it was cleared in memory.
+   * disk stays set in the encoded page, even if it was cleared in memory.
    */
   void copy(int page, ByteBuffer into) {
     into.order(LITTLE_ENDIAN);
@@ -207,7 +207,10 @@ final class BitmapSlotBits {
     }
   }
 
-  /** Adds chunks with clear bits, or drops the chunks beyond the new end. */
+  /**
+   * Changes the number of chunks. Added chunks have clear bits, and chunks beyond the new end are
+   * dropped.
+   */
   void resize(long newChunks) {
     chunks = newChunks;
     bits = Arrays.copyOf(bits, words(newChunks));

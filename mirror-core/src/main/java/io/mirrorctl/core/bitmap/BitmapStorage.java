@@ -5,8 +5,8 @@ import java.util.List;
 import java.util.OptionalLong;
 
 /**
- * The storage for the bitmap pages of this node's slot. It also decides when bits may be cleared.
- * The array implements this interface.
+ * The storage for the bitmap pages of this node's slot. The storage also decides when it is safe to
+ * clear bits. The array implements this interface.
  */
 public interface BitmapStorage {
 
@@ -23,16 +23,17 @@ public interface BitmapStorage {
    * array or re-adding a disk.
    *
    * <p>This method is never called concurrently. It always runs on a thread of {@link
-   * io.mirrorctl.core.env.Env#io}, which is never interrupted. This method must not wait for the
-   * bitmap. If a member failure requires bitmap updates, another thread makes the updates after
-   * this method returns. An implementation may stop waiting for a write to a failed member, but the
-   * buffer of that write may then be overwritten with newer data.
+   * io.mirrorctl.core.env.Env#io}, and that thread is never interrupted. This method must not wait
+   * for the bitmap. If a member failure requires bitmap updates, another thread makes the updates
+   * after this method returns. An implementation is allowed to stop waiting for a write to a failed
+   * member, but the buffer of that write can then be overwritten with newer data.
    */
   void writePages(List<BitmapPage> pages) throws IOException;
 
   /**
-   * Flushes all data written so far on every member. May run concurrently with {@link #writePages}.
-   * A member whose flush fails is marked faulty; an exception means that data may not be durable.
+   * Flushes all data written so far on every member. This method can run concurrently with {@link
+   * #writePages}. A member whose flush fails is marked faulty. An exception means that the data
+   * might not be durable.
    */
   void flushMembers() throws IOException;
 

@@ -37,7 +37,7 @@ final class BitmapWaitQueue {
     waiting.add(new WaitingWrite(durable, write));
   }
 
-  /** Returns the number of writes that are waiting for pages. */
+  /** Returns the number of writes that are waiting for bitmap pages to become durable. */
   int size() {
     return waiting.size();
   }

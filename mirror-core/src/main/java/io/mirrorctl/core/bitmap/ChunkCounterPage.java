@@ -14,7 +14,7 @@ import java.lang.invoke.VarHandle;
  * its next pass. The count is also 1 if the chunk's bit was set {@linkplain
  * SequentialWritePredictor ahead of a predicted write}. While a chunk is flagged as needing or
  * undergoing a resync, its count is at least 2. A write or resync thus leaves a count of at least
- * 2, which takes two sweeps to reach 0.
+ * 2, so two sweeps are needed to lower the count to 0.
  *
  * <p>Threading: a thread must hold the bitmap's lock to change a counter to zero or from zero. Any
  * thread may change a counter from one nonzero value to another, using compare-and-set. A page is
@@ -24,10 +24,10 @@ import java.lang.invoke.VarHandle;
 final class ChunkCounterPage {
   static final int CHUNKS = 2048;
 
-  /** The chunk must be copied between the members. */
+  /** The flag that marks a chunk that must be copied between the members. */
   static final int NEEDED = 0x8000;
 
-  /** The chunk is being copied. */
+  /** The flag that marks a chunk that is being copied. */
   static final int RESYNC = 0x4000;
 
   /**
@@ -42,9 +42,9 @@ final class ChunkCounterPage {
   private final short[] words = new short[CHUNKS];
 
   /**
-   * Whether this page may contain an idle chunk, so that the next sweep must scan it for bits to
-   * clear. An idle chunk has its bit set, but has no writer and needs no resync. Its count is 1 or
-   * 2.
+   * Whether this page may contain an idle chunk. If the flag is set, the next sweep must scan the
+   * page for bits to clear. An idle chunk has its bit set, but has no writer and needs no resync.
+   * Its count is 1 or 2.
    */
   private volatile boolean sweepPending;
 
@@ -106,8 +106,8 @@ final class ChunkCounterPage {
   }
 
   /**
-   * Sets the NEEDED flag, which marks a chunk for copying, even if the chunk's counter is zero. The
-   * caller must hold the bitmap's lock.
+   * Marks a chunk for copying by setting its NEEDED flag. The flag is set even if the chunk's
+   * counter is zero. The caller must hold the bitmap's lock.
    */
   void markNeeded(int index) {
     while (true) {
@@ -119,7 +119,9 @@ final class ChunkCounterPage {
     }
   }
 
-  /** Replaces NEEDED with RESYNC, and returns whether either flag was set. */
+  /**
+   * Replaces a chunk's NEEDED flag with the RESYNC flag, and returns whether either flag was set.
+   */
   boolean startSync(int index) {
     while (true) {
       int word = word(index);

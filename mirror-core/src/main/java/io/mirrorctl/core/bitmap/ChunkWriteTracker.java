@@ -14,13 +14,13 @@ import java.util.concurrent.locks.ReentrantLock;
  * <p>A write whose bits are already durable takes no lock. Two rules prevent a lock-free write from
  * racing with the sweep that clears idle bits.
  *
- * <p>First, a write must hold the lock to increment a chunk's counter from zero. It also sets the
- * chunk's bit before releasing the lock. If the counter is already nonzero, the write increments it
- * with compare-and-set, which prevents the sweep from clearing the bit.
+ * <p>First, a write must hold the lock to increment a chunk's counter from zero. The write also
+ * sets the chunk's bit before releasing the lock. If the counter is already nonzero, the write
+ * increments it with compare-and-set, which prevents the sweep from clearing the bit.
  *
- * <p>Second, a bit stops being durable only when a bitmap page is encoded with that bit clear. This
- * happens under the lock, and only if the chunk's counter is zero. A write keeps the counter above
- * zero, so a durable bit stays durable until the write ends.
+ * <p>Second, a bit stops being durable only when a bitmap page is encoded with that bit clear. A
+ * page is encoded under the lock, and the bit can be clear only if the chunk's counter is zero. A
+ * write keeps the counter above zero, so a durable bit stays durable until the write ends.
  *
  * <p>A writer waits if a counter is at its maximum. Each write increments its counters in ascending
  * chunk order, so waiting writers cannot deadlock.

@@ -10,16 +10,17 @@ import java.util.concurrent.locks.ReentrantLock;
  *
  * <p>Each chunk has a counter, which is 2 when the chunk becomes idle. One pass of the sweep lowers
  * the counter to 1, and a later pass lowers it to 0 and clears the bit. Only the sweep ever lowers
- * a counter to 1. A write or copy raises it to at least 2. So if a counter is 1 both before and
- * after a flush, its chunk did not change in between. The flush has then made the chunk's data
- * durable on all members. A counter can also rise from 0 to 1 during the flush, when the bitmap
- * sets a bit {@linkplain SequentialWritePredictor ahead of a predicted write}. Clearing a bit that
- * was set in advance is safe too, because the predicted write has not happened yet.
+ * a counter to 1. A write or copy raises the counter to at least 2. If a counter is 1 both before
+ * and after a flush, its chunk therefore did not change in between. In that case, the flush has
+ * made the chunk's data durable on all members. A counter can also rise from 0 to 1 during the
+ * flush, when the bitmap sets a bit {@linkplain SequentialWritePredictor ahead of a predicted
+ * write}. Clearing a bit that was set in advance is safe too, because the predicted write has not
+ * happened yet.
  *
  * <p>The sweep also updates the trace, a counter that reveals a disk restored from a snapshot
- * ({@link io.mirrorctl.core.format.RollbackDetectionCounter}). It writes a new value if any data
- * write has ended since the previous pass. It also writes one before clearing bits. A restored disk
- * thus has an outdated counter if it lacks any data from before the last pass.
+ * ({@link io.mirrorctl.core.format.RollbackDetectionCounter}). The sweep writes a new trace value
+ * if any data write has ended since the previous pass, and also before it clears bits. A restored
+ * disk thus has an outdated trace if it lacks any data from before the last pass.
  *
  * <p>Threading: the caller ensures that one pass runs at a time. A pass holds the bitmap's lock for
  * one page of counters at a time.
@@ -155,8 +156,8 @@ final class IdleBitmapBitCleaner {
   }
 
   /**
-   * Counts down the counters of the idle chunks in one page, and clears the bits that have been
-   * idle long enough. The caller must hold the lock.
+   * Decrements the counters of the idle chunks in one page, and clears the bits that have been idle
+   * long enough. The caller must hold the lock.
    */
   private void ageCounters(int number, ChunkCounterPage page, OptionalLong clearableAt) {
     if (counters.page(number) != page) {

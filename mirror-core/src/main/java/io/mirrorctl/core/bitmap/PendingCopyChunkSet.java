@@ -14,8 +14,8 @@ final class PendingCopyChunkSet {
   private final BitSet waiting = new BitSet();
 
   /**
-   * The flagged chunks that are being copied. A BitSet would be slow here, because clearing its
-   * only bit takes time proportional to the bit's index.
+   * The flagged chunks that are being copied. This field is not a {@code BitSet}, because clearing
+   * the only set bit of a {@code BitSet} takes time proportional to the bit's index.
    */
   private final Set<Long> copying = new HashSet<>();
 

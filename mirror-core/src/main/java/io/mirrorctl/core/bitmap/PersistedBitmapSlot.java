@@ -26,7 +26,7 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
   private final BitmapPageBatchWriter pageWriter;
   private final BitmapSlotBits bits;
 
-  /** The pages in which bits were cleared since the page was last written. */
+  /** The pages in which bits were cleared since each page was last written. */
   private final BitSet clearedPages = new BitSet();
 
   /**
@@ -38,8 +38,8 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
   private final Map<Integer, Integer> copyCountAtEncode = new HashMap<>();
 
   /**
-   * The newest value of the rollback detection counter, or trace. It has been written to the
-   * members or is being written now.
+   * The newest value of the rollback detection counter, or trace. This value has been written to
+   * the members or is being written now.
    */
   private RollbackDetectionCounter trace = RollbackDetectionCounter.NONE;
 
@@ -47,21 +47,22 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
   private RollbackDetectionCounter durableTrace = RollbackDetectionCounter.NONE;
 
   /**
-   * The rollback detection counter as this slot last wrote it to all members. It is {@link
-   * RollbackDetectionCounter#NONE} before the first write. Any thread may read this field.
+   * The last value of the rollback detection counter that this slot wrote to all members. The value
+   * is {@link RollbackDetectionCounter#NONE} before the first write. Any thread may read this
+   * field.
    */
   private volatile RollbackDetectionCounter ownTrace = RollbackDetectionCounter.NONE;
 
   /**
-   * The smallest value that the rollback detection counter may take next, or 0 if the counter is
+   * The lower bound for the next value of the rollback detection counter, or 0 if the counter is
    * not used.
    */
   private long minTraceNumber;
 
   /**
    * Whether the slot has been idle for a while. In an idle slot, the rollback detection counter
-   * (trace) does not advance. Even an old snapshot of a member may therefore contain the current
-   * value.
+   * (trace) does not advance. Even an old snapshot of a member can therefore contain the counter's
+   * current value.
    */
   private volatile boolean idle;
 
@@ -108,8 +109,9 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
   }
 
   /**
-   * Returns the rollback detection counter as this slot last wrote it to all members. Returns
-   * {@link RollbackDetectionCounter#NONE} before the first write. Any thread may call this method.
+   * Returns the last value of the rollback detection counter that this slot wrote to all members.
+   * Returns {@link RollbackDetectionCounter#NONE} before the first write. Any thread may call this
+   * method.
    */
   RollbackDetectionCounter ownTrace() {
     return ownTrace;
@@ -166,9 +168,9 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
 
   /**
    * Records in the rollback detection counter that bitmap bits are being cleared. The counter's
-   * {@code cleared} field is set to the latest durable sequence number, and reaches the disks with
-   * the next update. Any member that has reached this number holds current data in the cleared
-   * chunks.
+   * {@code cleared} field is set to the counter's latest durable value. The field is written to the
+   * disks with the next counter update. Any member whose counter has reached that value holds
+   * current data in the cleared chunks.
    */
   void recordClearInTrace() {
     trace = new RollbackDetectionCounter(trace.number(), trace.before(), durableTrace.number());
@@ -299,7 +301,7 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
     return pageWriter.pagesWritten();
   }
 
-  /** Returns the number of writers that are waiting for pages. */
+  /** Returns the number of writers that are waiting for bitmap pages to become durable. */
   int waiterCount() {
     return pageWriter.waiterCount();
   }
@@ -325,7 +327,7 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
 
   /**
    * Copies all bitmap pages to a new member. A page write that is already in flight does not reach
-   * the new member. Such a page must be written again before it counts as durable.
+   * the new member. The affected page must be written again before it counts as durable.
    */
   void copyTo(WriteIntentBitmap.PageSink sink) throws IOException {
     copyCount++;

@@ -7,9 +7,10 @@ import java.util.concurrent.locks.ReentrantLock;
 
 /**
  * A scheduler that decides when a bitmap slot's rollback detection counter (the trace) is written
- * to the members. The counter is written on every periodic sweep of the bitmap. It is also written
- * when a client flushes, provided that this adds little to the time spent on flushes. In both
- * cases, the write is skipped if no data has been written since the counter's last update.
+ * to the members. The counter is written on every periodic sweep of the bitmap. The counter is also
+ * written when a client flushes, provided that the extra write adds little to the time spent on
+ * flushes. In both cases, the write is skipped if no data has been written since the counter's last
+ * update.
  *
  * <p>Threading: thread-safe.
  */
@@ -49,8 +50,8 @@ final class RollbackCounterWriteScheduler {
   }
 
   /**
-   * Returns whether the rollback detection counter needs an update. It does if a data write has
-   * completed since the last update started.
+   * Returns whether the rollback detection counter needs an update. An update is needed if a data
+   * write has completed since the last update started.
    */
   boolean isDue() {
     return writtenSinceTrace;
@@ -74,10 +75,10 @@ final class RollbackCounterWriteScheduler {
 
   /**
    * Advances the rollback detection counter, and returns when the new value is durable. Any
-   * snapshot that lacks the last completed write then has an outdated counter, so restoring it can
-   * be detected.
+   * snapshot that lacks the last completed write then has an outdated counter, so a member that is
+   * restored from such a snapshot can be detected.
    *
-   * @return false if no data was written since the last trace
+   * @return false if no data was written since the counter was last updated
    */
   boolean writeTraces() throws IOException {
     if (!writtenSinceTrace) {

@@ -8,16 +8,16 @@ import java.util.concurrent.locks.ReentrantLock;
  * chunk.
  *
  * <p>The predictor looks for runs of consecutive chunks that were all written since the last sweep
- * (the periodic pass that clears idle bits). It assumes that each run will continue. After a client
- * has written N consecutive chunks, the predictor sets the bits of the next N chunks, up to 64 MiB.
- * Wrong predictions enlarge the resync after a crash, but by no more than the amount that clients
- * had recently written.
+ * (the periodic pass that clears idle bits). The predictor assumes that each run will continue.
+ * After a client has written N consecutive chunks, the predictor sets the bits of the next N
+ * chunks, up to 64 MiB. Wrong predictions enlarge the resync after a crash, but by no more than the
+ * amount that clients had recently written.
  *
  * <p>A chunk whose bit was set in advance has a counter of 1 until a client writes to it. A counter
  * of 1 is never confused with a recent write, because a write leaves the counter above 1 until the
  * next sweep. The predictor therefore does not mistake its own predictions for client writes. The
  * first write to a predicted chunk shows how far the sequential writer has advanced. If a
- * prediction was wrong, the next sweep may clear the unused bit.
+ * prediction was wrong, the next sweep can clear the unused bit.
  *
  * <p>Threading: thread-safe.
  */

@@ -29,7 +29,7 @@ import java.util.function.UnaryOperator;
  *
  * <p>Contract: between {@link #startWrite} and {@link #endWrite}, the bits that cover the write are
  * durably set on every member. The bits can be cleared only after a later flush of all members. The
- * array must be fully in sync during that flush. A bit on disk may be set unnecessarily, but it is
+ * array must be fully in sync during that flush. A bit on disk can be set unnecessarily, but it is
  * never clear when it should be set. If a client writes sequentially, the bitmap sets the bits of
  * the following chunks in advance. A chunk that has to be copied is called <em>needed</em>, and
  * keeps its bit until the copy has succeeded.
@@ -41,7 +41,7 @@ import java.util.function.UnaryOperator;
  * <p>Threading: thread-safe. A write takes no lock if the bits of its chunks are already durable.
  * Only {@link #startWrite}, {@link #markNeeded}, {@link #markMissed}, {@link #onFlushCompleted},
  * {@link #sweep}, {@link #flushClean}, {@link #updateHeader}, {@link #rewriteAll} and {@link
- * #resize} perform I/O. If a thread is interrupted during a wait for bitmap I/O, it gets {@link
+ * #resize} perform I/O. A thread that is interrupted while it waits for bitmap I/O receives {@link
  * InterruptedIOException} and its interrupt status is set. Page writes in flight still run to
  * completion after an interrupt.
  *
@@ -53,12 +53,12 @@ public final class WriteIntentBitmap {
   private static final int CHUNKS_PER_STEP = 64 * 1024;
 
   /**
-   * Guards the slot. A thread must also hold this lock to change a chunk's counter from zero or to
-   * zero. It is not held during I/O, except by {@link #copyTo}.
+   * The lock that guards the slot. A thread must also hold this lock to change a chunk's counter
+   * from zero or to zero. The lock is not held during I/O, except by {@link #copyTo}.
    */
   private final ReentrantLock lock = new ReentrantLock();
 
-  /** Serializes sweeps and resizes. Acquired before {@link #lock}. */
+  /** The lock that serializes sweeps and resizes. It is acquired before {@link #lock}. */
   private final ReentrantLock sweepLock = new ReentrantLock();
 
   /**
@@ -200,8 +200,8 @@ public final class WriteIntentBitmap {
   }
 
   /**
-   * Starts a write like {@link #startWrite}, but never waits. The bitmap registers the write only
-   * if it can go to the members immediately.
+   * Starts a write like {@link #startWrite}, but never waits. The write is registered only if its
+   * data can be sent to the members immediately.
    *
    * @return true if the write was counted, in which case one {@link #endWrite} must follow; false
    *     means only that {@link #startWrite} might have to wait
@@ -307,7 +307,7 @@ public final class WriteIntentBitmap {
 
   /**
    * Returns whether the in-sync members may hold different data in a chunk that is marked for
-   * copying. A chunk that may differ has to be copied between the in-sync members too, not only to
+   * copying. A chunk that may differ has to be copied between the in-sync members, and also to any
    * members that are being rebuilt.
    */
   public boolean mayDiffer(long chunk) {
@@ -423,11 +423,12 @@ public final class WriteIntentBitmap {
   }
 
   /**
-   * Runs one pass that clears the bits of idle chunks. Call this method every daemon_sleep seconds.
-   * After a chunk is written or copied, it takes two passes to clear its bit. If the array is not
-   * in sync when a bit is due to be cleared, a later pass clears the bit. A pass clears bits only
-   * after all members have been flushed. Before any bit is cleared, the events_cleared field of the
-   * on-disk bitmap header must also match the event count in the superblock.
+   * Runs one pass that clears the bits of idle chunks. Call this method every {@code daemon_sleep}
+   * seconds. After a chunk is written or copied, two passes are needed to clear its bit. If the
+   * array is not in sync when a bit is due to be cleared, a later pass clears the bit. A pass
+   * clears bits only after all members have been flushed. Before any bit is cleared, the
+   * events_cleared field of the on-disk bitmap header must also match the event count in the
+   * superblock.
    */
   public void sweep() throws IOException {
     sweepWith(IdleBitmapBitCleaner::sweep);
@@ -516,8 +517,8 @@ public final class WriteIntentBitmap {
 
   /**
    * Passes the current image of every page to a sink, including bits that are not yet durable. The
-   * images initialize the bitmap of a new member, which receives all later page writes. If a page
-   * write to the other members is in flight, the new member receives that page later.
+   * images initialize the bitmap of a new member. That member receives all later page writes. If a
+   * page write to the other members is in flight, the new member receives that page later.
    *
    * @param sink the receiver of the images. This method holds the lock during each call to the
    *     sink, so no bit can change. The buffer passed to the sink is reused
@@ -528,8 +529,8 @@ public final class WriteIntentBitmap {
 
   /**
    * Fills the buffer, from 0 to its limit, with the current contents of bitmap page 0. The caller
-   * may write this copy to a member at any time, provided that it reaches the disk before any newer
-   * page write. Writing this copy does not cause the bitmap to treat any bits as durable.
+   * may write this copy to a member at any time, provided that the copy reaches the disk before any
+   * newer page write. Writing this copy does not cause the bitmap to treat any bits as durable.
    */
   public void copyFirstPage(ByteBuffer into) {
     runLocked(() -> slot.copyPage(0, into));
@@ -543,11 +544,11 @@ public final class WriteIntentBitmap {
 
   /**
    * Changes the size of the bitmap. The chunk size must not change. Each chunk that overlaps the
-   * added range is marked for resync. No chunks are marked if the added range is known to be
-   * identical on all members. Returns when all pages are durable; the header that records the new
-   * size is written last. If writing fails, the new size remains in effect in memory. After a
-   * failure, the caller may repeat the call or restore the old size with another call. No chunk may
-   * be copied during the call.
+   * added range is marked for resync, unless that range is known to be identical on all members.
+   * This method returns when all pages are durable. The header that records the new size is written
+   * last. If writing fails, the new size remains in effect in memory. After a failure, the caller
+   * may repeat the call or restore the old size with another call. The caller must ensure that no
+   * chunk is copied during the call.
    *
    * @param assumeClean whether the new range is identical on all members
    * @throws IllegalStateException if a write is in flight in a chunk that would be removed
@@ -629,7 +630,7 @@ public final class WriteIntentBitmap {
 
   /**
    * Returns the newest value of the rollback detection counter that has reached all members. Each
-   * member stores it at the end of the slot's last page. Returns {@link
+   * member stores the counter at the end of the slot's last page. Returns {@link
    * RollbackDetectionCounter#NONE} if this bitmap has not written the counter yet or does not use
    * it.
    */
@@ -708,8 +709,8 @@ public final class WriteIntentBitmap {
   }
 
   /**
-   * Returns the number of chunks that have to be copied or are being copied. Scans every chunk that
-   * is in use.
+   * Returns the number of chunks that have to be copied or are being copied. This method scans
+   * every counter in the allocated counter pages.
    */
   public long neededChunks() {
     return counters.countNeeded();

@@ -19,7 +19,10 @@ import java.util.function.BooleanSupplier;
 final class AioBatch implements Batch {
   static final int RWF_DSYNC = 0x2;
 
-  /** Makes a request fail with EAGAIN if it would have to wait for a lock or an allocation. */
+  /**
+   * The flag that makes a request fail with EAGAIN if it would have to wait for a lock or an
+   * allocation.
+   */
   static final int RWF_NOWAIT = 0x8;
 
   private static final ValueLayout.OfInt INT = ValueLayout.JAVA_INT;
@@ -42,7 +45,10 @@ final class AioBatch implements Batch {
    */
   static final long NON_BLOCKING = -1;
 
-  /** The value in {@link #blockers} for a request that has been submitted or is about to be. */
+  /**
+   * The value in {@link #blockers} for a request that has been submitted or is about to be
+   * submitted.
+   */
   private static final long SUBMITTED = Long.MAX_VALUE;
 
   private final AioEngine engine;
@@ -54,8 +60,8 @@ final class AioBatch implements Batch {
   private final Batch nonAioBatch = new DefaultIoBatch();
 
   /**
-   * For each request, the ID of the file system or disk that may block the caller, or {@link
-   * #NON_BLOCKING} or {@link #SUBMITTED}.
+   * For each request, the ID of the file system or disk that may block the caller. An entry can
+   * instead be {@link #NON_BLOCKING} or {@link #SUBMITTED}.
    */
   private final long[] blockers = new long[MAX_REQUESTS];
 
@@ -79,7 +85,8 @@ final class AioBatch implements Batch {
   private AioContext context;
 
   /**
-   * The number of calls to the kernel, which {@link #isBlocked} uses to detect a lack of progress.
+   * The number of system calls so far. {@link #isBlocked} uses this count to detect a lack of
+   * progress.
    */
   @GuardedBy("this")
   private int submitCalls;
@@ -96,8 +103,8 @@ final class AioBatch implements Batch {
   private int pollsToSkip;
 
   /**
-   * The AIO context that the submitting thread is polling for completions, a few at a time. The
-   * field is null while the submitting thread is not polling any context.
+   * The AIO context that the submitting thread is polling. Each poll delivers a few completions.
+   * The field is null while the submitting thread is not polling any context.
    */
   private AioContext pollingContext;
 
@@ -127,7 +134,7 @@ final class AioBatch implements Batch {
   }
 
   /**
-   * Adds an fdatasync, which a kernel thread executes.
+   * Adds an {@code fdatasync} request. A kernel thread executes the request.
    *
    * @return false if the batch is full
    */
@@ -387,7 +394,7 @@ final class AioBatch implements Batch {
 
     /**
      * Checks the result of a non-blocking request to learn whether the disk supports RWF_NOWAIT.
-     * The answer affects later calls of {@link #blockerOf}.
+     * The result of the check affects later calls of {@link #blockerOf}.
      */
     void recordNonBlockingResult(Transfer transfer, int result) {
       // For a durable write, the unsupported flag may be RWF_DSYNC instead.

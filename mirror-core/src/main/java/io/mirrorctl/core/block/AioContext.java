@@ -160,11 +160,11 @@ final class AioContext {
   }
 
   /**
-   * Delivers the completions of all requests in flight. No thread may submit more requests in the
-   * meantime.
+   * Delivers the completions of all requests in flight. Further requests must not be submitted
+   * during this call.
    *
-   * @param timeoutNanos the timeout; with 0 there is no timeout, and each completion is delivered
-   *     immediately because the next may never arrive
+   * @param timeoutNanos the timeout; 0 means no timeout. Without a timeout, each completion is
+   *     delivered immediately, because the next one might never arrive
    * @return false if no request completed within the timeout
    */
   boolean deliverAll(long timeoutNanos, Listener listener) {
@@ -205,7 +205,10 @@ final class AioContext {
     return inFlight.get();
   }
 
-  /** Destroys the context and ends all waits for completions. No request may be in flight. */
+  /**
+   * Destroys the context and ends all waits for completions. The caller must ensure that no request
+   * is in flight.
+   */
   void destroy() {
     long _ = new AioSystemCalls().call(AioSystemCalls.IO_DESTROY, id, 0, 0);
   }

@@ -14,8 +14,8 @@ import java.util.concurrent.RejectedExecutionException;
  * normally delivers the completions. A submitting thread may instead wait for its own completions
  * and deliver them; see {@linkplain Batch#submitAndDeliver submitAndDeliver}.
  *
- * <p>A killed process does not disappear until the kernel has completed the submitted requests. It
- * therefore keeps its file locks until all of its writes have completed.
+ * <p>A killed process does not finish exiting until the kernel has completed the submitted
+ * requests. The process therefore keeps its file locks until all of its writes have completed.
  *
  * <p>Threading: thread-safe.
  */
@@ -32,13 +32,13 @@ public final class AioEngine implements Closeable {
 
   /**
    * The maximum time in nanoseconds to wait for a second I/O completion after the first. The wait
-   * pays off because the two copies of a mirrored write complete at about the same time.
+   * is worthwhile because the two copies of a mirrored write complete at about the same time.
    */
   private static final long COALESCE_NANOS = 200_000;
 
   /**
-   * How long a thread waits for its own requests before another thread takes over. Most requests
-   * complete within this time.
+   * The maximum time that a thread waits for its own requests before another thread takes over the
+   * wait. Most requests complete within this time.
    */
   private static final long OWN_WAIT_NANOS = 20_000_000;
 
@@ -104,7 +104,7 @@ public final class AioEngine implements Closeable {
     return engine;
   }
 
-  /** Creates the largest context for which the host has capacity left. */
+  /** Creates the largest context that the host's remaining AIO capacity allows. */
   private static AioContext createLargestContext() throws DeviceException {
     for (int requests = MAX_REQUESTS; requests > MIN_REQUESTS; requests /= 2) {
       try {
@@ -215,7 +215,7 @@ public final class AioEngine implements Closeable {
 
   /**
    * Returns the calling thread's own batch. The caller must leave the batch empty after use. A
-   * virtual thread is too short-lived to own a batch, so it gets a simpler one that cannot submit
+   * virtual thread is too short-lived to own a batch, so it gets a simpler batch that cannot submit
    * file I/O.
    *
    * @return the batch, or empty if this host does not allow Linux AIO
@@ -339,7 +339,10 @@ public final class AioEngine implements Closeable {
     });
   }
 
-  /** Waits until no request is in flight. No request may be started after this method is called. */
+  /**
+   * Waits until no request is in flight. New requests must not be started after this method is
+   * called.
+   */
   @Override
   public void close() {
     closing = true;
@@ -373,8 +376,8 @@ public final class AioEngine implements Closeable {
    */
   static final class CompletionCoalescer {
     /**
-     * The limit of the backoff, as a number of waits. After a timeout, the engine backs off by
-     * waiting for one completion at a time.
+     * The maximum number of waits for which coalescing is turned off after a timeout. Each of those
+     * waits is for a single completion.
      */
     private static final int MAX_SKIPPED_WAITS = 1023;
 
@@ -396,7 +399,8 @@ public final class AioEngine implements Closeable {
     }
 
     /**
-     * Records the outcome of a wait: how many I/O completions were wanted, and how many arrived.
+     * Records the outcome of a wait: the number of I/O completions that were awaited, and the
+     * number that arrived.
      */
     void recordResult(int wanted, int count) {
       if (wanted <= 1) {
@@ -411,7 +415,7 @@ public final class AioEngine implements Closeable {
     }
 
     /**
-     * Returns how many I/O completions to collect in one wait, given the number of requests in
+     * Returns the number of I/O completions to collect in one wait, given the number of requests in
      * flight. The calculation assumes that all requests take about the same time.
      */
     static int idealCount(int requests) {

@@ -29,8 +29,8 @@ final class AioRequestTable {
 
   /**
    * The head of the free list. The low 32 bits hold the first free slot, and the high 32 bits hold
-   * a version counter. The counter prevents the ABA problem. Without it, a compare-and-set would
-   * succeed even if another thread had taken and returned the slot.
+   * a version counter. The counter prevents the ABA problem. Without the counter, a compare-and-set
+   * would succeed even if another thread had taken and returned the slot.
    */
   private final AtomicLong freeHead = new AtomicLong(NONE & 0xffffffffL);
 
@@ -42,7 +42,9 @@ final class AioRequestTable {
     }
   }
 
-  /** Stores a request in a free slot, and returns the slot's number, or -1 if no slot is free. */
+  /**
+   * Stores a request in a free slot, and returns the slot's number. Returns -1 if no slot is free.
+   */
   int allocate(Entry entry) {
     while (true) {
       long head = freeHead.get();

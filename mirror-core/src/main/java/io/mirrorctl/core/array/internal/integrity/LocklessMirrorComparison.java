@@ -34,7 +34,10 @@ final class LocklessMirrorComparison {
     return members.current().inSync().size() > 1;
   }
 
-  /** Returns the data that all members hold; empty if they differ or cannot all be read. */
+  /**
+   * Returns the data that all members hold. The result is empty if the copies differ or a member
+   * cannot be read.
+   */
   Optional<ByteBuffer> commonData(SectorRange range) throws IOException {
     gate.enter();
     try {

@@ -57,10 +57,7 @@ public final class MemberCopyReconciler {
     this.isShared = isShared;
   }
 
-  /**
-   * Returns true if it is certain that the range has never had checksums. This method does not
-   * block.
-   */
+  /** Returns true if the range is known never to have had checksums. This method does not block. */
   synchronized boolean isBlank(ChecksumSubsystem subsystem, SectorRange range) {
     return IntStream.range(subsystem.area().firstPage(range), subsystem.area().endPage(range))
         .allMatch(blankPages::get);
@@ -132,7 +129,8 @@ public final class MemberCopyReconciler {
   }
 
   /**
-   * Removes blocks from the list of damaged sectors if they now match their last known checksum.
+   * Removes from the damage log each block whose copy on the source member now matches the block's
+   * last known checksum.
    */
   private void unlistRestored(
       MemberRangeBuffers copies, MirrorLeg source, LastKnownChecksums lastKnown) {
@@ -185,11 +183,10 @@ public final class MemberCopyReconciler {
   }
 
   /**
-   * Handles blocks whose checksum matches only the copy on a rebuilding member. That copy is
-   * archived, and the block is listed as uncertain in the damage log. The matching copy must not be
-   * used for a repair, because the in-sync members may have newer data rather than corrupt data.
-   * Data that was written just before a restart can be correct and still not match its stored
-   * checksum.
+   * Archives a rebuilding member's copy of a block if no other copy matches the block's checksum.
+   * The block is then listed as uncertain in the damage log. The matching copy must not be used for
+   * a repair, because the in-sync members may have newer data rather than corrupt data. Data that
+   * was written just before a restart can be correct and still not match its stored checksum.
    */
   private void recordRebuildingCopies(
       ChecksumVerifier verifier, MemberRangeBuffers copies, BlockChecksums unmarked)

@@ -147,8 +147,8 @@ public final class MemberRangeBuffers implements AutoCloseable {
   }
 
   /**
-   * Returns {@code preferred} if the range was read from it. Otherwise, returns the first member
-   * from which the range was read.
+   * Returns the {@code preferred} member if this object holds its image, and otherwise the first
+   * member that has an image.
    */
   MirrorLeg preferredOrFirst(Optional<MirrorLeg> preferred) {
     return images.keySet().stream()

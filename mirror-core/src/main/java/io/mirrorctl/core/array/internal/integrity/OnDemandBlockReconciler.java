@@ -25,13 +25,14 @@ import java.util.function.Supplier;
 import java.util.stream.LongStream;
 
 /**
- * A guard that prevents client requests from interfering with recovery. The guard applies only to
- * an unshared array that has checksums.
+ * A guard that keeps client requests consistent with a pending resync. The guard applies only to an
+ * unshared array that has checksums.
  *
  * <ul>
  *   <li>A read must not return data that only some members hold, because a resync could later
- *       overwrite that data from any in-sync member (I10). Each read therefore waits for
- *       overlapping writes, and then resyncs any of its blocks that still need it.
+ *       overwrite that data from any in-sync member (invariant I10). Each read therefore waits for
+ *       overlapping writes. If the read covers blocks that still await a resync, it then resyncs
+ *       those blocks.
  *   <li>Writing part of a block discards the block's checksum, so the guard verifies the block
  *       before the write.
  * </ul>
@@ -117,7 +118,7 @@ public record OnDemandBlockReconciler(
 
   /**
    * Returns the blocks that a write covers only in part. A block is included only if its checksum
-   * is cheap to verify.
+   * is cached or cheap to load.
    */
   @Override
   public List<SectorRange> partialBlocks(long offset, long length) {

@@ -39,7 +39,10 @@ public final class OverwrittenCopyArchiver {
 
   OverwrittenCopyArchiver() {}
 
-  /** Sends the buffered copies, and all future ones, to an archive. */
+  /**
+   * Sets the archive that receives all future copies, and sends it the copies that are buffered in
+   * memory.
+   */
   public void archiveTo(Archive destination) {
     lock.lock();
     try {

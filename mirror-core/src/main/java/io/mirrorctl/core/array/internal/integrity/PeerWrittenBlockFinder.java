@@ -18,10 +18,10 @@ import java.util.List;
  * stored. The stored checksum of a rewritten block may still match the old data, so it cannot
  * identify the correct copy.
  *
- * <p>A node's on-disk slot shows only roughly where the node has written: it lists dirty chunks and
- * outdated checksum pages. To learn the exact blocks, this class asks the node itself. A node does
- * not reply if it is dead, is leaving or runs an earlier release. If a node does not reply, it is
- * assumed to have written every block in its dirty chunks and outdated pages.
+ * <p>A node's on-disk bitmap slot shows only roughly where the node has written: it lists dirty
+ * chunks and outdated checksum pages. To learn the exact blocks, this class queries that node. A
+ * node does not reply if it is dead, is leaving or runs an earlier release. If a node does not
+ * reply, it is assumed to have written every block in its dirty chunks and outdated pages.
  *
  * <p>Threading: may be called from any thread that is not inside the {@code MemberIoQuiesceGate}.
  */

@@ -12,16 +12,16 @@ import java.util.List;
  * A record of this node's writes to sectors that another node has recently checked for damage. The
  * other node's damage reports arrive several seconds after its check. A damage report is obsolete
  * if this node has overwritten the sector since the check. A node checks a range only while it
- * holds a resync window there, which suspends the writes of other nodes. Any write after the end of
- * that window is therefore newer than the check.
+ * holds a resync window for that range. The window suspends other nodes' writes to the range. Any
+ * write after the end of that window is therefore newer than the check.
  *
  * <p>Threading: any thread; no method blocks.
  */
 final class PostScrubWriteTracker {
   /**
-   * How long writes are remembered, measured in intervals between bitmap sweeps. A damage report
-   * can take two intervals to arrive: one until a node saves it, and one until the other nodes read
-   * it.
+   * The time for which writes are remembered, measured in intervals between bitmap sweeps. A damage
+   * report can take two intervals to arrive: one passes before the checking node saves the report,
+   * and another passes before the other nodes read it.
    */
   private static final int RETAINED_INTERVALS = 4;
 
@@ -44,8 +44,8 @@ final class PostScrubWriteTracker {
   }
 
   /**
-   * What was checked and written in each of the last few intervals between bitmap sweeps, newest
-   * first.
+   * The ranges that were checked and written in each of the last few intervals between bitmap
+   * sweeps, newest first.
    */
   private final Deque<Interval> intervals = new ArrayDeque<>(List.of(new Interval()));
 
@@ -65,7 +65,7 @@ final class PostScrubWriteTracker {
 
   /**
    * Forgets the writes recorded so far for a range that another node is now checking. The check
-   * will see the data of those writes, so they cannot make its findings obsolete.
+   * will see the data of those writes, so the writes cannot make the check's results obsolete.
    */
   synchronized void onCheckStarted(SectorRange range) {
     for (Interval interval : intervals) {

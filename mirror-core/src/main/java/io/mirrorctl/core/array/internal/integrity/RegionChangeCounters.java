@@ -7,7 +7,7 @@ import java.util.concurrent.atomic.AtomicLongArray;
  * Counters for the writes and repairs in each region of an array. The counters that cover a range
  * are combined into one value, the stamp of the range. If a range has the same stamp before and
  * after a read, nothing in the range changed during the read. Several regions share each counter,
- * so a range's stamp can change even though the range did not.
+ * so a range's stamp can change even though its data did not.
  *
  * <p>Threading: any thread; no method blocks.
  */

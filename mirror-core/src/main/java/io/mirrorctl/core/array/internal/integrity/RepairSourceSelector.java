@@ -17,21 +17,23 @@ import java.util.Optional;
  *
  * <ol>
  *   <li>A copy that matches a valid checksum wins, whichever member holds it.
- *   <li>If a client may have read the block, the copy on the member that serves reads wins (I10).
+ *   <li>If a client may have read the block, the copy on the member that serves reads wins
+ *       (invariant I10).
  *   <li>A copy wins if a majority of the in-sync members hold it. Without a majority, a copy that
  *       matches the last known checksum wins. As a last resort, the member that serves reads
  *       supplies the copy.
  * </ol>
  *
  * <p>Only a match with a valid checksum proves that the chosen copy is correct. The other rules are
- * safe only among in-sync members, because each of those holds every flushed write. They must
- * therefore never be applied to a member that is being rebuilt.
+ * safe only among in-sync members, because each in-sync member holds every flushed write. Those
+ * rules must therefore never be applied to a member that is being rebuilt.
  */
 final class RepairSourceSelector {
   private RepairSourceSelector() {}
 
   /**
-   * Returns a member whose copy matches the checksum; empty if none does or there is no checksum.
+   * Returns a member whose copy matches the checksum. The result is empty if no copy matches or
+   * there is no checksum.
    */
   static Optional<MirrorLeg> findMatching(Map<MirrorLeg, ByteBuffer> copies, int checksum) {
     return copies.keySet().stream()
@@ -40,8 +42,8 @@ final class RepairSourceSelector {
   }
 
   /**
-   * Chooses which in-sync member's copy of a block to keep when no valid checksum shows which copy
-   * is correct.
+   * Selects the in-sync member whose copy of a block is kept. This method applies when no valid
+   * checksum identifies the correct copy.
    *
    * @param reader the member that serves reads of the block
    * @param lastKnown a checksum that a later write may have superseded

@@ -22,8 +22,8 @@ import java.util.Set;
 
 /**
  * The block device through which clients use an array. On a clustered array, requests must be
- * aligned to the members' sectors. If the superblocks record md's logical block size, requests must
- * also be aligned to that size.
+ * aligned to the members' sectors. If the superblocks record a logical block size (a Linux md
+ * field), requests must also be aligned to that size.
  */
 public final class ArrayDevice implements BlockDevice {
   private static final int MAX_REQUEST_BYTES = 32 << 20;

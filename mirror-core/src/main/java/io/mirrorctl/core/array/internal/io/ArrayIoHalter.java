@@ -13,7 +13,7 @@ public final class ArrayIoHalter {
     this.suspended = suspended;
   }
 
-  /** Fails all waiting and future requests with this reason. */
+  /** Fails all waiting and future requests with the given reason. */
   public void halt(String reason) {
     gate.fail(reason);
     suspended.fail(reason);

@@ -31,8 +31,8 @@ import java.util.concurrent.atomic.LongAdder;
  * acknowledged once any member failures have been recorded. A read goes to the member that {@link
  * ReadMemberSelector} selects.
  *
- * <p>Offsets and lengths are in bytes of the array. Reads and writes cover whole sectors of the
- * members, which {@link SectorAlignmentAdapter} ensures.
+ * <p>Offsets and lengths are in bytes of the array. {@link SectorAlignmentAdapter} ensures that
+ * reads and writes cover whole sectors of the members.
  */
 public final class ArrayIoPath {
   private static final int MAX_EXTENTS = 1024;
@@ -58,8 +58,8 @@ public final class ArrayIoPath {
   private volatile boolean stopping;
 
   /**
-   * The number of bytes that clients can access, if part of the array is hidden from them; see
-   * {@code AtomicWrites}.
+   * The number of bytes that clients can access, or {@code Long.MAX_VALUE} if no part of the array
+   * is hidden from them; see {@code AtomicWrites}.
    */
   private volatile long clientSizeLimit = Long.MAX_VALUE;
 
@@ -159,7 +159,7 @@ public final class ArrayIoPath {
     }
   }
 
-  /** Refuses a request that is not within the array, and counts the request otherwise. */
+  /** Checks that a request lies within the array, and counts the request if it does. */
   public void checkRequest(long offset, long length) throws IOException {
     checkNotInterrupted();
     gate.checkOpen();
@@ -213,8 +213,8 @@ public final class ArrayIoPath {
   }
 
   /**
-   * Reads from the members that {@link ReadMemberSelector} selects, falling back to other members
-   * on errors, and verifies the data.
+   * Reads and verifies data from the members that {@link ReadMemberSelector} selects. After a read
+   * error, this method falls back to other members.
    *
    * @param rangeHeld whether the caller already holds the lock for the {@linkplain
    *     DataIntegrityHook#rangeToLock range}
@@ -248,7 +248,8 @@ public final class ArrayIoPath {
   }
 
   /**
-   * Reads under a range lock, which is released temporarily if a clustered array needs a repair.
+   * Reads while the caller holds the range lock. On a clustered array, the lock is released
+   * temporarily if the data needs a repair.
    */
   void read(long offset, ByteBuffer into, RangeLock.Hold hold) throws IOException {
     ByteBuffer all = into.duplicate();
@@ -327,8 +328,8 @@ public final class ArrayIoPath {
 
   /**
    * Returns whether a part of a read must be repeated because a write started or failed during the
-   * read. Data from the member that a resync would copy from does not have to be read again,
-   * because a resync would preserve that data.
+   * read. The part need not be repeated if it came from the member that would be the source of a
+   * resync, because a resync would preserve that member's data.
    */
   boolean racedWithWrite(MemberSet set, ReadMemberSelector.Part part, long failedBefore)
       throws IOException {
@@ -346,9 +347,9 @@ public final class ArrayIoPath {
   }
 
   /**
-   * Removes sectors from the on-disk bad-block logs after they have been rewritten, so that the new
-   * data stays readable after a power failure. While any chunk still has to be copied, the on-disk
-   * logs are left unchanged, because readers and the resync rely on them.
+   * Removes rewritten sectors from the on-disk bad-block logs, so that the new data stays readable
+   * after a power failure. While any chunk still has to be copied, the on-disk logs are left
+   * unchanged, because readers and the resync rely on them.
    */
   private void recordRepairedSectors() throws IOException {
     if (members.current().hasRepairedSectors() && bitmap.neededChunks() == 0) {
@@ -436,14 +437,14 @@ public final class ArrayIoPath {
   }
 
   /**
-   * Writes zeroes from the start offset to the end offset, both of which are aligned to the blocks
-   * of every member.
+   * Writes zeroes from the start offset to the end offset. Both offsets are aligned to the block
+   * size of every member.
    */
   void writeZeroes(long start, long end, Set<WriteOption> options) throws IOException {
     zero(start, end, options, Member::writeZeroes);
   }
 
-  /** Discards the range from the start offset to the end offset, which then reads as zeroes. */
+  /** Discards the range from the start offset to the end offset. The range then reads as zeroes. */
   void discard(long start, long end, Set<WriteOption> durability) throws IOException {
     zero(start, end, durability, Member::discard);
   }
@@ -456,7 +457,7 @@ public final class ArrayIoPath {
   }
 
   /**
-   * Returns how often acknowledged writes may have been lost; see {@link
+   * Returns the number of times that acknowledged writes may have been lost; see {@link
    * MemberWriteDispatcher#losses}.
    */
   long losses() {

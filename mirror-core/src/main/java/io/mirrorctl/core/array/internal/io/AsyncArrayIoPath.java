@@ -24,10 +24,10 @@ import org.jspecify.annotations.Nullable;
 /**
  * The asynchronous path for client requests. Many requests can be started with a single {@link
  * Batch#submit}, and no thread blocks while they are in flight. Asynchronous requests follow the
- * same rules as the blocking requests in {@link ArrayIoPath}. An asynchronous request may wait for
- * its bitmap bits to become durable. If a request would have to wait for anything else, this class
- * declines to start it. A failed request is handed over to {@link ArrayIoPath}, and keeps its range
- * lock and its bitmap bits.
+ * same rules as the blocking requests in {@link ArrayIoPath}. An asynchronous request is allowed to
+ * wait only for its bitmap bits to become durable. If a request would have to wait for anything
+ * else, this class declines to start it. A failed request is handed over to {@link ArrayIoPath},
+ * and keeps its range lock and its bitmap bits.
  *
  * <p>Units: offsets and lengths are in bytes of the array, and are aligned to whole sectors of the
  * members.
@@ -287,10 +287,7 @@ public final class AsyncArrayIoPath {
     return started;
   }
 
-  /**
-   * A read in flight, which has entered the {@link MemberIoQuiesceGate} and leaves it on
-   * completion.
-   */
+  /** A read in flight. The read stays inside the {@link MemberIoQuiesceGate} until it completes. */
   private final class Read implements DiskRequest.CompletionListener {
     private final MemberSet set;
     private final ReadMemberSelector.Part part;
@@ -342,8 +339,8 @@ public final class AsyncArrayIoPath {
 
     /**
      * Returns whether the data that was just read could still revert to an older version. The order
-     * of the checks matters. A failed write marks its range for resync first, and stops counting as
-     * in flight afterwards.
+     * of the checks matters, because a failed write marks its range for resync before it stops
+     * counting as in flight.
      */
     private boolean mayBeRolledBack() {
       try {

@@ -19,11 +19,11 @@ import java.util.Optional;
 
 /**
  * A procedure that repairs the sectors listed in a member's bad-block log. The sectors are
- * overwritten with data from other members. The repaired sectors are then removed from the log.
- * That update is committed in the same way as adding or removing a member. On a clustered array, no
- * further write reaches a repaired sector until it has been removed from the log. If no member has
- * valid data for a sector, the operator can name a member to copy it from. If the operator names no
- * member, a sector without valid data remains bad.
+ * overwritten with data from other members. The repaired sectors are then removed from the log. The
+ * log update is committed as a membership change, like the addition or removal of a member. On a
+ * clustered array, no further write reaches a repaired sector until the sector has been removed
+ * from the log. If no member has valid data for a sector, the operator can name a member to copy it
+ * from. If the operator names no member, a sector without valid data remains bad.
  */
 public final class BadBlockRepair {
   /**
@@ -114,8 +114,8 @@ public final class BadBlockRepair {
   }
 
   /**
-   * Returns whether every sector of the piece is valid on at least one in-sync member, according to
-   * the bad-block logs.
+   * Returns whether every sector of the given range is valid on at least one in-sync member,
+   * according to the bad-block logs.
    */
   private static boolean hasValidCopy(MemberSet set, SectorRange piece) {
     BadBlockLog lost = BadBlockLog.of(piece);

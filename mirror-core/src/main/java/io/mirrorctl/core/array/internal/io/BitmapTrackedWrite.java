@@ -49,7 +49,7 @@ public final class BitmapTrackedWrite {
     this.shared = shared;
   }
 
-  /** Registers a write, and returns when the bits of its range are durable. */
+  /** Registers a write, and returns when the bitmap bits of its range are durable. */
   public static BitmapTrackedWrite start(
       SectorRange range, Runnable recordChecksums, WriteIntentBitmap bitmap, SharedState shared)
       throws IOException {

@@ -7,9 +7,9 @@ import java.util.List;
 import java.util.function.BooleanSupplier;
 
 /**
- * A hook that keeps client requests consistent with a resync. The hook is needed when a resync may
- * copy from any in-sync member, as it does when checksums are enabled. If the feature that uses the
- * hook is off, the hook does not affect requests.
+ * A hook that keeps client requests consistent with a resync. The hook is needed when any in-sync
+ * member can be the source of a resync, which is the case when checksums are enabled. If the
+ * feature that uses the hook is off, the hook does not affect requests.
  */
 public interface ClientIoResyncHook {
   /**

@@ -26,7 +26,7 @@ public interface DataIntegrityHook {
    */
   Runnable beforeZeroing(SectorRange range);
 
-  /** Returns the range that a read has to lock so that it can be verified. */
+  /** Returns the range that must be locked in order to verify a read. */
   SectorRange rangeToLock(long offset, int length);
 
   /** Returns whether verifying a read of the given range needs further I/O. */

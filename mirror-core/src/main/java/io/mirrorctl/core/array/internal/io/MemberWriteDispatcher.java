@@ -42,7 +42,7 @@ public final class MemberWriteDispatcher {
 
   private volatile String lastLossReason = "";
 
-  /** How many of the {@code losses} have already been reported to clients by failing a flush. */
+  /** The number of {@code losses} that have already been reported to clients by failing a flush. */
   private volatile long reportedLosses;
 
   /**
@@ -114,15 +114,15 @@ public final class MemberWriteDispatcher {
 
   /**
    * Returns whether the storage has lost writes and no flush has succeeded since the loss. A client
-   * may be unaware of lost writes until a flush succeeds; merely issuing a flush is not enough. A
-   * flush that fails before reaching the disks does not count as a loss.
+   * might be unaware of lost writes until a flush succeeds; merely issuing a flush is not enough. A
+   * flush that fails before it reaches the disks is not treated as a loss of writes.
    */
   public boolean hasLostWrites() {
     return restarts.get() > restartsAtLastFlush;
   }
 
   /**
-   * Converts a flush error into a kind that callers do not retry. A retried flush would succeed
+   * Converts a flush error into an error that callers do not retry. A retried flush would succeed
    * even though writes were lost.
    */
   private static IOException toLossError(IOException e) {
@@ -156,7 +156,7 @@ public final class MemberWriteDispatcher {
   /**
    * Returns whether a flush has failed on a member that had to remain in the array. Once a flush
    * has failed, the writes that preceded it may be lost in a power failure, even if later flushes
-   * succeed. No bitmap bit may be cleared once this method returns true.
+   * succeed. Bitmap bits must not be cleared once this method returns true.
    */
   public boolean isDurabilityInDoubt() {
     return durabilityInDoubt;
@@ -193,8 +193,8 @@ public final class MemberWriteDispatcher {
    * Creates an operation without starting it.
    *
    * @param range the range that the operation writes
-   * @param onFailure called if no in-sync member could complete the operation; any member change
-   *     that is waiting for the operation runs after this call
+   * @param onFailure called if no in-sync member could complete the operation; any membership
+   *     change that is waiting for the operation runs after this call
    */
   public MirroredWriteOperation newWrite(
       SectorRange range,

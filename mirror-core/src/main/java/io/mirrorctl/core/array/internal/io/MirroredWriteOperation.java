@@ -68,8 +68,8 @@ public final class MirroredWriteOperation {
   }
 
   /**
-   * A callback that is called exactly once with the result of an operation. The operation has
-   * either failed or is ready to be acknowledged.
+   * A callback that is called exactly once with the result of an operation. At the time of the
+   * call, the operation either has failed or is ready to be acknowledged.
    */
   interface CompletionCallback {
     void onSuccess();
@@ -101,8 +101,8 @@ public final class MirroredWriteOperation {
    *
    * @param writes the handler for members that fail
    * @param range the range that the operation writes
-   * @param failureHook called if no in-sync member could complete the operation; any member change
-   *     that is waiting for the operation runs after this call
+   * @param failureHook called if no in-sync member could complete the operation; any membership
+   *     change that is waiting for the operation runs after this call
    */
   MirroredWriteOperation(
       MemberWriteDispatcher writes,
@@ -217,8 +217,8 @@ public final class MirroredWriteOperation {
   }
 
   /**
-   * Handles the completion of an asynchronously started operation, which has not yet left the
-   * {@link MemberIoQuiesceGate}.
+   * Handles the completion of an operation that was started asynchronously. At this point, the
+   * operation is still inside the {@link MemberIoQuiesceGate}.
    */
   private void onAttemptCompleted(
       List<MirrorLeg> targets,
@@ -325,8 +325,8 @@ public final class MirroredWriteOperation {
 
   /**
    * Returns the outcome of a write attempt in which no member failed. The caller must be inside the
-   * {@link MemberIoQuiesceGate}, which keeps a pending change of members from completing. A
-   * completed change would hide the fact that the write skipped a failing member.
+   * {@link MemberIoQuiesceGate}, so that a pending membership change cannot complete. After such a
+   * change, this method could no longer detect that the write skipped a failing member.
    */
   private Outcome successOutcome() {
     return members.hasPendingFailures() ? Outcome.FAILURE_UNRECORDED : Outcome.DONE;
@@ -343,9 +343,10 @@ public final class MirroredWriteOperation {
 
   /**
    * Returns whether an in-sync member has completed the operation. The result is also true if the
-   * operation partly failed on several members, but every sector succeeded on at least one.
+   * operation partly failed on several members, but every sector was written to at least one
+   * in-sync member.
    *
-   * @param failures the failures, which may include members that completed a part
+   * @param failures the failures, which may include members that completed part of the operation
    */
   private boolean reachedInSyncMember(List<ParallelMemberIo.Failure> failures) {
     BadBlockLog missing = BadBlockLog.of(range);
@@ -374,8 +375,8 @@ public final class MirroredWriteOperation {
 
   /**
    * Registers the operation with the {@link MemberIoQuiesceGate} and the {@link
-   * SuspendedWriteRanges}. The operation stays unregistered while it waits for a member change or a
-   * resync window.
+   * SuspendedWriteRanges}. The operation stays unregistered while it waits for a membership change
+   * or a resync window.
    */
   private void enter() throws IOException {
     gate.enter();

@@ -21,8 +21,9 @@ import java.util.stream.Stream;
  * in order of arrival. A request waits only for requests that overlap it.
  *
  * <p>Threading: safe to call from any thread. A range may be released by a different thread from
- * the one that acquired it. There is one internal lock, which is never held across I/O. The cost of
- * a call grows with the number of holders and waiters, and the NBD server limits that number.
+ * the one that acquired it. A single internal lock guards the state, and is never held across I/O.
+ * The cost of a call grows with the number of requests that hold or await ranges. The NBD server
+ * limits that number.
  */
 public final class RangeLock {
   private static final SectorRange NONE = new SectorRange(0, 0);
@@ -210,7 +211,7 @@ public final class RangeLock {
     }
   }
 
-  /** Returns whether the range is free. The caller must hold the lock. */
+  /** Returns whether the range is free. The caller must hold the internal lock. */
   private boolean isFreeLocked(SectorRange range) {
     for (Hold hold : queue) {
       if (hold.overlaps(range)) {

@@ -65,7 +65,8 @@ public enum ReadBalancingStrategy {
    *
    * @param unit the offset of the read divided by {@link #UNIT_BYTES}
    * @param identical whether the in-sync members hold the same data in the range to be read
-   * @param usable excludes members, for example those that have just failed to read the range
+   * @param usable a filter that excludes members, for example those that have just failed to read
+   *     the range
    */
   public abstract Optional<MirrorLeg> choose(
       MemberSet set, long unit, boolean identical, Predicate<MirrorLeg> usable);
@@ -108,7 +109,7 @@ public enum ReadBalancingStrategy {
   /**
    * Computes the hash that decides which member serves the reads of a region. Each region is {@code
    * UNIT_BYTES} long. All nodes must use the same hash function. If you change the hash function,
-   * also change the version number in the parameters with which nodes join the cluster.
+   * also change the version number in the parameters that nodes present when they join the cluster.
    */
   public static long hash(UUID uuid, long unit) {
     return mix(

@@ -31,12 +31,12 @@ import java.util.function.Supplier;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The handler for a read that has failed on one member. It reads the data from another member,
- * rewrites the unreadable sectors, and reads them back to verify them. The range stays locked
- * during the repair, so that older data cannot overwrite a concurrent write. A member is marked
- * faulty if the repair fails, the member has had too many errors, or the disk has disappeared. The
- * last in-sync member is never marked faulty, and the client receives the read error instead. On a
- * read-only array nothing is repaired.
+ * The handler for a read that has failed on one member. The handler reads the data from another
+ * member and rewrites the unreadable sectors. It then reads those sectors back to verify the
+ * repair. The range stays locked during the repair, so that older data cannot overwrite a
+ * concurrent write. A member is marked faulty if the repair fails, the member has had too many
+ * errors, or the disk has disappeared. The last in-sync member is never marked faulty, and the
+ * client receives the read error instead. On a read-only array nothing is repaired.
  */
 public final class ReadRepair {
   private final RangeLock rangeLock;
@@ -83,8 +83,8 @@ public final class ReadRepair {
   /**
    * Fills the buffer from a readable member, and repairs the failed member if possible.
    *
-   * @param rangeHeld whether the caller has already locked the range. If it has, and the array is
-   *     clustered, nothing is repaired, because another node may be copying the range.
+   * @param rangeHeld whether the caller has already locked the range. If this flag is true and the
+   *     array is clustered, nothing is repaired, because another node may be copying the range.
    */
   void read(ParallelMemberIo.Failure failure, long offset, ByteBuffer into, boolean rangeHeld)
       throws IOException {
@@ -124,8 +124,8 @@ public final class ReadRepair {
 
   /**
    * Fills the buffer with every sector of the range that at least one member can read. A sector
-   * counts as lost only if the disks report medium errors. After any other kind of error, a retry
-   * may still read the sector.
+   * counts as unrecoverable only if the disks report medium errors. After any other kind of error,
+   * a retry might still succeed.
    *
    * @param first the failure of the member that was tried first, if any
    * @return the sectors that no member can read
@@ -251,17 +251,18 @@ public final class ReadRepair {
   }
 
   /**
-   * Fills the buffer piece by piece. Each piece is read from the member that normally serves reads
-   * at that offset. The caller must hold both the range lock and a resync window for the range.
+   * Fills the buffer in segments of at most {@code BadBlocks.PIECE_BYTES}. Each segment is read
+   * from the member that normally serves reads at that offset. The caller must hold both the range
+   * lock and a resync window for the range.
    */
   public void readPiecewise(long offset, ByteBuffer into) throws IOException {
     readPieces(offset, into, new ReadErrors(), null, true);
   }
 
   /**
-   * Reads a range piece by piece.
+   * Reads a range in segments of at most {@code BadBlocks.PIECE_BYTES}.
    *
-   * @param preferredMember the preferred member, or null for any member. Each piece is read from
+   * @param preferredMember the preferred member, or null for any member. Each segment is read from
    *     the preferred member if possible, so that a consistency check compares the data of that
    *     member.
    */

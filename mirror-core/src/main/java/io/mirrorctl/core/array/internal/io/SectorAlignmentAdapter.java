@@ -21,7 +21,7 @@ import java.util.Set;
  * only because no other node writes to the members.
  */
 public final class SectorAlignmentAdapter {
-  /** The size of the pieces in which unaligned requests are copied. */
+  /** The maximum number of bytes of an unaligned request that are copied at a time. */
   private static final long COPY_PIECE_BYTES = 4L << 20;
 
   private final ArrayIoPath ioPath;

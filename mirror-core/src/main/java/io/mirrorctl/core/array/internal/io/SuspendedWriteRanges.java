@@ -19,15 +19,15 @@ import java.util.function.BiConsumer;
 /**
  * A list of resync windows, which are the ranges that other nodes are copying. This node must not
  * write inside another node's resync window (invariant I3). The list also tracks this node's writes
- * in flight, because those inside a new window must finish before the copy starts. A write checks
- * for resync windows and registers itself in one atomic step. With two separate steps, another node
- * could announce a window after the check but before the write is registered.
+ * in flight, because any write inside a new window must finish before the copy starts. A write
+ * checks for resync windows and registers itself in one atomic step. With two separate steps,
+ * another node could announce a window after the check but before the write is registered.
  *
  * <p>Contract: after {@link #suspend} returns, no registered write overlaps the resync windows of
  * the given slot. The guarantee lasts until {@code suspend} is called again for the same slot. A
- * thread that has registered a write here may wait only for its own I/O on the members. The thread
- * must deregister the write before it waits for anything else, such as the recording of a member
- * failure.
+ * thread that has registered a write with this list is allowed to wait only for its own I/O on the
+ * members. The thread must deregister the write before it waits for anything else, such as the
+ * recording of a member failure.
  *
  * <p>Threading: may be used from any thread.
  */
@@ -64,8 +64,8 @@ public final class SuspendedWriteRanges {
   }
 
   /**
-   * Sets the listener to call when the ranges that another node is copying change. It receives the
-   * old and the new ranges. The listener must not block.
+   * Sets the listener to call when the ranges that another node is copying change. The listener
+   * receives the old and the new ranges. The listener must not block.
    */
   public void onChange(BiConsumer<List<SectorRange>, List<SectorRange>> receiver) {
     listener = receiver;

@@ -153,7 +153,9 @@ public final class ArrayLifecycle {
         of -> new OwnershipClaimManager(uuid, members, areas, identityMonitor, cluster, env, of));
   }
 
-  /** Halts the array on a standalone node. In a cluster, the cluster layer halts it instead. */
+  /**
+   * Halts the array on a standalone node. In a cluster, the cluster layer halts the array instead.
+   */
   private void halt(String reason) {
     halter.halt(reason);
     events.accept(new ArrayEvent.Overruled(reason));
@@ -266,10 +268,10 @@ public final class ArrayLifecycle {
 
   /**
    * Records in the cluster that the array has started. The first node to start the array stores the
-   * member list in the cluster. Only then does it raise the event count in the superblocks. In the
-   * opposite order, a crash between the two steps would leave an outdated member list in the
-   * cluster. The outdated list could allow the array to start from a disk that the superblocks had
-   * already dropped.
+   * member list in the cluster. Only then does that node raise the event count in the superblocks.
+   * In the opposite order, a crash between the two steps would leave an outdated member list in the
+   * cluster. The outdated list could allow the array to start from a disk that the superblocks no
+   * longer list as a member.
    */
   private void recordStart() throws IOException {
     MemberSet set = members.current();

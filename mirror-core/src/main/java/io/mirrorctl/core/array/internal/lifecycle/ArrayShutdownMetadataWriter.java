@@ -190,9 +190,8 @@ public final class ArrayShutdownMetadataWriter {
   }
 
   /**
-   * Prepares the final superblock update for a shared array. The last node that leaves the array
-   * performs the final update. A node that joins after the final update marks the array as dirty
-   * again.
+   * Prepares the final superblock update for a shared array. Only the last node to leave the array
+   * performs this update. A node that joins afterwards marks the array as dirty again.
    */
   private MemberSet prepareFinalSharedUpdate(MemberSet set) {
     MemberSet last = prepareFinalUpdate(set);

@@ -102,8 +102,9 @@ public final class ArrayStartupMetadataWriter {
   /**
    * Records in the superblocks which members are being rebuilt. This method must run before the
    * bitmap slots are written, because writing the slots destroys the evidence that a member is
-   * outdated. On a degraded clustered array, this method also raises the event count. A missing
-   * member could otherwise have the same count but record a different state.
+   * outdated. On a degraded clustered array, this method also raises the event count. Without the
+   * increment, the superblock of an absent member could have the same event count but record a
+   * different array state.
    */
   private void recordRebuildingMembers() throws IOException {
     MemberSet set = members.current();
@@ -121,8 +122,8 @@ public final class ArrayStartupMetadataWriter {
   }
 
   /**
-   * Schedules a resync wherever a write completed after this node's lease had expired. Such late
-   * writes may have left the members different. A late write may also have hit a bitmap slot that
+   * Schedules a resync wherever a write completed after this node's lease had expired. The members'
+   * data may differ after such a late write. A late write may also have modified a bitmap slot that
    * now belongs to another node. In that case, the whole array is resynced.
    */
   private void markLateWritesForResync(LateWriteImpact lateWrites) throws IOException {

@@ -233,8 +233,8 @@ public final class ArrayResizer {
 
   /**
    * Shrinks the bitmap back to the array's size after an attempt to grow the array has failed.
-   * Shrinking the bitmap fails only if the array is being stopped. The next node that assembles the
-   * array takes the size from the superblocks anyway.
+   * Shrinking the bitmap fails only if the array is being stopped. That failure is harmless,
+   * because the next node that assembles the array takes the size from the superblocks.
    */
   private void restoreBitmapSize() {
     var current =
@@ -248,8 +248,8 @@ public final class ArrayResizer {
   }
 
   /**
-   * Shrinks the array, first waiting until no write is in flight beyond the new end. Writes that
-   * are still queued cannot reach the removed range after the shrink.
+   * Waits until no write is in flight beyond the new end of the array, and then shrinks the array.
+   * Writes that are still queued cannot reach the removed range after the shrink.
    */
   private void shrink(MemberSet set, BitmapGeometry next) throws IOException {
     try (var _ = rangeLock.acquire(new SectorRange(next.syncSizeSectors(), Long.MAX_VALUE))) {
@@ -260,9 +260,9 @@ public final class ArrayResizer {
   }
 
   /**
-   * Records the new size in the superblocks. This method first checks again that the array can be
-   * resized. Since the first check, another node may have changed the array, for example by
-   * finishing the work of a dead node.
+   * Records the new size in the superblocks. Before writing, this method checks again that the
+   * array can be resized. Another node may have changed the array since the earlier check, for
+   * example by finishing the work of a dead node.
    */
   private void commitSize(MemberSet before, BitmapGeometry next) throws IOException {
     long sectors = next.syncSizeSectors();

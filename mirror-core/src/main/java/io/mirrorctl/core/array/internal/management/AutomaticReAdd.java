@@ -39,8 +39,8 @@ import java.util.stream.Stream;
 /**
  * The reconciliation loop that restores an array's redundancy when a failed or missing disk
  * returns. Once a second, the loop compares the members with the {@link DiskFailureRecord} and
- * probes the disks whose failure was transient. The loop does no I/O while the array is complete
- * and unchanged.
+ * probes the disks whose failure was transient. The loop does no I/O while the array has all its
+ * members and is unchanged.
  *
  * <p>The loop runs on every node of a shared array, and re-adds a disk only when the nodes agree
  * ({@link DiskReAddConsensus}).
@@ -232,8 +232,8 @@ public final class AutomaticReAdd {
   }
 
   /**
-   * Removes each faulty member whose address now belongs to another member. Two members can share
-   * an address if a new disk was added there by a node that never opened the old one.
+   * Removes each faulty member whose address now belongs to another member. Two members can have
+   * the same address if a node that never opened the old disk added a new disk at that address.
    */
   private void removeSuperseded(MemberSet set) throws IOException {
     for (MirrorLeg leg : set.legs()) {

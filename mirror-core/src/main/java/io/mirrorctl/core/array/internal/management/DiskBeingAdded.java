@@ -14,7 +14,7 @@ import java.nio.ByteBuffer;
 /**
  * A new disk that is being added to an array. During the addition, the disk carries a temporary
  * superblock that lists no members. Other nodes recognize the disk by the temporary superblock. If
- * the disk does not become a member, the overwritten block is restored.
+ * the disk does not become a member, the block that the temporary superblock overwrote is restored.
  */
 public final class DiskBeingAdded {
   private final Member member;

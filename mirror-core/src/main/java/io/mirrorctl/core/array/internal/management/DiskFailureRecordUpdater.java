@@ -45,8 +45,8 @@ public final class DiskFailureRecordUpdater {
   /**
    * Creates the updater for an array that has just started.
    *
-   * @param missingAtStart the numbers of the members that were missing when this node started the
-   *     array
+   * @param missingAtStart the device numbers of the members that were absent when this node started
+   *     the array
    * @param firstNode whether no other node was using the array
    * @param forced whether the start may have used stale disks
    */
@@ -60,7 +60,7 @@ public final class DiskFailureRecordUpdater {
     this.forced = forced;
   }
 
-  /** Updates the record and returns it. */
+  /** Updates the disk failure record and returns it. */
   DiskFailureRecord update(MemberSet set, DiskLocator locator) throws IOException {
     if (firstNode && !startRecorded) {
       recordStart(locator);

@@ -49,8 +49,8 @@ import java.util.UUID;
  * An initializer that prepares a new disk to join a running array. This class writes the bitmap
  * slots and the bad-block log. The superblock is written later, by the membership change that adds
  * the disk. In a shared array, the other nodes must find the disk before it joins. This node
- * therefore writes an <em>announcement</em> to it: a superblock that lists no members. The
- * announcement is removed if the disk does not become a member.
+ * therefore writes an <em>announcement</em> to the disk: a temporary superblock that lists no
+ * members. The announcement is removed if the disk does not become a member.
  */
 public final class NewMemberDiskInitializer {
   private final String name;
@@ -103,7 +103,7 @@ public final class NewMemberDiskInitializer {
   }
 
   /**
-   * Verifies that the disk may be overwritten, which may take several seconds.
+   * Verifies that it is safe to overwrite the disk. The check can take several seconds.
    *
    * @param force whether to accept a disk that contains data
    */
@@ -137,8 +137,8 @@ public final class NewMemberDiskInitializer {
   }
 
   /**
-   * Writes the metadata that must be present before the disk joins the array. No other node may
-   * change the array in the meantime, because that node might try to add the same disk.
+   * Writes the metadata that must be present before the disk joins the array. Other nodes must not
+   * change the array during this call, because one of them might try to add the same disk.
    *
    * @param force whether to accept a disk that contains data
    */
@@ -391,7 +391,7 @@ public final class NewMemberDiskInitializer {
             candidate, CandidateDisk.read(members.current().inSync().getFirst().member().device()));
   }
 
-  /** Returns the array's event count from the last time that any node cleared a bitmap bit. */
+  /** Returns the event count that the array had when a bitmap bit was last cleared on any node. */
   private long eventsCleared() throws IOException {
     long own = bitmap.header().eventsCleared();
     return cluster.isShared() ? Math.max(own, storage.maxEventsCleared()) : own;
@@ -399,9 +399,9 @@ public final class NewMemberDiskInitializer {
 
   /**
    * Records in the disk's superblock that the disk needs a full rebuild. Call this method before
-   * overwriting the disk's bitmap slots. If the disk was restored from a snapshot, its old slots
-   * are what reveals that. If the re-add is interrupted after the slots are overwritten, only the
-   * superblock shows that the disk needs a full rebuild.
+   * overwriting the disk's bitmap slots. The old slots are the evidence that the disk was restored
+   * from a snapshot, if it was. If the re-add is interrupted after the slots are overwritten, only
+   * the superblock shows that the disk needs a full rebuild.
    */
   static void markForFullRebuild(CandidateDisk candidate) throws IOException {
     Superblock.Builder own =
@@ -444,8 +444,8 @@ public final class NewMemberDiskInitializer {
   }
 
   /**
-   * Verifies that the disk that is being added still fits the array. The disk gets a new device
-   * number if its original number has since been taken by another disk.
+   * Verifies that the disk that is being added is still compatible with the array. The disk gets a
+   * new device number if its original number has since been taken by another disk.
    *
    * @param set the current set of members, which no other node may change during the call
    */

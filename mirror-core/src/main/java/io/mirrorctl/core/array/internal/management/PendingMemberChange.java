@@ -33,8 +33,8 @@ import java.util.concurrent.TimeUnit;
 public final class PendingMemberChange {
 
   /**
-   * How long a shrink waits for in-flight writes beyond the array's new end. The wait is short, so
-   * that this node responds before the other nodes stop waiting for it.
+   * The maximum time that a shrink waits for in-flight writes beyond the array's new end. The wait
+   * is short, so that this node responds before the other nodes stop waiting for it.
    */
   private static final long WRITE_DRAIN_TIMEOUT_NANOS = TimeUnit.SECONDS.toNanos(2);
 
@@ -57,8 +57,8 @@ public final class PendingMemberChange {
    * Takes ownership of a disk that will become a member of the array.
    *
    * @param unit the size in bytes of the array's smallest request
-   * @throws IOException if the disk is not the one that the other node is adding, does not fit, or
-   *     cannot be read; after an exception, the caller still owns the disk
+   * @throws IOException if the disk is not the one that the other node is adding, is incompatible
+   *     with the array, or cannot be read; after an exception, the caller still owns the disk
    */
   public void attach(int number, UUID device, BlockDevice disk, MemberSet set, int unit)
       throws IOException {
@@ -98,8 +98,8 @@ public final class PendingMemberChange {
   }
 
   /**
-   * Returns whether the disk has been attached with the given number and is not yet in the set of
-   * members.
+   * Returns whether the disk has been passed to {@link #attach} with the given device number and is
+   * not yet in the set of members.
    */
   public synchronized boolean hasIncoming(int number, UUID device) {
     return incoming.stream()

@@ -43,8 +43,8 @@ public final class ReAddEligibility {
   /**
    * Returns the membership change that re-adds a disk. When the change runs, it checks one last
    * time that the bitmap covers all writes that the disk missed. No other node can change the
-   * members during the bitmap check. The result stays valid afterwards, because no bit is cleared
-   * while the array lacks a disk in that role.
+   * members during that check. The result of the check stays valid afterwards, because no bit is
+   * cleared while the disk's role is vacant.
    *
    * @param attached the faulty member that corresponds to the disk, or null if the disk has been
    *     removed from the array
@@ -144,8 +144,8 @@ public final class ReAddEligibility {
   }
 
   /**
-   * Returns the preferred role if it is vacant, otherwise the first vacant role, or -1 if no role
-   * is vacant.
+   * Returns the preferred role if it is vacant, and otherwise the first vacant role. Returns -1 if
+   * no role is vacant.
    */
   private static int vacantRole(MemberSet set, int preferred) {
     boolean[] taken = new boolean[set.raidDisks()];

@@ -196,8 +196,8 @@ public final class AbandonableDevice extends DelegatingBlockDevice {
   }
 
   /**
-   * Returns the disk's block sizes, with the maximum request size limited to the pool's largest
-   * buffer.
+   * Returns the disk's block sizes. The maximum request size is limited to the size of the largest
+   * buffer in the buffer pool.
    */
   @Override
   public BlockSizes blockSizes() {
@@ -259,8 +259,9 @@ public final class AbandonableDevice extends DelegatingBlockDevice {
   }
 
   /**
-   * Runs the request on an I/O thread, or on the waiting caller's thread if no I/O thread is
-   * available. The fallback is needed because all I/O threads may be blocked on other requests.
+   * Runs the request on an I/O thread. If no I/O thread is available, the request runs on the
+   * thread of the waiting caller. The fallback is needed because all I/O threads may be blocked on
+   * other requests.
    */
   private void runOnThreadOrInline(DiskRequest request, @Nullable Batch batch) {
     try {
@@ -353,14 +354,17 @@ public final class AbandonableDevice extends DelegatingBlockDevice {
     return stopping ? Optional.of(SERVER_STOPPING) : super.trouble();
   }
 
-  /** Returns whether the disk is in use and connected, and no failure or shutdown is known. */
+  /**
+   * Returns whether the disk is in use, is connected, and has no known failure or announced
+   * shutdown.
+   */
   public boolean isAvailable() {
     return !isAbandoned() && isConnected() && trouble().isEmpty();
   }
 
   /**
-   * Announces that the array is about to continue without this disk. After this call, the disk is
-   * abandoned as soon as it delays a request.
+   * Records that the array is about to stop using this disk. After this call, the disk is abandoned
+   * as soon as it delays a request.
    *
    * @param cause the human-readable reason, or null if the disk stays in use after all
    */
@@ -514,8 +518,8 @@ public final class AbandonableDevice extends DelegatingBlockDevice {
   }
 
   /**
-   * Closes the disk. This method waits for writes and flushes to complete, unless the disk has been
-   * abandoned. This method waits only briefly for other requests.
+   * Closes the disk. Unless the disk has been abandoned, this method first waits for writes and
+   * flushes to complete. It waits only briefly for other requests.
    */
   @Override
   public void close() throws IOException {
@@ -568,7 +572,7 @@ public final class AbandonableDevice extends DelegatingBlockDevice {
   }
 
   /**
-   * Returns the reason to stop waiting for the disk, if it has been unresponsive for too long.
+   * Returns a description of the timeout if the disk has been unresponsive for too long.
    *
    * @param timeoutNanos the timeout in nanoseconds
    */
@@ -586,8 +590,8 @@ public final class AbandonableDevice extends DelegatingBlockDevice {
   }
 
   /**
-   * Returns whether the disk server session is lost and a request has been waiting for at least the
-   * given time.
+   * Returns whether the session with the disk server is down and a request has been waiting for at
+   * least the given time.
    */
   public boolean isUnreachableFor(long nanos) {
     return detector.isUnresponsiveFor(nanos)

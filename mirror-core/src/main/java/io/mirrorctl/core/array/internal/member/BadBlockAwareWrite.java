@@ -10,8 +10,8 @@ import java.util.List;
 import java.util.concurrent.TimeUnit;
 
 /**
- * A write to a member that has a bad-block log. The sectors that are not in the log are written
- * first, and any new bad blocks among them are located. The write then tries to overwrite the known
+ * A write to a member that has a bad-block log. The write first covers the sectors that are not in
+ * the log, and locates any new bad blocks among them. The write then tries to overwrite the known
  * bad blocks as well, unless the member has had a write error before. Sector numbers are relative
  * to the array.
  */
@@ -122,8 +122,8 @@ public final class BadBlockAwareWrite {
   }
 
   /**
-   * An exception that lists the bad sectors of a write; the rest of the write reached the member.
-   * Only members that have a bad-block log throw this exception.
+   * An exception that lists the sectors that a write could not store on the member. All other
+   * sectors were written. Only members that have a bad-block log throw this exception.
    */
   public static final class BadSectorsException extends DeviceException {
     private static final long serialVersionUID = 1L;

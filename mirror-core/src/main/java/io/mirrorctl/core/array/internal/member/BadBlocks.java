@@ -15,20 +15,20 @@ import java.util.concurrent.atomic.AtomicReference;
  *
  * <p>On a clustered array, the log also lists the sectors that the member cannot write. The class
  * {@link io.mirrorctl.core.format.BadBlockLogLayout} describes which members have a log. On a
- * clustered array, the log is updated through the same procedure that adds or removes disks. Such a
- * membership change pauses I/O on all nodes, and writing to a bad sector triggers one. The change
- * removes the sector from the log before the write is acknowledged. However, once a node has seen a
- * write error on the member, it stops writing to the member's bad sectors, as Linux does. The node
- * keeps skipping the bad sectors until a repair has fixed them. A write succeeds when each of its
- * sectors has reached at least one in-sync member.
+ * clustered array, the log is updated through a membership change, the procedure that also adds and
+ * removes disks. A membership change pauses I/O on all nodes. Writing to a bad sector triggers such
+ * a change, which removes the sector from the log before the write is acknowledged. However, a node
+ * that has seen a write error on the member stops writing to the member's bad sectors, as Linux
+ * does. The node keeps skipping the bad sectors until a repair has fixed them. A write succeeds
+ * when each of its sectors has reached at least one in-sync member.
  *
  * <p>Sector numbers are relative to the start of the member device, so they include data_offset.
  * Threading: any thread.
  */
 public final class BadBlocks {
   /**
-   * The granularity in bytes at which bad sectors are detected and repaired, so that good sectors
-   * nearby are not affected.
+   * The granularity in bytes at which bad sectors are detected and repaired. The unit is small so
+   * that good sectors nearby are not affected.
    */
   public static final int PIECE_BYTES = 4096;
 
@@ -75,7 +75,7 @@ public final class BadBlocks {
     return onDisk.overlaps(range);
   }
 
-  /** Removes a range from the log because it has been written successfully. */
+  /** Removes a successfully written range from the log. */
   public void recordWrite(SectorRange range) {
     if (overlaps(range)) {
       log.updateAndGet(current -> current.without(range));
@@ -107,8 +107,8 @@ public final class BadBlocks {
   /**
    * Resets the bad-block log when a change to the array's members starts or restarts. The new log
    * contains the bad sectors that all nodes have agreed on, minus the sectors that have since been
-   * repaired. Removing repaired sectors can split ranges; if the result would not fit in the log,
-   * those sectors stay listed.
+   * repaired. Removing repaired sectors can split one entry into two. If the entries would no
+   * longer fit in the log, the repaired sectors stay listed.
    *
    * @param superblock the member's superblock, which gives the log's capacity
    */
@@ -172,8 +172,8 @@ public final class BadBlocks {
 
   /**
    * Records that sectors have been repaired, so that the next cluster-wide update of the bad-block
-   * log removes them. The caller must keep writes away from these sectors until they have been
-   * removed.
+   * log removes them. The caller must block writes to these sectors until they are no longer in the
+   * log.
    */
   public void markRepaired(BadBlockLog good) {
     repaired.updateAndGet(current -> current.union(good));

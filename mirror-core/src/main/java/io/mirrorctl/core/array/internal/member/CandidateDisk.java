@@ -93,8 +93,8 @@ public record CandidateDisk(BlockDevice device, MemberMetadata metadata, Superbl
   }
 
   /**
-   * Rejects the disk if one of its partitions holds data that no other current member of the array
-   * has.
+   * Rejects the disk if one of its partitions holds data that is not on any other current member of
+   * the array.
    */
   public void checkNoForeignData(List<CandidateDisk> all) throws IOException {
     if (ForeignPartitionDataDetector.hasForeignData(copy(), peerCopies(all))) {
@@ -120,8 +120,8 @@ public record CandidateDisk(BlockDevice device, MemberMetadata metadata, Superbl
   }
 
   /**
-   * Returns whether one of the disk's partitions holds data that no other up-to-date member has.
-   * All partitions are compared, including those whose contents have a known signature.
+   * Returns whether one of the disk's partitions holds data that is not on any other up-to-date
+   * member. All partitions are compared, including those whose contents have a known signature.
    */
   public boolean hasForeignPartition(List<CandidateDisk> all) throws IOException {
     return ForeignPartitionDataDetector.hasAnyForeignData(copy(), peerCopies(all));

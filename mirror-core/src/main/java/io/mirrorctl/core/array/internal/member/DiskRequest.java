@@ -43,7 +43,10 @@ public abstract class DiskRequest extends HangDetector.TrackedRequest implements
    */
   static final long NEVER_LATE = Long.MAX_VALUE;
 
-  /** A callback that is invoked once when a request ends, on a thread that must not block. */
+  /**
+   * A callback that is invoked once when a request ends. The callback runs on a thread that must
+   * not block.
+   */
   public interface CompletionListener {
     /**
      * Reports that the request has ended.
@@ -209,8 +212,8 @@ public abstract class DiskRequest extends HangDetector.TrackedRequest implements
   }
 
   /**
-   * Abandons the request. If the caller is still waiting, it receives the given failure and
-   * continues.
+   * Abandons the request. A caller that is still waiting receives the given failure and stops
+   * waiting.
    */
   final void abandon(IOException cause) {
     if (!usesCallerBuffer && disk.markAbandoned(this)) {

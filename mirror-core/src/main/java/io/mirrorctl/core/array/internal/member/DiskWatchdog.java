@@ -16,12 +16,12 @@ import java.util.function.Consumer;
 import java.util.function.Function;
 
 /**
- * A watchdog that monitors an array's disks whenever they have requests in flight. It reports each
- * disk that does not respond in time, so that the array can fail it.
+ * A watchdog that monitors an array's disks whenever they have requests in flight. The watchdog
+ * reports each disk that does not respond in time, so that the array can fail that disk.
  *
- * <p>The watchdog measures time by counting timer ticks. However late a tick arrives, it adds at
- * most two tick intervals to the measured time. A disk therefore does not time out merely because
- * the process was stopped or the machine was suspended.
+ * <p>The watchdog measures time by counting timer ticks. Even a very late tick adds at most two
+ * tick intervals to the measured time. A disk therefore does not time out merely because the
+ * process was stopped or the machine was suspended.
  *
  * <p>Threading: any thread.
  */
@@ -65,7 +65,8 @@ public final class DiskWatchdog {
   /**
    * Creates a watchdog.
    *
-   * @param timeout how long a disk may remain unresponsive, or zero for no limit
+   * @param timeout the maximum time that a disk is allowed to remain unresponsive, or zero for no
+   *     limit
    * @param shared whether other nodes may be blocked while this node waits for a disk
    */
   public DiskWatchdog(Duration timeout, boolean shared, Env env) {
@@ -109,9 +110,9 @@ public final class DiskWatchdog {
   }
 
   /**
-   * Sets the listener for unreachable disk servers. Once requests have waited several seconds for a
-   * disconnected server, the watchdog calls the listener on every timer tick. The listener must not
-   * block.
+   * Sets the listener for unreachable disk servers. After requests have waited several seconds for
+   * a disconnected server, the watchdog calls the listener on every timer tick. The listener must
+   * not block.
    */
   public void setUnreachableListener(Consumer<AbandonableDevice> listener) {
     unreachableListener = listener;
@@ -127,7 +128,8 @@ public final class DiskWatchdog {
 
   /**
    * Returns whether the array still needs a disk whose server has announced a shutdown. While the
-   * array is closing, the answer is "in use", because its final writes must still reach the disk.
+   * array is closing, the result is always {@code IN_USE}, because the array's final writes must
+   * still reach the disk.
    */
   Vote onShutdownAnnounced(AbandonableDevice device) {
     return closing ? Vote.IN_USE : shutdownVoter.apply(device);

@@ -13,18 +13,19 @@ import java.util.concurrent.atomic.AtomicLongArray;
 import java.util.function.Predicate;
 
 /**
- * A detector for hung disks, which tracks the requests in flight and their age. The detector does
- * not depend on how requests are executed.
+ * A detector for hung disks. It tracks the requests in flight and their age. The detector does not
+ * depend on how requests are executed.
  *
  * <p>A slow disk keeps completing requests during a burst, but a hung disk completes none. The
- * detector therefore measures the time since the disk last completed a request, counting only while
- * a caller is waiting. Reads and writes are tracked separately, because a disk may serve reads but
- * not writes. If the disk keeps completing other requests, a single request may take up to {@link
- * #OVERTAKEN_TIMEOUT_FACTOR} times the timeout.
+ * detector therefore measures the time since the disk last completed a request. That time advances
+ * only while a caller is waiting. Reads and writes are tracked separately, because a disk may serve
+ * reads but not writes. If the disk keeps completing other requests, a single request is allowed to
+ * take up to {@link #OVERTAKEN_TIMEOUT_FACTOR} times the timeout.
  *
  * <p>The detector reads no clock; time advances only through {@link #advanceTime}. A pause of this
- * process therefore does not count towards a timeout. When a timeout is reset, for example by a
- * completed request, it starts again only at the next timer tick. It therefore never expires early.
+ * process therefore does not count towards a timeout. A timeout that has been reset, for example by
+ * a completed request, starts again only at the next timer tick. A timeout therefore never expires
+ * early.
  *
  * <p>Threading: any thread. The detector is lock-free, because it handles every disk request. Only
  * one thread at a time may advance the time.
@@ -52,7 +53,7 @@ final class HangDetector {
      * Creates a tracked request.
      *
      * @param isMutation true for any kind of write or a flush, false for a read
-     * @param lateThresholdNanos how long the caller wants to wait before it tries an alternative
+     * @param lateThresholdNanos the time that the caller waits before it tries an alternative
      */
     TrackedRequest(boolean isMutation, long lateThresholdNanos) {
       this.isMutation = isMutation;
@@ -85,7 +86,7 @@ final class HangDetector {
   /**
    * Records that a request has been abandoned. The request remains in flight.
    *
-   * @return whether a caller was waiting for it
+   * @return whether a caller was waiting for the request
    */
   boolean markAbandoned(TrackedRequest request) {
     boolean wasAwaited = request.awaited.compareAndSet(true, false);
@@ -96,7 +97,8 @@ final class HangDetector {
   }
 
   /**
-   * Removes a request that was not sent after all, and returns whether a caller is waiting for it.
+   * Removes a request that was registered but never sent, and returns whether a caller is waiting
+   * for it.
    */
   boolean withdraw(TrackedRequest request) {
     boolean wasAwaited = markAbandoned(request);

@@ -38,10 +38,7 @@ import org.jspecify.annotations.Nullable;
  * <p>Threading: any thread. The disk's role and state in the array are in its {@link MirrorLeg}.
  */
 public final class Member {
-  /**
-   * The piece size for unaligned reads. A read that is not aligned to sectors is split into pieces
-   * of this size.
-   */
+  /** The size of the segments into which a read is split if it is not aligned to sectors. */
   private static final long UNALIGNED_READ_BYTES = 1 << 20;
 
   private final AbandonableDevice device;
@@ -77,7 +74,7 @@ public final class Member {
       new AtomicReference<>(DiskFailureCause.UNKNOWN);
 
   /**
-   * The superblock that was most recently sent to the disk. The disk may contain this superblock
+   * The superblock that was most recently sent to the disk. The disk might contain this superblock
    * even if the write failed.
    */
   private volatile Superblock lastSentSuperblock;
@@ -120,7 +117,7 @@ public final class Member {
     failureCause.accumulateAndGet(cause, DiskFailureCause::combinedWith);
   }
 
-  /** Returns why the member failed, as far as this node has observed it. */
+  /** Returns the cause of the member's failure, according to this node's own observations. */
   public DiskFailureCause failureCause() {
     return failureCause.get();
   }
@@ -134,7 +131,7 @@ public final class Member {
   /**
    * Returns the sector that an interrupted rebuild had reached before the member was re-added.
    * Below the returned sector, only dirty chunks need copying. This position is not stored in the
-   * superblock, because Linux md would then skip the dirty chunks below it.
+   * superblock, because Linux md would then skip the dirty chunks below that position.
    */
   public long resumeOffset() {
     return resumeOffset;
@@ -153,8 +150,8 @@ public final class Member {
   }
 
   /**
-   * Runs the given bitmap page writes, and excludes all other bitmap writes to this member until
-   * they have finished.
+   * Runs the given bitmap page writes, and blocks all other bitmap writes to this member in the
+   * meantime.
    */
   public void withBitmapWriteLock(IoTask writes) throws IOException {
     bitmapWriteLock.lock();
@@ -170,7 +167,7 @@ public final class Member {
 
   /**
    * Returns the state to give this member when another node has marked it as failed. The state
-   * includes the cause of the failure if this node knows it.
+   * includes the cause of the failure, if known to this node.
    */
   public MemberState peerFailureState() {
     return new MemberState.Faulty(
@@ -263,7 +260,10 @@ public final class Member {
     return badBlocks.isEmpty() || !badBlocks.overlaps(toDeviceSectors(offset, length));
   }
 
-  /** Reads data, split into as many requests as the device's maximum request size requires. */
+  /**
+   * Reads data. A read that exceeds the device's maximum request size is split into several
+   * requests.
+   */
   public void read(long offset, ByteBuffer into) throws IOException {
     read(offset, into, false);
   }
@@ -312,8 +312,8 @@ public final class Member {
   }
 
   /**
-   * Writes data. Throws {@link BadSectorsException} if only the sectors listed in the exception
-   * could not be written.
+   * Writes data. Throws {@link BadSectorsException} if some sectors are bad but all others were
+   * written. The exception lists the bad sectors.
    */
   public void write(long offset, ByteBuffer from, Set<WriteOption> options) throws IOException {
     int start = from.position();
@@ -407,8 +407,8 @@ public final class Member {
 
   /**
    * Returns whether the given array sectors can be removed from the bad-block log. At least one of
-   * them must be listed. Removing sectors can split an entry in two, so the log must also have room
-   * for the result.
+   * the sectors must be in the log. Removing sectors can split an entry in two, so the log must
+   * also have room for the result.
    */
   public boolean canClearBadBlocks(BadBlockLog good) {
     BadBlockLog rest = badBlocks.log().without(toDeviceSectors(good));
@@ -426,7 +426,7 @@ public final class Member {
 
   /**
    * Returns the bad sectors among the given array sectors, according to the on-disk log. The result
-   * is rounded to the fixed-size pieces into which reads are split.
+   * is rounded to multiples of {@code BadBlocks.PIECE_BYTES}, the unit into which reads are split.
    */
   public BadBlockLog badPieces(BadBlockLog sectors) {
     return badBlocks
@@ -473,8 +473,8 @@ public final class Member {
   }
 
   /**
-   * Removes the temporary bad-block log if it is empty. The removal is recorded together with the
-   * change of members that is in progress.
+   * Removes the temporary bad-block log if it is empty. The removal is recorded as part of the
+   * membership change in progress.
    */
   public void dropUnusedLog(int slots) {
     if (badBlocks.isEmpty() && BadBlockLogLayout.isTemporary(superblock, slots)) {
@@ -489,7 +489,7 @@ public final class Member {
 
   /**
    * Returns whether the member has the kind of bad-block log that non-clustered arrays use. In a
-   * non-clustered array, the log lists the sectors whose data is missing from the member. Writing
+   * non-clustered array, the log lists the sectors for which the member has no valid data. Writing
    * to a listed sector repairs that sector.
    */
   public boolean logsMissingData() {

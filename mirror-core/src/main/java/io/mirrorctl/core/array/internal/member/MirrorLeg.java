@@ -6,7 +6,8 @@ import io.mirrorctl.core.array.MemberState;
  * A mirror leg: a member together with its role and state in one {@code MemberSet}.
  *
  * @param member the disk
- * @param role its raid_disk index, or -1 for spares and faulty members
+ * @param role the member's position in the array (md's {@code raid_disk}), or -1 for spares and
+ *     faulty members
  * @param state its state in the array
  */
 public record MirrorLeg(Member member, int role, MemberState state) {

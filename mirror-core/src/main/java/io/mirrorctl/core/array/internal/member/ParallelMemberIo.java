@@ -23,7 +23,7 @@ import java.util.function.Consumer;
 import org.jspecify.annotations.Nullable;
 
 /**
- * Runs one operation on several members in parallel and reports on which members it failed. An
+ * Runs one operation on several members in parallel and reports the members on which it failed. An
  * interrupt of the calling thread does not count as a member failure; the interrupt status is
  * preserved.
  */
@@ -121,8 +121,8 @@ public final class ParallelMemberIo {
   }
 
   /**
-   * Submits the operation to all members and waits for it to complete. On some members, the
-   * operation may take several sequential requests and so needs a thread. The calling thread
+   * Submits the operation to all members and waits for it to complete. A member needs its own
+   * thread if the operation takes several sequential requests on that member. The calling thread
    * handles one such member, and the executor handles the rest. Once started, the operation runs to
    * completion on every member.
    */
@@ -227,7 +227,7 @@ public final class ParallelMemberIo {
   }
 
   /**
-   * Runs an operation on one member on the calling thread, and returns the failure, or empty on
+   * Runs an operation on one member, using the calling thread. Returns the failure, or empty on
    * success.
    */
   public static Optional<Failure> attempt(MirrorLeg leg, LegOperation operation) {

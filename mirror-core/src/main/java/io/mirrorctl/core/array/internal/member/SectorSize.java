@@ -15,7 +15,7 @@ import java.util.Optional;
  */
 public record SectorSize(int bytes, Source source) {
 
-  /** How the superblocks record a sector size. */
+  /** The way in which the superblocks record a sector size. */
   public enum Source {
     /**
      * The size is stored in md's {@code logical_block_size} field. Linux versions before 6.19
@@ -25,8 +25,8 @@ public record SectorSize(int bytes, Source source) {
     /** The size is stored in the {@link SuperblockExtension}, which Linux ignores. */
     EXTENSION,
     /**
-     * The sector size is stored in the superblock extension, but may be wrong. It was guessed,
-     * because there was no clear evidence of which size clients had used before.
+     * The sector size is stored in the superblock extension, but may be wrong. The value is a
+     * guess, because there was no clear evidence of the size that clients had used before.
      */
     UNCERTAIN
   }
@@ -57,8 +57,9 @@ public record SectorSize(int bytes, Source source) {
   }
 
   /**
-   * Returns a warning if a member's sectors are larger than the array's recorded sector size. There
-   * is no warning unless clients see the larger sectors now or may have seen them in the past.
+   * Returns a warning if a member's sectors are larger than the array's recorded sector size. A
+   * warning is returned only if clients see the larger sectors now or may have seen them in the
+   * past.
    */
   public Optional<String> warning(String array, int memberBytes, boolean shared) {
     if (memberBytes <= bytes) {

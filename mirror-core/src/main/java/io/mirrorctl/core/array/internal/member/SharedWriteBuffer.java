@@ -46,8 +46,8 @@ public final class SharedWriteBuffer {
   }
 
   /**
-   * Copies the bytes now, so that the checksum and all members see the same data until {@link
-   * #unpin} is called.
+   * Copies the bytes now, so that the checksum computation and the writes to all members use the
+   * same data until {@link #unpin} is called.
    */
   public synchronized void pin() {
     var _ = acquire();

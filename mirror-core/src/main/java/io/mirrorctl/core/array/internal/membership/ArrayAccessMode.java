@@ -3,7 +3,7 @@ package io.mirrorctl.core.array.internal.membership;
 import io.mirrorctl.core.array.ArrayException;
 
 /**
- * The name of an array and whether this node may write to it.
+ * The name of an array and whether this node is allowed to write to it.
  *
  * @param name the name under which this node knows the array
  */

@@ -22,7 +22,8 @@ import org.jspecify.annotations.Nullable;
  * DiskFailureRecordStore}. Reports are queued until they can be stored, so the array can fail a
  * member even when the store is unavailable.
  *
- * <p>Threading: any thread. Concurrent updates may store a report twice, which has no effect.
+ * <p>Threading: any thread. Concurrent updates can store a report twice, but the duplicate has no
+ * effect.
  */
 public final class DiskFailureRecorder {
   private static final System.Logger LOG = System.getLogger(DiskFailureRecorder.class.getName());
@@ -68,15 +69,15 @@ public final class DiskFailureRecorder {
   /**
    * Queues a failure report for a member. The array's event count went from {@code before} to
    * {@code after} when the member was marked as failed. The event count on the member itself can be
-   * far lower than the array's. This happens after a takeover from a dead node, which raises the
-   * event count but skips the disks that are about to be failed.
+   * far lower than the array's after a takeover from a dead node. The takeover raises the event
+   * count, but does not update the disks that are about to be failed.
    */
   public void reportFailure(Member member, long before, long after) {
     long lastWritten = Math.min(before, member.superblock().events());
     report(member.id(), new DiskFailure(member.failureCause(), lastWritten, after));
   }
 
-  /** Stores the queued reports, or keeps them for the next update if that fails. */
+  /** Stores the queued reports. If they cannot be stored, they stay queued for the next update. */
   public void flush() {
     if (pending.isEmpty()) {
       return;
@@ -88,7 +89,7 @@ public final class DiskFailureRecorder {
     }
   }
 
-  /** Stores the queued reports and returns the record. */
+  /** Stores the queued reports and returns the {@link DiskFailureRecord}. */
   public DiskFailureRecord read() throws IOException {
     return update(record -> record);
   }

@@ -12,12 +12,12 @@ import java.util.function.UnaryOperator;
 /**
  * The protocol by which all nodes of an array agree to re-add a disk automatically. The agreement
  * is stored in the {@link DiskFailureRecord}. Each node adds itself to that record if it has
- * automatic re-add enabled. Once a disk has been reachable for long enough, the node also records
- * that it is ready to re-add the disk.
+ * automatic re-add enabled. Once a disk has been reachable for long enough, each such node also
+ * records that it is ready to re-add the disk.
  *
- * <p>A node that runs an earlier release never adds itself, so no disk is re-added automatically
- * while it uses the array. Earlier releases do not record an operator's {@code fail} command, so an
- * automatic re-add could bring back a disk that was failed on purpose.
+ * <p>A node that runs an earlier release never adds itself to the record. While such a node uses
+ * the array, no disk is re-added automatically. Earlier releases do not record an operator's {@code
+ * fail} command, so an automatic re-add could bring back a disk that was failed on purpose.
  */
 public final class DiskReAddConsensus {
   private final ClusterPort cluster;
@@ -30,8 +30,8 @@ public final class DiskReAddConsensus {
   }
 
   /**
-   * Records that this node has automatic re-add enabled, unless that is already recorded. Also
-   * learns which other nodes have it enabled.
+   * Records that this node has automatic re-add enabled, unless that is already recorded. This
+   * method also reads which other nodes have automatic re-add enabled.
    */
   public void register() throws IOException {
     if (cluster.isShared() && !(enabledNodes.contains(ownIncarnation()) && allEnabled())) {
@@ -69,8 +69,8 @@ public final class DiskReAddConsensus {
   }
 
   /**
-   * Returns whether this node performs the re-add. That task falls to the node with the lowest slot
-   * number.
+   * Returns whether this node performs the re-add. A re-add is performed by the node with the
+   * lowest slot number.
    */
   public boolean isInitiator() {
     return cluster.otherSlots().stream().allMatch(slot -> slot > cluster.slot());

@@ -20,15 +20,15 @@ import java.util.function.BooleanSupplier;
 import java.util.function.Supplier;
 
 /**
- * A handler that takes a member out of the array when the member's disk server announces a
- * shutdown. See "Planned shutdown" in docs/protocols/fencing.md.
+ * A handler that fails a member when the member's disk server announces a shutdown. See "Planned
+ * shutdown" in docs/protocols/fencing.md.
  *
- * <p>The server keeps serving while its disk is being taken out, so no request times out or is
+ * <p>The server keeps serving while the array fails the member, so no request times out or is
  * abandoned. The handler fails the member only if another disk with a complete copy of the data is
  * responding. The array must also be able to re-add the member automatically later, using the
  * bitmap. If the member cannot be marked as failed, the array waits for the server to restart.
  *
- * <p>Threading: any thread. Members are taken out of the array one at a time.
+ * <p>Threading: any thread. Members are failed one at a time.
  */
 public final class DiskServerShutdownHandler {
 
@@ -63,8 +63,9 @@ public final class DiskServerShutdownHandler {
   }
 
   /**
-   * Returns this node's vote on whether the disk's server may exit. This method also starts to
-   * release the disk if possible.
+   * Returns this node's vote on whether the disk's server is allowed to exit. If the array can
+   * safely continue without the member, this method also starts to fail the member in the
+   * background.
    */
   public Vote vote(AbandonableDevice device) {
     // Read the re-add status before the member set, so that a concurrent re-add appears in at least
@@ -162,8 +163,8 @@ public final class DiskServerShutdownHandler {
 
   /**
    * Returns the set with the member marked as faulty, or the unchanged set if the array now needs
-   * that member. This is checked again because the disk with the other copy of the data may have
-   * failed in the meantime.
+   * that member. This method checks again whether the member is needed, because the disk with the
+   * other copy of the data may have failed in the meantime.
    */
   private MemberSet withMemberFailed(MemberSet set, Member member) {
     if (!isReleasable(set, member)) {

@@ -17,9 +17,9 @@ import java.util.concurrent.locks.ReentrantLock;
  * (docs/protocols/array.md, A change of members). Each request enters this gate before it accesses
  * the members, and exits afterwards.
  *
- * <p>Between {@link #pause} and {@link #resume}, no request is inside the gate. While a request is
- * inside the gate, it may wait only for its own disk I/O. A request must exit the gate before it
- * waits for anything other than its disks.
+ * <p>Between {@link #pause} and {@link #resume}, no request is inside the gate. A request inside
+ * the gate is allowed to wait only for its own disk I/O. The request must exit the gate before it
+ * waits for anything else.
  *
  * <p>Threading: safe to call from any thread. Several callers may suspend I/O concurrently, each
  * for its own reason. I/O resumes when every caller that suspended it has called {@link #resume}.
@@ -45,7 +45,9 @@ public final class MemberIoQuiesceGate {
     this.ticker = ticker;
   }
 
-  /** Admits a request to member I/O, and waits first if I/O is suspended. */
+  /**
+   * Admits a request to member I/O. If I/O is suspended, this method first waits for it to resume.
+   */
   public void enter() throws IOException {
     lock.lock();
     try {

@@ -85,7 +85,7 @@ public final class MemberSet {
 
   /**
    * Returns whether a write has reached every writable member. The set {@code done} holds the
-   * members that have completed it.
+   * members that have completed the write.
    */
   public boolean reachedAllWritable(Set<Member> done) {
     for (MirrorLeg leg : writable) {
@@ -125,7 +125,7 @@ public final class MemberSet {
         .toList();
   }
 
-  /** Returns the members that may be read. */
+  /** Returns the in-sync members, which can serve reads. */
   public ImmutableList<MirrorLeg> inSync() {
     return inSync;
   }
@@ -135,7 +135,9 @@ public final class MemberSet {
     return filter(MirrorLeg::isRecovering);
   }
 
-  /** Returns the members that receive every write, and the spares. */
+  /**
+   * Returns the members that are not faulty: the spares and the members that receive every write.
+   */
   public ImmutableList<MirrorLeg> notFaulty() {
     return filter(leg -> !leg.isFaulty());
   }
@@ -147,7 +149,7 @@ public final class MemberSet {
 
   /**
    * Returns whether the array has its full number of in-sync members and no member is being
-   * rebuilt. Only then may bitmap bits be cleared.
+   * rebuilt. Clearing bitmap bits is allowed only in that state.
    */
   public boolean isComplete() {
     return complete;
@@ -203,7 +205,7 @@ public final class MemberSet {
     return findFirst(member -> member.uuid().equals(device));
   }
 
-  /** Returns the first disk with the given number, in any state. */
+  /** Returns the first disk with the given device number, in any state. */
   public Optional<MirrorLeg> findByNumber(int number) {
     return findFirst(member -> member.devNumber() == number);
   }

@@ -23,11 +23,11 @@ import java.util.concurrent.atomic.AtomicInteger;
 import java.util.function.BooleanSupplier;
 
 /**
- * The protocol that makes a new set of members durable on the disks and activates it (decision 2,
- * invariants I5 and I11). First, the new event count is stored in the bitmap's header and I/O is
- * suspended. Next, superblocks with the new event count are made durable on every remaining member.
- * Finally, the new set is activated and I/O resumes. If a member fails during a change, the change
- * starts again and also excludes that member.
+ * The protocol that makes a new set of members durable on the disks and activates it (decision 2 in
+ * docs/decisions.md, invariants I5 and I11). First, the new event count is stored in the bitmap's
+ * header and I/O is suspended. Next, superblocks with the new event count are made durable on every
+ * remaining member. Finally, the new set is activated and I/O resumes. If a member fails during a
+ * change, the change starts again and also excludes that member.
  *
  * <p>Threading: {@link MemberSetManager} runs one change at a time.
  */
@@ -54,7 +54,7 @@ public final class MemberSetCommitter {
     List<ParallelMemberIo.Failure> writeSuperblocks(MemberSet before, MemberSet next);
 
     /**
-     * Records in the superblocks that the disks dropped by this change are now out of the array.
+     * Records in the superblocks that the array no longer uses the disks that this change excludes.
      * Called after all nodes have adopted the new set of members.
      */
     List<ParallelMemberIo.Failure> conclude(MemberSet set);
@@ -114,8 +114,8 @@ public final class MemberSetCommitter {
   }
 
   /**
-   * Applies a change to the set of members. If the change fails halfway, it is rolled back in all
-   * superblocks.
+   * Applies a change to the set of members. A change that fails partway through is rolled back in
+   * all superblocks.
    */
   MemberSet commitOrRollBack(MemberSetManager.Step step, BooleanSupplier isDone)
       throws IOException {
@@ -226,7 +226,7 @@ public final class MemberSetCommitter {
     }
 
     /**
-     * Computes the next set of members. The locks are not held, because the computation may read
+     * Computes the next set of members. The computation runs outside the locks, because it may read
      * from a disk.
      */
     private MemberSet next() throws IOException {
@@ -362,8 +362,9 @@ public final class MemberSetCommitter {
 
   /**
    * Runs an operation while I/O is suspended on all nodes, as {@link #runUrgent} does. Any member
-   * that does not respond is abandoned, even the last in-sync one. Losing the last member is
-   * acceptable here, because the other nodes can keep the array running without this node.
+   * that does not respond is abandoned, even the last in-sync one. Abandoning the last in-sync
+   * member is acceptable for this operation, because the other nodes can keep the array running
+   * without this node.
    */
   public <T> T runUrgentRead(UrgentOperation<T> work) throws IOException {
     urgentReads.incrementAndGet();
@@ -396,8 +397,8 @@ public final class MemberSetCommitter {
   }
 
   /**
-   * Retries a change until the superblocks agree. I/O remains suspended on all nodes until the
-   * retries have succeeded (invariant I5).
+   * Retries a change until the superblocks of all remaining members record it. I/O remains
+   * suspended on all nodes until the retries have succeeded (invariant I5).
    */
   private void makeDurable(MemberSetManager.Step step) throws IOException {
     boolean agree = false;

@@ -36,18 +36,17 @@ import java.util.function.Predicate;
 import java.util.function.Supplier;
 
 /**
- * The holder of the current {@link MemberSet}, and the only class that may change it (decision 2,
- * invariants I5 and I11).
+ * The holder of the current {@link MemberSet}, and the only class that may change it (decision 2 in
+ * docs/decisions.md, invariants I5 and I11).
  *
  * <p>Changes run one at a time. {@link MemberSetCommitter} makes each change durable and activates
  * it.
  *
  * <p>A member that has failed is immediately marked as <em>failing</em>, which means that it
  * receives no more requests. After a member fails, no write is acknowledged until the superblocks
- * record the failure. To get a failure recorded, {@link SuperblockFailureRecorder} requests a
- * change of the member set. The last in-sync member keeps receiving requests even if it fails.
- * {@link UnresponsiveDiskPolicy} decides how to handle disks that are unresponsive but have not
- * failed.
+ * record the failure. {@link SuperblockFailureRecorder} requests the membership change that records
+ * the failure. The last in-sync member keeps receiving requests even if it fails. {@link
+ * UnresponsiveDiskPolicy} decides how to handle disks that are unresponsive but have not failed.
  *
  * <p>Threading: safe to call from any thread. A caller that has entered the {@link
  * MemberIoQuiesceGate} must not call a blocking method until it has left that gate.
@@ -67,8 +66,8 @@ public final class MemberSetManager {
     MemberSet apply(MemberSet set) throws IOException;
 
     /**
-     * Returns the device numbers of the members that this step marks as failed, although they may
-     * be healthy.
+     * Returns the device numbers of the members that this step marks as failed, even though those
+     * members might be healthy.
      */
     default Set<Integer> failing() {
       return Set.of();
@@ -146,14 +145,14 @@ public final class MemberSetManager {
     return current;
   }
 
-  /** Returns whether a member has failed and not all nodes have applied that failure yet. */
+  /** Returns whether there is a member failure that some node has not applied yet. */
   public boolean hasPendingFailures() {
     return recorder.hasPendingFailures();
   }
 
   /**
-   * Evaluates a query under the lock, so that no member can be failed and no member set can be
-   * proposed or activated in the meantime.
+   * Evaluates a query under the manager's lock. While the query runs, no member can be failed, and
+   * no member set can be proposed or activated.
    */
   <T> T withLock(Supplier<T> query) {
     lock.lock();
@@ -206,8 +205,8 @@ public final class MemberSetManager {
   }
 
   /**
-   * Stops using the member on which a request failed. A member that logs its bad blocks may instead
-   * stay in use, with only the failed blocks marked as bad.
+   * Stops using the member on which a request failed. However, a member that has a bad-block log
+   * can stay in use. In that case, only the failed blocks are marked as bad.
    */
   public boolean markFailing(ParallelMemberIo.Failure failure) {
     lock.lock();
@@ -310,7 +309,10 @@ public final class MemberSetManager {
     return proposed != null;
   }
 
-  /** Returns the member failures that have not been recorded yet, if there are any. */
+  /**
+   * Describes the wait for member failures to be recorded: the affected disks and the elapsed time.
+   * The result is empty if no failure is pending.
+   */
   public Optional<ArrayWait> pendingFailureWait() {
     return withLock(() ->
         pendingFailures.isEmpty()
@@ -454,8 +456,8 @@ public final class MemberSetManager {
 
   /**
    * Resumes I/O after a change of members has completed on all nodes. Resuming earlier would
-   * acknowledge writes that skip a removed member. That is unsafe, because other nodes could still
-   * decide to keep using the member.
+   * acknowledge writes that skip a removed member. Acknowledging such writes is unsafe, because
+   * other nodes could still decide to keep using the member.
    */
   public void resume() {
     // Update the in-memory superblocks to match those written by the node that made the change.
@@ -473,8 +475,8 @@ public final class MemberSetManager {
   }
 
   /**
-   * Computes the next member set and records it as proposed. Until the change is resolved, the last
-   * in-sync member of the proposed set cannot be marked as failed.
+   * Computes the next member set and records it as proposed. Until the proposed set is activated or
+   * abandoned, its last in-sync member cannot be marked as failed.
    */
   Proposal propose(Step step, long events) throws IOException {
     lock.lock();
@@ -552,17 +554,17 @@ public final class MemberSetManager {
   }
 
   /**
-   * Returns the numbers of the members whose failure is confirmed but not recorded yet. A member is
-   * omitted if it will remain in sync despite the failure. A member is also omitted if it may still
-   * work on other nodes.
+   * Returns the device numbers of the members whose failure is confirmed but not recorded yet. A
+   * member is omitted if it will remain in sync despite the failure. A member is also omitted if it
+   * may still work on other nodes.
    */
   public Set<Integer> confirmedNumbers() {
     return numbers(Verdict::isFinal);
   }
 
   /**
-   * Returns the numbers of the members that have failed on this node and may be healthy on other
-   * nodes.
+   * Returns the device numbers of the members that have failed on this node but might be healthy on
+   * other nodes.
    */
   Set<Integer> suspects() {
     return numbers(Verdict::isSuspect);
@@ -579,7 +581,10 @@ public final class MemberSetManager {
         .isPresent();
   }
 
-  /** Confirms the failure of these members, and abandons the requests to them. */
+  /**
+   * Confirms the failure of the members with the given device numbers, and abandons the requests to
+   * them.
+   */
   void confirm(Set<Integer> numbers) {
     update(() -> {
       pendingFailures.confirm(numbers);
@@ -628,8 +633,9 @@ public final class MemberSetManager {
   }
 
   /**
-   * Stops using a member, as {@link #markFailing} does. If the member already has an unrecorded
-   * failure, it is marked as faulty, even if that earlier failure would have left it in the array.
+   * Stops using a member, as {@link #markFailing} does. A member that already has an unrecorded
+   * failure is marked as faulty, even if the earlier failure alone would have left the member in
+   * the array.
    */
   boolean escalateFailure(ParallelMemberIo.Failure failure) {
     Member member = failure.leg().member();

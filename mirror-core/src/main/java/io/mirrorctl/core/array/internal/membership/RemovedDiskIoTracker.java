@@ -14,9 +14,9 @@ import java.util.concurrent.Executor;
 import java.util.stream.Stream;
 
 /**
- * A list of the disks that the array removed when they still had requests in flight. An outstanding
- * request could take effect after its disk has been added again. The array therefore does not
- * accept a removed disk until the disk's requests have completed.
+ * A list of the disks that were removed from the array while they still had requests in flight. An
+ * outstanding request could take effect after its disk has been added again. The array therefore
+ * does not accept a removed disk until the disk's requests have completed.
  *
  * <p>Threading: safe to call from any thread.
  */
@@ -46,8 +46,8 @@ public final class RemovedDiskIoTracker {
   }
 
   /**
-   * Returns a disk that may still be modified by requests in flight. This method checks both the
-   * disks in the given set and those that were removed from the array earlier.
+   * Returns a disk that requests in flight could still modify, if there is one. This method checks
+   * both the disks in the given set and those that were removed from the array earlier.
    */
   public synchronized Optional<Member> findWithPendingWrites(MemberSet set) {
     return Stream.concat(set.legs().stream().map(MirrorLeg::member), removedMembers.stream())

@@ -11,8 +11,8 @@ import java.util.concurrent.locks.ReentrantLock;
 
 /**
  * The coordination point between the sync thread and the rest of the array. This class wakes the
- * sync thread when there may be data to copy. It also suspends copying during changes that must not
- * run concurrently with it.
+ * sync thread when there may be data to copy. This class also suspends copying during changes that
+ * must not overlap with a copy.
  *
  * <p>Threading: safe to call from any thread.
  */
@@ -38,7 +38,7 @@ public final class ResyncThreadCoordinator {
     workListener = wake;
   }
 
-  /** Wakes the sync thread, because the members may now differ and need copying. */
+  /** Wakes the sync thread, because the members may now differ and data may have to be copied. */
   public void wake() {
     workListener.run();
   }

@@ -78,8 +78,8 @@ public final class SpareAssigner {
   /**
    * Returns the given set with spares assigned to its vacant roles. This method lets spares be
    * activated while the members are being changed for another reason. A clustered array instead
-   * activates spares in a separate change. Otherwise, a node that cannot reach the spare would
-   * reject the rest of the change too.
+   * activates spares in a separate change, because a node that cannot reach the spare would reject
+   * the whole of a combined change.
    */
   MemberSet withSparesAssigned(MemberSet set) {
     return enabled && !shared ? set.withSparesAssigned() : set;

@@ -14,8 +14,8 @@ import org.jspecify.annotations.Nullable;
 
 /**
  * The component that records member failures in the superblocks. Only one attempt to update the
- * superblocks runs at a time. Threads that write data wait here until the failures are recorded
- * (decision 2 in docs/decisions.md).
+ * superblocks runs at a time. Threads that write data wait in {@link #await} until the failures are
+ * recorded (decision 2 in docs/decisions.md).
  *
  * <p>Threading: the caller must hold the lock of {@link MemberSetManager}, except for {@link
  * #hasPendingFailures} and {@link #await}.
@@ -29,13 +29,13 @@ final class SuperblockFailureRecorder {
   private final Ticker ticker;
   private volatile boolean failuresPending;
 
-  /** The time since which there have been unrecorded member failures. */
+  /** The start time of the current period with unrecorded member failures. */
   private long pendingSince;
 
   private boolean running;
   private long attempts;
 
-  /** The failure of the last attempt. */
+  /** The error from the last attempt to update the superblocks. */
   private @Nullable IOException failure;
 
   /**

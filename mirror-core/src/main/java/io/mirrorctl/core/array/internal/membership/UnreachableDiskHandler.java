@@ -19,7 +19,7 @@ import java.util.stream.Stream;
  * <p>The policy applies only while this node holds a lease and can reach another copy of the data.
  * When this node regains its lease or its access to a copy, no disk is failed for a short grace
  * period. Without a grace period, the first disk to reconnect after a network outage would cause
- * all the others to be failed.
+ * the array to fail all other disks.
  *
  * <p>Threading: any thread.
  */
@@ -30,8 +30,8 @@ public final class UnreachableDiskHandler {
   private final Ticker ticker;
 
   /**
-   * The end of the grace period that disks get to reconnect after this node was cut off. No disk is
-   * failed as unreachable before this time.
+   * The end of the grace period in which disks can reconnect after this node has been isolated. No
+   * disk is failed as unreachable before this time.
    */
   private volatile long graceEndNanos;
 

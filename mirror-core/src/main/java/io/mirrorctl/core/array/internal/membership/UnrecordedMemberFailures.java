@@ -61,8 +61,8 @@ final class UnrecordedMemberFailures {
   }
 
   /**
-   * Records that another node is failing the members with the given numbers, and will write their
-   * failure to the superblocks.
+   * Records that another node is failing the members with the given device numbers. That node will
+   * write their failure to the superblocks.
    */
   void addFromPeer(MemberSet set, Set<Integer> numbers) {
     for (MirrorLeg leg : set.legs()) {
@@ -78,7 +78,9 @@ final class UnrecordedMemberFailures {
     }
   }
 
-  /** Returns the member with this number, if its only fault is that it did not respond. */
+  /**
+   * Returns the member with the given device number if its only fault is that it did not respond.
+   */
   Optional<Member> findUnresponsive(int number) {
     return verdicts.entrySet().stream()
         .filter(entry -> entry.getValue().suspicion() == Verdict.PathSuspicion.UNRESPONSIVE)
@@ -94,8 +96,8 @@ final class UnrecordedMemberFailures {
   }
 
   /**
-   * Stops waiting for in-flight requests to failed members. This applies only to members that all
-   * nodes will stop using.
+   * Stops waiting for in-flight requests to failed members. This method affects only members that
+   * all nodes will stop using.
    */
   void abandonRequests() {
     verdicts.forEach((member, verdict) -> {
@@ -169,8 +171,7 @@ final class UnrecordedMemberFailures {
   }
 
   /**
-   * The decision on what happens to a member after a failure, such as being marked as faulty or
-   * being rebuilt.
+   * The action to take on a member after a failure, such as marking it as faulty or rebuilding it.
    *
    * @param next the member's next state, unless the member {@linkplain #onlyLogsBadBlocks stays} in
    *     its current state
@@ -200,8 +201,8 @@ final class UnrecordedMemberFailures {
     }
 
     /**
-     * Returns a member's state after a failure. If the member has only lost unflushed writes, it
-     * stays in the array and is rebuilt.
+     * Returns a member's state after a failure. If the member's only fault is that it lost
+     * unflushed writes, the member stays in the array and is rebuilt.
      */
     static MemberState stateAfter(ParallelMemberIo.Failure failure) {
       if (!failure.isCacheLoss()) {
@@ -259,8 +260,8 @@ final class UnrecordedMemberFailures {
   }
 
   /**
-   * The member failures that are recorded together in one change of the member set. For each
-   * affected member, the map says what happens to it, such as being marked as faulty.
+   * The member failures that are recorded together in one change of the member set. The map holds
+   * the action to take on each affected member, such as marking it as faulty.
    */
   record FailureBatch(ImmutableMap<Member, Verdict> verdicts) {
 
@@ -313,8 +314,8 @@ final class UnrecordedMemberFailures {
     }
 
     /**
-     * Acknowledges that these members have lost writes. The caller must first wait for all reads in
-     * flight on these members.
+     * Acknowledges the write losses of the members in this batch. The caller must first wait for
+     * all reads in flight on those members.
      */
     void acknowledge() {
       verdicts.forEach((member, verdict) -> verdict.acknowledgeLoss(member));

@@ -18,12 +18,13 @@ import java.util.Set;
 import java.util.concurrent.TimeUnit;
 
 /**
- * The policy for members whose disks are unresponsive or are known to be gone.
+ * The policy for members whose disks are unresponsive or are known to be unreachable.
  *
  * <p>If a disk has not responded for a long time, all nodes mark it as failed, including nodes that
- * can still reach it. All nodes must stop using an unresponsive disk, because its outstanding
- * requests could still modify it at any time. Before failing a remote disk, this node consults the
- * other nodes, because the likelier cause is a broken connection on this node alone.
+ * can still reach it. All nodes must stop using an unresponsive disk, because the outstanding
+ * requests could still modify the disk at any time. Before failing a remote disk, this node
+ * consults the other nodes, because a broken connection on this node alone is more likely than a
+ * failed disk.
  *
  * <p>Threading: safe to call from any thread, but calls to {@link #poll} must not overlap.
  */
@@ -54,8 +55,8 @@ public final class UnresponsiveDiskPolicy {
   }
 
   /**
-   * Handles a disk that has not responded for a long time. The array waits for the last in-sync
-   * member, unless the array is being closed.
+   * Handles a disk that has not responded for a long time. If the disk is the last in-sync member,
+   * the array keeps waiting for it, unless the array is being closed.
    */
   public void onTimeout(AbandonableDevice device, String cause) {
     boolean remainsInUse = !fail(device, cause);
@@ -73,7 +74,8 @@ public final class UnresponsiveDiskPolicy {
    * Marks an unresponsive disk as failed.
    *
    * @return false if the member is the last in-sync member or all other members are known to be
-   *     gone; the member then remains in the array, but other nodes are not kept waiting for it
+   *     unreachable; the member then remains in the array, but other nodes are not kept waiting for
+   *     it
    */
   private boolean fail(AbandonableDevice device, String cause) {
     if (legOf(device).filter(leg -> !leg.isFaulty()).isEmpty()) {
@@ -136,8 +138,8 @@ public final class UnresponsiveDiskPolicy {
 
   /**
    * Returns whether this member is the last usable one, because all other in-sync members are known
-   * to be gone. The last in-sync member cannot be marked as failed, because no disk would be left
-   * on which to record the failure.
+   * to be unreachable. The last in-sync member cannot be marked as failed, because no disk would be
+   * left on which to record the failure.
    */
   private boolean areAllOthersGone(MirrorLeg leg) {
     Member member = leg.member();

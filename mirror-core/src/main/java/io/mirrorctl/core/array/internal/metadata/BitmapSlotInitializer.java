@@ -38,7 +38,7 @@ public final class BitmapSlotInitializer {
   /**
    * Writes all slots of a new bitmap.
    *
-   * @param clean whether the members are identical; otherwise every bit of the first slot is set
+   * @param clean whether the members are identical; if false, every bit of the first slot is set
    */
   public static void writeAll(
       BlockDevice device, BitmapArea area, BitmapHeader header, boolean clean) throws IOException {

@@ -33,8 +33,8 @@ import java.util.Set;
 
 /**
  * The on-disk storage of one slot's bitmap. Every page is written to all members that receive
- * writes. When the call returns, the page is durable on all of those members that have not failed.
- * An array that has no bitmap or is read-only keeps its bits in memory.
+ * writes. When a page write returns, the page is durable on all of those members that have not
+ * failed. An array that has no bitmap or is read-only keeps its bits in memory.
  */
 public final class BitmapSlotStorage implements BitmapStorage {
   private final MemberWriteDispatcher writes;
@@ -147,8 +147,8 @@ public final class BitmapSlotStorage implements BitmapStorage {
 
   /**
    * Clears the other nodes' bitmap slots on members that are being rebuilt. Does nothing unless
-   * this node is responsible for those slots. Whatever a disk had in its bitmap slots before it
-   * joined the array is meaningless.
+   * this node is responsible for those slots. The slots are cleared because their contents from
+   * before the disk joined the array are meaningless.
    */
   public void writeVacantSlots(BitmapHeader ownHeader) throws IOException {
     if (inMemory || !ownsAllSlots || ownHeader.slots() == 1) {
@@ -333,8 +333,9 @@ public final class BitmapSlotStorage implements BitmapStorage {
   }
 
   /**
-   * Raises events_cleared in this node's slot to the highest value of any slot. Otherwise, that
-   * value could be lost when another node's slot is cleared.
+   * Raises {@code events_cleared} in this node's slot to the highest value in any slot. That field
+   * holds the event count at which a bit was last cleared. Copying the highest value preserves it
+   * when another node's slot is cleared.
    */
   public void raiseEventsCleared(WriteIntentBitmap bitmap) throws IOException {
     long cleared = maxEventsCleared();
@@ -344,7 +345,7 @@ public final class BitmapSlotStorage implements BitmapStorage {
     }
   }
 
-  /** Returns the highest events_cleared of all slots on all in-sync members. */
+  /** Returns the highest {@code events_cleared} value of all slots on all in-sync members. */
   public long maxEventsCleared() throws IOException {
     long cleared = 0;
     for (MirrorLeg leg : members.readable()) {

@@ -45,12 +45,12 @@ public final class DiskIdentityMonitor {
   private static final long CHECK_INTERVAL_NANOS = TimeUnit.SECONDS.toNanos(1);
 
   /**
-   * How long this node tolerates a disk on which the writes of other nodes do not appear. The delay
-   * gives a node that has lost access to the disk enough time to stop using the array.
+   * The time for which this node tolerates a disk that lacks the writes of other nodes. This grace
+   * period gives a node that has lost access to the disk enough time to stop using the array.
    */
   private static final long LAG_GRACE_NANOS = TimeUnit.SECONDS.toNanos(60);
 
-  /** How thoroughly a disk is checked. */
+  /** The thoroughness of a disk check. */
   public enum CheckLevel {
     /**
      * Checks that the disk contains the writes that this node has made. The check is skipped if the
@@ -63,9 +63,9 @@ public final class DiskIdentityMonitor {
      */
     FULL_WITH_GRACE,
     /**
-     * Checks that the disk contains the writes of other nodes as well as this node's writes. If the
-     * writes of other nodes are missing, the disk is immediately treated as a clone rather than the
-     * shared member.
+     * Checks that the disk contains the writes of other nodes as well as this node's writes. A disk
+     * that lacks another node's writes is immediately treated as a clone rather than the shared
+     * member.
      */
     FULL
   }
@@ -138,7 +138,8 @@ public final class DiskIdentityMonitor {
   }
 
   /**
-   * Sets the listeners that receive the reason why the array must stop on this node.
+   * Sets the listeners to call when the array must stop on this node. Each listener receives the
+   * reason.
    *
    * @param foreignOwnerListener called if another process has the array in use
    * @param lastMemberListener called if a different disk has replaced the last member that has all
@@ -160,8 +161,9 @@ public final class DiskIdentityMonitor {
   }
 
   /**
-   * Checks whether a local disk is still the member, and fails the member if the disk is different.
-   * A disk that cannot be read passes the check, because the array handles read errors separately.
+   * Checks whether a local disk is still the expected one, and fails the member if a different disk
+   * has taken its place. A disk that cannot be read passes the check, because the array handles
+   * read errors separately.
    *
    * @throws DeviceException if the device refers to a different disk
    */

@@ -17,8 +17,7 @@ public final class MemberIdentityCheck {
   private MemberIdentityCheck() {}
 
   /**
-   * Returns whether both superblocks belong to the same disk, even if they were written at
-   * different times.
+   * Returns whether both superblocks belong to the same disk, regardless of when each was written.
    */
   static boolean isSameDisk(Superblock one, Superblock other) {
     return one.setUuid().equals(other.setUuid()) && one.deviceUuid().equals(other.deviceUuid());
@@ -27,8 +26,8 @@ public final class MemberIdentityCheck {
   /**
    * Reads the disk of a member that is to be re-added.
    *
-   * @throws ArrayException if the device holds anything else, which is left unchanged, or if the
-   *     disk cannot be a member in its current state
+   * @throws ArrayException if the device holds anything other than that member, or if the disk
+   *     cannot be a member in its current state. The device is left unchanged
    */
   public static CandidateDisk read(Member member, MemberSet set) throws IOException {
     BlockDevice device = member.device();

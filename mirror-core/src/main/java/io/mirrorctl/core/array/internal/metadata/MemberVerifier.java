@@ -25,8 +25,8 @@ import java.util.Optional;
 import java.util.UUID;
 
 /**
- * A check that a disk is the member that an array expects. It reads the disk's superblock and
- * bitmap without holding a lock, and writes nothing.
+ * A check that a disk is the member that an array expects. The check reads the disk's superblock
+ * and bitmap without holding a lock, and writes nothing.
  *
  * <p>A member in use must have the latest event count and the latest {@link
  * RollbackDetectionCounter} of each slot. Older values reveal a disk that was restored from a
@@ -44,8 +44,8 @@ public final class MemberVerifier {
    * Creates the check.
    *
    * @param bitmap the bitmap of this node's slot
-   * @param isShared whether other nodes may write too
-   * @param isExclusive whether no other node may write
+   * @param isShared whether other nodes can also write to the array
+   * @param isExclusive whether this node is the only one that can write to the array
    */
   public MemberVerifier(
       MemberSetManager members,
@@ -76,8 +76,8 @@ public final class MemberVerifier {
   }
 
   /**
-   * Returns how a disk differs from the expected member, or an empty result if the disk is the
-   * member.
+   * Returns a description of how a disk differs from the expected member, or an empty result if the
+   * disk is that member.
    *
    * @param checkAllSlots whether to also check the traces in other nodes' bitmap slots, if the
    *     array is clustered

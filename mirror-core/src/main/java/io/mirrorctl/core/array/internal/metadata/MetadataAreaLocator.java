@@ -26,7 +26,10 @@ public final class MetadataAreaLocator {
     return BitmapSlotStorage.area(superblock, bitmap.geometry(), bitmap.header().slots());
   }
 
-  /** Returns the location of a member's ownership record, or empty if it has no room for one. */
+  /**
+   * Returns the location of a member's ownership record, or empty if the member has no room for a
+   * record.
+   */
   public Optional<OwnershipClaimArea> claimArea(Member member) {
     Superblock superblock = member.superblock();
     return OwnershipClaimArea.supportsDevice(member.device())

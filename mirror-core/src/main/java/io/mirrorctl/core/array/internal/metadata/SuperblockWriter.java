@@ -65,8 +65,8 @@ public final class SuperblockWriter {
   private volatile boolean checksumsPending;
 
   /**
-   * The number of sectors known to be in sync: MAX_SECTOR when the array is clean, 0 while it may
-   * be written.
+   * The number of sectors known to be in sync. The value is {@code MAX_SECTOR} when the array is
+   * clean, and 0 while the array can receive writes.
    */
   private volatile long resyncOffset;
 
@@ -118,8 +118,8 @@ public final class SuperblockWriter {
   }
 
   /**
-   * Sets whether checksums are pending: they are enabled, but may not be kept up to date at the
-   * moment. While checksums are pending, the superblocks keep the {@link
+   * Sets whether checksums are pending. Pending checksums are enabled, but the array might not be
+   * updating them at the moment. While checksums are pending, the superblocks keep the {@link
    * SuperblockExtension#expectsChecksums} flag even if there is no checksum area. Without the flag,
    * a crash could silently disable checksums.
    */
@@ -136,8 +136,8 @@ public final class SuperblockWriter {
    *
    * <p>The mdadm tool refuses to assemble disks whose creation times differ. The superblock of a
    * missing or faulty member cannot be updated, so the microseconds are kept as long as the array
-   * has such a member. However, if the time has already been truncated on one member, it is
-   * truncated on all the others too.
+   * has such a member. However, if the microseconds have already been removed on one member, they
+   * are removed on all the others too.
    */
   private static long ctime(Superblock own, MemberSet set) {
     long seconds = own.ctimeSeconds();
@@ -156,9 +156,9 @@ public final class SuperblockWriter {
   }
 
   /**
-   * Updates the event count of the members that are about to be rebuilt, if their count is behind.
-   * The update is needed because the next {@link #write} lists these members as active. An active
-   * member with a low event count would look stale.
+   * Updates any outdated event counts on the members that are about to be rebuilt. The update is
+   * needed because the next {@link #write} lists these members as active. An active member with a
+   * low event count would look stale.
    */
   public List<ParallelMemberIo.Failure> catchUpEventCounts(MemberSet set) {
     Superblock newest = newest(set);
@@ -247,8 +247,8 @@ public final class SuperblockWriter {
 
   /**
    * Returns the interim superblock for a member that is to be rebuilt. This superblock states that
-   * the member holds no data. It stays in place until the other members' superblocks list the
-   * member as active.
+   * the member holds no data. The interim superblock stays in place until the other members'
+   * superblocks list the member as active.
    */
   private static Superblock interimSuperblock(MirrorLeg leg, Superblock newest) {
     Superblock.Builder next =
@@ -275,10 +275,10 @@ public final class SuperblockWriter {
   }
 
   /**
-   * Returns the superblock for the first phase of removing failed members. They are flagged as
-   * leaving instead of faulty, and keep their roles until all nodes have adopted the change. If
-   * another member takes over the role of a failed member, the failed one is listed as faulty
-   * immediately.
+   * Returns the superblock for the first phase of removing failed members. The failed members are
+   * flagged as leaving instead of faulty, and keep their roles until all nodes have adopted the
+   * change. If another member takes over the role of a failed member, the failed one is listed as
+   * faulty immediately.
    */
   private static Superblock withLeavingFlags(Superblock own, Superblock next) {
     int[] roles = next.devRoles().toArray();
@@ -421,8 +421,8 @@ public final class SuperblockWriter {
   }
 
   /**
-   * Returns the dev_roles table, which is indexed by dev_number and is long enough for every member
-   * that this array has ever had.
+   * Returns the superblock's {@code dev_roles} table, which maps each device number to a role. The
+   * table is long enough for every member that this array has ever had.
    */
   private static ImmutableIntArray roles(MemberSet before, MemberSet set) {
     int length = 0;
@@ -449,10 +449,9 @@ public final class SuperblockWriter {
 
   /**
    * Ensures that the device numbers of removed spares stay marked as faulty. A removed spare's own
-   * superblock still says that the disk is a spare. If it were not marked as faulty, a removed
-   * spare would rejoin the array whenever its disk is available. An active member need not be
-   * marked as faulty when it is removed, because the superblocks already show that the array
-   * continued without it.
+   * superblock still says that the disk is a spare. Without the faulty mark, a removed spare would
+   * rejoin the array whenever its disk was available. A removed active member needs no such mark,
+   * because the superblocks already show that the array continued without that member.
    */
   private static void excludeRemovedSpares(MemberSet before, int[] roles) {
     Superblock any = before.superblock();

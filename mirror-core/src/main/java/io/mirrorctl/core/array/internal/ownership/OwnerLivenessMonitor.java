@@ -17,8 +17,8 @@ import java.util.function.LongSupplier;
  * A monitor that determines whether another owner is still renewing its ownership record (claim) or
  * has abandoned it. A claim is live if its on-disk block has changed since the monitor first read
  * it. A claim is silent if the owner has left it unchanged for more than three renewal intervals. A
- * host or disk stall that delays the polls may also delay the owner's renewals. The time between
- * two polls therefore counts as at most one renewal interval.
+ * host or disk stall that delays the polls may also delay the owner's renewals. The monitor
+ * therefore counts at most one renewal interval between two polls, however much time has passed.
  *
  * <p>Threading: thread-safe.
  */
@@ -27,10 +27,7 @@ final class OwnerLivenessMonitor {
 
   static final Duration POLL_INTERVAL = Duration.ofMillis(250);
 
-  /**
-   * The interval at which an owner is assumed to renew its ownership record, if that record cannot
-   * be decoded.
-   */
+  /** The renewal interval to assume for an ownership record that cannot be decoded. */
   private static final int DEFAULT_INTERVAL_MILLIS = 10_000;
 
   private final UUID array;
@@ -50,13 +47,13 @@ final class OwnerLivenessMonitor {
   private record Observation(
       OwnershipClaimReadResult read, long polledAtMillis, long silentMillis) {}
 
-  /** What the polls so far show about the owner named in a slot's ownership record. */
+  /** The state of the owner that a slot's ownership record names, according to the polls so far. */
   enum ClaimState {
-    /** No node that uses another ZooKeeper ensemble holds the ownership record. */
+    /** The ownership record is not held by any node that uses another ZooKeeper ensemble. */
     NONE,
     /**
-     * The ownership record (claim) belongs to a node that uses another ZooKeeper ensemble, and it
-     * is not known whether that node is alive.
+     * The ownership record (claim) belongs to a node that uses another ZooKeeper ensemble. It is
+     * not known whether that node is alive.
      */
     UNKNOWN,
     /**
@@ -65,8 +62,8 @@ final class OwnerLivenessMonitor {
      */
     LIVE,
     /**
-     * The ownership record names an owner from another ZooKeeper ensemble, and has gone unrenewed
-     * for so long that this owner must be dead.
+     * The ownership record names an owner from another ZooKeeper ensemble. The record has not been
+     * renewed for so long that its owner must be dead.
      */
     SILENT
   }
@@ -153,7 +150,7 @@ final class OwnerLivenessMonitor {
         || block.isHeld();
   }
 
-  /** Returns how long a live owner may go without renewing its claim, in milliseconds. */
+  /** Returns the maximum time, in milliseconds, between two renewals of a live owner's claim. */
   static long silenceTimeoutMillis(OwnershipClaimReadResult read) {
     return 3L * intervalMillis(read) + MARGIN_MILLIS;
   }

@@ -35,7 +35,7 @@ import org.jspecify.annotations.Nullable;
 
 /**
  * The manager of the ownership records (claims) on the members. The claims show which nodes use the
- * array. Their purpose is to warn nodes outside the cluster that the array is in use
+ * array. The purpose of a claim is to warn nodes outside the cluster that the array is in use
  * (docs/reference/formats.md, decision 8). A node is outside the cluster if it uses another
  * ZooKeeper ensemble or opens the array for exclusive use.
  *
@@ -63,8 +63,8 @@ public final class OwnershipClaimManager {
   private static final int FAST_RENEWAL_INTERVAL_MILLIS = 200;
 
   /**
-   * How long to wait for in-flight renewals when releasing ownership. The value equals the timeout
-   * for a member disk.
+   * The maximum time to wait for in-flight renewals when releasing ownership. The value equals the
+   * timeout for a member disk.
    */
   private static final Duration RELEASE_TIMEOUT = Duration.ofSeconds(30);
 
@@ -87,7 +87,7 @@ public final class OwnershipClaimManager {
 
   private final Set<Member> failingMembers = ConcurrentHashMap.newKeySet();
 
-  /** The claim renewals that are in flight. Guarded by this. */
+  /** The claim renewals that are in flight. Guarded by this object's monitor. */
   private final List<CompletableFuture<Void>> renewalsInFlight = new ArrayList<>();
 
   private final Set<Member> renewingMembers = ConcurrentHashMap.newKeySet();
@@ -122,7 +122,7 @@ public final class OwnershipClaimManager {
    * Creates the manager for an array's ownership records.
    *
    * @param claimant notified once, with the reason, when another owner is also using the array;
-   *     nothing may be written after the notification
+   *     this node must not write anything after the notification
    */
   public OwnershipClaimManager(
       UUID uuid,
@@ -144,8 +144,8 @@ public final class OwnershipClaimManager {
   }
 
   /**
-   * Returns whether another owner has taken the array, in which case its members must not be
-   * modified.
+   * Returns whether another owner has taken the array, in which case this node must not modify the
+   * members.
    */
   public boolean isOwnershipLost() {
     return ownershipLost;
@@ -159,8 +159,8 @@ public final class OwnershipClaimManager {
    *     true, any other claims of the ensemble were left by dead nodes
    * @param force whether to take the array from an inactive owner
    * @return notices for the operator
-   * @throws ArrayException if this node may not take the array; nothing has been changed in that
-   *     case
+   * @throws ArrayException if this node is not allowed to take the array; nothing has been changed
+   *     in that case
    */
   public List<String> acquire(boolean alone, boolean force) throws IOException {
     List<ClaimLocation> locations = locations();
@@ -211,7 +211,8 @@ public final class OwnershipClaimManager {
 
   /**
    * Returns the ownership records that were written by clusters on other ZooKeeper ensembles. This
-   * method first waits until it is certain that none of these records is still being renewed.
+   * method first waits until it is certain that none of these records is still being renewed. It
+   * throws an exception if one of them is renewed.
    */
   private List<ForeignClaim> findForeignClaims(List<ClaimLocation> locations) throws IOException {
     while (true) {
@@ -306,7 +307,7 @@ public final class OwnershipClaimManager {
     return Optional.empty();
   }
 
-  /** Starts renewing this node's claim periodically and checking for other owners. */
+  /** Starts a periodic task that renews this node's claim and checks for other owners. */
   public void startRenewing() {
     renewalTask =
         env.repeat(

@@ -19,9 +19,9 @@ import java.util.UUID;
 
 /**
  * A check that a node uses the same disks as the other nodes of its cluster. A cloned disk has the
- * same superblock as the original, so two nodes could otherwise write to different disks without
- * noticing. The other nodes continually renew their ownership records (claims) on the real disks. A
- * disk on which those ownership records never change must therefore be a clone.
+ * same superblock as the original, so without this check two nodes could write to different disks
+ * and not notice. The other nodes continually renew their ownership records (claims) on the shared
+ * disks. A disk on which those ownership records never change must therefore be a clone.
  */
 public final class SharedDiskVerifier {
   /** The time within which a node must renew its claim, provided that the node can write. */
@@ -48,7 +48,7 @@ public final class SharedDiskVerifier {
   /**
    * Another node's ownership record that has stayed the same over successive polls.
    *
-   * @param since the time at which it was first seen
+   * @param since the time at which the record was first seen
    */
   private record Observation(OwnershipClaimReadResult read, long since, int polls) {
     Observation polledAgain() {
@@ -58,8 +58,8 @@ public final class SharedDiskVerifier {
 
   /**
    * The result of checking whether another node uses the same disk, based on that node's ownership
-   * record on the disk. If the records of several nodes give different results, the result that is
-   * declared first in this enum wins.
+   * record on the disk. If the records of several nodes give different results, the constant that
+   * is declared earliest in this enum takes precedence.
    */
   private enum Verdict {
     /**
@@ -73,8 +73,8 @@ public final class SharedDiskVerifier {
      */
     OTHER_DISK,
     /**
-     * There is no evidence either way: the claim cannot be read, or its node is no longer in the
-     * cluster.
+     * There is no evidence of whether the disk is shared. Either the claim cannot be read, or the
+     * node that wrote it is no longer in the cluster.
      */
     NO_EVIDENCE
   }

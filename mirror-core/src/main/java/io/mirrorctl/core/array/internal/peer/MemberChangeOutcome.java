@@ -27,7 +27,8 @@ import org.jspecify.annotations.Nullable;
  * superblocks. The outcome determines the member set that all nodes use after the change. Reading
  * the outcome changes nothing.
  *
- * <p>The rules follow the kernel's check_sb_changes: the roles in the freshest superblock apply.
+ * <p>The roles in the freshest superblock apply, as they do in the Linux md function {@code
+ * check_sb_changes}.
  */
 final class MemberChangeOutcome {
   /**
@@ -116,7 +117,10 @@ final class MemberChangeOutcome {
     return newest.roleOf(leg.member().devNumber()) < newest.raidDisks();
   }
 
-  /** Reads a member that other nodes still rely on, even though this node has stopped using it. */
+  /**
+   * Reinstates a member that this node has stopped using, and reads its metadata. Other nodes still
+   * rely on the member.
+   */
   private static Optional<ParallelMemberIo.Failure> reinstateAndRead(
       MirrorLeg leg, Map<Member, DiskMetadata> found, List<String> readErrors) {
     Optional<ParallelMemberIo.Failure> failure =
@@ -184,7 +188,7 @@ final class MemberChangeOutcome {
     return freshest.keepsChecksums();
   }
 
-  /** Returns resync_offset of the freshest superblock, in sectors. */
+  /** Returns the {@code resync_offset} field of the freshest superblock, in sectors. */
   long resyncOffset() {
     return freshest.resyncOffset();
   }
@@ -195,11 +199,11 @@ final class MemberChangeOutcome {
   }
 
   /**
-   * Returns the member set that all nodes adopt after an interrupted change, when no node knows how
-   * far the change got. If a member was being re-added but its superblock was not updated, the
-   * member stays faulty. An unreadable member becomes faulty. Such a member may have newer metadata
-   * than all the others. The new event count is therefore set above any count that this member
-   * could hold.
+   * Returns the member set that all nodes adopt after an interrupted change whose progress no node
+   * knows. If a member was being re-added but its superblock was not updated, the member stays
+   * faulty. An unreadable member becomes faulty. Such a member may have newer metadata than all the
+   * others. The new event count is therefore set above any count that an unreadable member could
+   * hold.
    */
   MemberSet memberSetAfterInterruption() throws ArrayException {
     if (events() < before.events()) {

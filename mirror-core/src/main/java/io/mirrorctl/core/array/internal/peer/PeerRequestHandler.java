@@ -155,8 +155,8 @@ public final class PeerRequestHandler implements ArrayControl {
 
   /**
    * Sets the sector from which the member's rebuild resumes. A node that re-adds a disk is expected
-   * to reset the disk's rebuild checkpoint if it is no longer valid, but some earlier releases do
-   * not. This method therefore trusts the checkpoint only if every node is known to reset invalid
+   * to reset an invalid rebuild checkpoint on that disk, but some earlier releases do not. This
+   * method therefore trusts the checkpoint only if every node is known to reset invalid
    * checkpoints.
    */
   private void setResumeOffset(Member member, Superblock own) {
@@ -422,8 +422,8 @@ public final class PeerRequestHandler implements ArrayControl {
   }
 
   /**
-   * Writes this node's bitmap slot to a member again. The member may have missed bitmap updates
-   * while it was not receiving writes.
+   * Writes this node's bitmap slot to a member again, because the member may have missed bitmap
+   * updates while it was not receiving writes.
    */
   private void rewriteSlot(MirrorLeg leg) throws IOException {
     Optional<ParallelMemberIo.Failure> failure =

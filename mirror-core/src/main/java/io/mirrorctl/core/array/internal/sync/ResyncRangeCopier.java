@@ -56,8 +56,8 @@ import org.jspecify.annotations.Nullable;
  */
 public final class ResyncRangeCopier {
   /**
-   * The number of times that a source may fail checksum verification before its data is copied
-   * without verification.
+   * The maximum number of attempts to reconcile and copy data that fails checksum verification.
+   * After these attempts, the source's data is copied without verification.
    */
   private static final int MAX_ATTEMPTS = 3;
 
@@ -105,7 +105,7 @@ public final class ResyncRangeCopier {
     DONE,
     /** The set of members has changed, and the caller must retry. */
     MEMBERS_CHANGED,
-    /** The range cannot be read as a whole, and must be copied piece by piece. */
+    /** The range cannot be read as a whole, and must be copied in smaller ranges. */
     UNREADABLE,
     /** The source's data does not match the expected checksums, so nothing was copied. */
     NEEDS_RECONCILING
@@ -115,10 +115,10 @@ public final class ResyncRangeCopier {
    * Copies a range from the source member to the target members. The range must not cross a {@code
    * ReadBalancingStrategy.UNIT_BYTES} boundary.
    *
-   * @param shouldContinue returns whether to continue. The condition is checked between pieces,
-   *     because each piece may take a long time
-   * @return true if every wanted target now holds the data; false if the set of members has changed
-   *     and the caller must retry
+   * @param shouldContinue returns whether to continue. The condition is checked between segments of
+   *     the range, because copying a segment can take a long time
+   * @return true if every selected target now holds the data; false if the set of members has
+   *     changed and the caller must retry
    */
   boolean copy(SectorRange range, Predicate<MirrorLeg> isTarget, BooleanSupplier shouldContinue)
       throws IOException {
@@ -172,9 +172,10 @@ public final class ResyncRangeCopier {
   }
 
   /**
-   * Records the lost sectors in the bad-block logs of the target members, and returns whether all
-   * targets have logged the sectors. On a clustered array, all nodes must take part in a change to
-   * a bad-block log. A member whose log has no room for the sectors is marked as faulty.
+   * Records the sectors that no member could read in the bad-block logs of the target members, and
+   * returns whether all targets have logged the sectors. On a clustered array, all nodes must take
+   * part in a change to a bad-block log. A member whose log has no room for the sectors is marked
+   * as faulty.
    */
   private boolean logBadBlocks(BadBlockLog lost, List<MirrorLeg> targets) throws IOException {
     List<Member> unlogged =
@@ -222,7 +223,7 @@ public final class ResyncRangeCopier {
 
   /**
    * Returns whether the members must be compared with each other. Checksums alone are not always
-   * enough, because the source's data can be wrong even if it matches them.
+   * enough, because the source's data can be wrong even if it matches its checksums.
    */
   private boolean needsComparison(SectorRange range, BlockChecksums expected, boolean isResync)
       throws IOException {
@@ -244,7 +245,7 @@ public final class ResyncRangeCopier {
   }
 
   /**
-   * Resolves differences between the in-sync members in the given range, which lies outside the
+   * Resolves differences between the in-sync members in the given range. The range lies outside the
    * chunk that is being copied.
    */
   void reconcile(ChecksumSubsystem subsystem, SectorRange range) throws IOException {
@@ -351,9 +352,9 @@ public final class ResyncRangeCopier {
   }
 
   /**
-   * Copies a range for which no single member has all the data. Each piece of the range is read
-   * from the member that normally serves that piece. Nothing is written if the set of members
-   * changes during the copy, because a different member may then serve the reads.
+   * Copies a range for which no single member has all the data. Each segment of the range is read
+   * from the member that normally serves reads of that segment. Nothing is written if the set of
+   * members changes during the copy, because a different member may then serve the reads.
    *
    * @param unreadable the source's read error; empty if no member holds the whole range
    */
@@ -487,11 +488,12 @@ public final class ResyncRangeCopier {
 
   /**
    * The ranges in which this node's late writes may have overwritten newer data, grouped by member.
-   * A late write is a write that completed after the node's lease had expired. The first time that
-   * such a range is copied, the source is an unaffected member if possible. Later copies of the
-   * range use the member that serves reads, just as all other nodes do (invariant I10).
+   * A late write is a write that completed after the node's lease had expired. If possible, the
+   * first copy of such a range reads from a member that had no late write in that range. Later
+   * copies of the range use the member that serves reads, just as all other nodes do (invariant
+   * I10).
    *
-   * <p>Threading: the same as for {@link ResyncRangeCopier}.
+   * <p>Threading: the rules of {@link ResyncRangeCopier} apply.
    */
   private static final class LateWriteRanges {
     private final Map<UUID, BadBlockLog> byMember = new HashMap<>();

@@ -26,7 +26,8 @@ import java.util.Optional;
 import java.util.OptionalLong;
 
 /**
- * One pass over an array from start to end, which copies the ranges that need a resync or rebuild.
+ * One pass over an array from start to end. The pass copies the ranges that need a resync or
+ * rebuild.
  *
  * <p>Threading: one thread.
  */
@@ -65,15 +66,16 @@ public final class SyncCopyPass {
   private long reconciledUpTo;
 
   /**
-   * The next page of checksums to copy to the members that are being rebuilt, or -1 if they have
-   * all pages.
+   * The next page of checksums to copy to the members that are being rebuilt, or -1 if all pages
+   * have been copied.
    */
   private int nextChecksumPage;
 
   /**
    * Creates a pass.
    *
-   * @param initialLosses the count of member losses, read before the set of members
+   * @param initialLosses the number of times that a member has lost or missed writes, read before
+   *     the set of members
    * @param initialDeaths the count of node deaths, read before the set of members
    */
   public SyncCopyPass(
@@ -116,8 +118,8 @@ public final class SyncCopyPass {
   }
 
   /**
-   * Returns the number of sectors that remain to be copied from this position, as far as is
-   * currently known.
+   * Returns the number of sectors that are currently known to need copying, from the given position
+   * onward.
    */
   public long remainingSectors(long from) {
     long chunkSectors = geometry.chunkSectors();
@@ -127,9 +129,9 @@ public final class SyncCopyPass {
 
   /**
    * Returns the next range at or after {@code from} that has to be copied. The range lies within
-   * one chunk and within one read unit (a region that is read from a single member). It is widened
-   * to whole sectors of the members. This method also records in the bitmap that the chunks before
-   * the range are finished.
+   * one chunk and within one read unit (a region that is read from a single member). The range is
+   * widened to whole sectors of the members. This method also records in the bitmap that the chunks
+   * before the range are finished.
    */
   public Optional<SectorRange> next(long from) {
     long at = from;
@@ -177,7 +179,8 @@ public final class SyncCopyPass {
   /**
    * Returns the next contiguous run of sectors that is known to need copying, searching forward
    * from {@code from}. The run ends when it is {@code sectors} long or reaches a sector that needs
-   * no copying. Its end is rounded up to the end of a range that {@link #next} would return.
+   * no copying. The end of the run is rounded up to the end of a range that {@link #next} would
+   * return.
    */
   public Optional<SectorRange> lookAhead(long from, long sectors) {
     long start = lookAheadStart(from);
@@ -256,10 +259,10 @@ public final class SyncCopyPass {
 
   /**
    * Resolves mismatches in the neighboring sectors that share a checksum page with the current
-   * chunk. Checksums are discarded a whole page at a time, so this is the last chance to use them
-   * for these neighboring sectors. A shared array skips this step, because those sectors lie
-   * outside the resync window and other nodes may be writing to them. On a shared array, mismatches
-   * in the neighboring sectors are reported later instead of being reconciled.
+   * chunk. Checksums are discarded a whole page at a time, so the checksums of the neighboring
+   * sectors cannot be used after this step. A shared array skips this step, because those sectors
+   * lie outside the resync window and other nodes may be writing to them. Such an array reports the
+   * mismatches later instead of reconciling them.
    */
   private void reconcileRestOfPages() throws IOException {
     ChecksumSubsystem subsystem = checksums.subsystem().orElse(null);
@@ -281,8 +284,8 @@ public final class SyncCopyPass {
   }
 
   /**
-   * Returns whether the pass may continue: it is not paused, no member change is pending, and the
-   * members are the same as when it began.
+   * Returns whether the pass can continue. The result is false if the pass is paused, a membership
+   * change is pending, or the members have changed since the pass began.
    */
   public boolean isCurrent() {
     return !syncCoordinator.isSuspended()
@@ -292,7 +295,8 @@ public final class SyncCopyPass {
 
   /**
    * Returns whether the members and their states are unchanged since the resync pass began. The
-   * result is also false if a member has lost writes, even though its state looks the same.
+   * result is also false if a member has lost writes, even though that member's state appears
+   * unchanged.
    */
   private boolean hasSameLegs(MemberSet current) {
     if (current.legs().size() != initialSet.legs().size()
@@ -454,8 +458,8 @@ public final class SyncCopyPass {
 
   /**
    * Returns whether a replacement disk has finished rebuilding and takes over the given member's
-   * role. The old member need not be in sync, because it may have lost writes in the meantime and
-   * be under rebuild itself.
+   * role. The old member need not be in sync. It may have lost writes in the meantime, in which
+   * case it is being rebuilt too.
    */
   private static boolean isReplaced(MirrorLeg leg, MemberSet current, List<Member> rebuilt) {
     return leg.receivesWrites()
