@@ -21,25 +21,26 @@ import java.util.function.LongPredicate;
 
 /**
  * The gate that admits SCSI commands to a logical unit that several heads serve concurrently. A
- * gate is a cluster lock that a head must hold to admit commands. It ensures that this head's copy
- * of the LUN record is current whenever commands are admitted; see docs/protocols/heads.md.
+ * gate is a cluster lock that a head must hold to admit commands. The gate ensures that this head's
+ * copy of the LUN record is current whenever commands are admitted; see docs/protocols/heads.md.
  *
  * <p>If a head disappears, the LUN record cannot change until that head is confirmed dead and
- * another node has taken over its bitmap slot. Otherwise, a write from the dead head could take
- * effect after the LUN record has changed. Commands keep running while a change to the LUN record
- * is waiting. After the takeover, the resources of the dead head's sessions are released.
+ * another node has taken over its bitmap slot. This rule prevents a write from the dead head from
+ * taking effect after the LUN record has changed. Commands keep running while a change to the LUN
+ * record waits for the takeover. After the takeover, the resources of the dead head's sessions are
+ * released.
  *
- * <p>The head admits commands only if the node's lease is valid. A command may still complete after
- * the lease has expired. The head therefore checks {@link IscsiHeadGroupMembership#hasLease}
- * immediately before it responds to an initiator.
+ * <p>The head admits commands only if the node's lease is valid. However, an admitted command might
+ * complete after the lease has expired. The head therefore checks {@link
+ * IscsiHeadGroupMembership#hasLease} immediately before it responds to an initiator.
  */
 public final class ClusterLunAdmissionGate implements LunAdmissionGate {
   private static final System.Logger LOG =
       System.getLogger(ClusterLunAdmissionGate.class.getName());
 
   /**
-   * How long each startup attempt waits for the LUN's cluster lock. Between attempts, the head
-   * checks whether it still needs the lock.
+   * The maximum time that each startup attempt waits for the LUN's cluster lock. Between attempts,
+   * the head checks whether it still needs the lock.
    */
   private static final long ATTEMPT_TIMEOUT_NANOS = TimeUnit.SECONDS.toNanos(1);
 
@@ -81,7 +82,7 @@ public final class ClusterLunAdmissionGate implements LunAdmissionGate {
   /**
    * Adds this node to the heads that serve an array as a LUN.
    *
-   * <p>Another head may hold the LUN's cluster lock for a long time. For example, if a head dies
+   * <p>Another head might hold the LUN's cluster lock for a long time. For example, if a head dies
    * while changing the LUN record, its lock is not released until the death is confirmed. This
    * method returns even if the lock is unavailable or the LUN record {@linkplain
    * LunRecordAccessor#isLost is lost}. The logical unit starts admitting commands as soon as it
@@ -214,8 +215,8 @@ public final class ClusterLunAdmissionGate implements LunAdmissionGate {
   }
 
   /**
-   * Writes the initial LUN record if this head is the first to serve the LUN. Returns an empty
-   * result if another head uses the LUN.
+   * If no other head is serving the LUN, updates the stored LUN record for a restart and returns
+   * the new record. Returns empty if another head is serving the LUN or if the deadline passes.
    */
   private Optional<LunRecord> startAsFirstHead(long deadline) throws IOException {
     if (!lock.acquireTurn(deadline)) {
@@ -316,7 +317,10 @@ public final class ClusterLunAdmissionGate implements LunAdmissionGate {
 
   // Changes made by other heads
 
-  /** Handles another head's request to change the record. Called on the event loop. */
+  /**
+   * Schedules a task that yields the gate to another head, which wants to change the LUN record.
+   * Called on the event loop.
+   */
   private void scheduleYield() {
     if (!yieldRequested.getAndSet(true)) {
       env.ioWhenPossible(this::yieldGate);

@@ -70,8 +70,8 @@ final class ClusterLunRecordStore implements LunRecordStore {
   }
 
   /**
-   * Loads a record that must exist. If it is missing, this method waits briefly, because another
-   * head may be about to restore it from its own copy.
+   * Loads a LUN record that must exist. If the record is missing, this method waits briefly,
+   * because another head might be about to restore the record from a copy.
    *
    * @throws RecordLostException if no head restores the record
    */
@@ -96,8 +96,8 @@ final class ClusterLunRecordStore implements LunRecordStore {
   /**
    * Replaces the record that all heads use. The change is durable when this method returns.
    *
-   * @param old the previous record; the heads keep using it if the cluster has lost the stored
-   *     record
+   * @param old the previous record; the heads keep using this record if the cluster has lost the
+   *     stored record
    */
   @Override
   public void replace(LunRecord old, LunRecord next) throws IOException {

@@ -33,9 +33,9 @@ import org.jspecify.annotations.Nullable;
  * <p>This head starts a command that modifies data only if the initiator is certain to be still
  * waiting for the result. With each command, the other head reports how long the initiator is
  * certain to wait (the validity period). Each command also carries a deadline for starting it. This
- * head sends pings to the other head, and each forwarded command identifies the latest ping that
- * has arrived there. The validity period and the start deadline are both measured from the moment
- * this head sent that ping.
+ * head sends pings, and each forwarded command identifies the latest ping that the other head has
+ * received. The validity period and the start deadline are both measured from the moment this head
+ * sent that ping.
  *
  * <p>Threading: {@link #onMessage} is called by the reader thread. Commands that arrive together
  * start together. If a command has to block, it gets its own thread.
@@ -183,8 +183,8 @@ final class ForwardedCommandExecutor {
     private volatile boolean begun;
 
     /**
-     * This head's decision on whether to serve the command. It is set only if the other head
-     * forwarded the command because it expects this head to own the affected blocks.
+     * This head's decision on whether to serve the command. The field is set only for commands that
+     * were forwarded to this head as the expected owner of the affected blocks.
      */
     private volatile @Nullable Visit visit;
 
@@ -382,7 +382,10 @@ final class ForwardedCommandExecutor {
       }
     }
 
-    /** Runs a step. If the step fails, the other head is notified that the command has ended. */
+    /**
+     * Runs one step of the command. If the step throws, this method reports an internal failure of
+     * the command to the other head.
+     */
     private void run(Runnable step) {
       try {
         step.run();

@@ -41,12 +41,12 @@ import org.jspecify.annotations.Nullable;
  *
  * <p>Each command has a validity period, during which the initiator is certain to keep waiting for
  * it. After that period, the LUN's master refuses to start the command if it would modify the LUN.
- * This limits the wait after an interlink failure: this head only has to wait for the validity
- * periods of its forwarded commands to end.
+ * After an interlink failure, this head therefore has to wait only until the validity periods of
+ * its forwarded commands have expired.
  *
  * <p>Commands are sent as soon as their batch is submitted. Holding commands back to send several
- * at once would save system calls, but would increase latency. It would also cost one thread switch
- * for every system call that it saved.
+ * at once would save system calls, but would increase latency. Each saved system call would also
+ * cost one thread switch.
  *
  * <p>Threading: safe to call from any thread.
  */
@@ -98,9 +98,9 @@ final class ForwardedCommandSender {
   private volatile boolean peerSupportsVisits = true;
 
   /**
-   * Whether the other head appeared to be stalled at the last poll. It counts as stalled if a
-   * forwarded command for one of its block ranges is overdue. While this flag is set, this head
-   * locks the ranges itself instead of forwarding such commands.
+   * Whether the other head appeared to be stalled at the last poll. The other head counts as
+   * stalled if a command that was forwarded for one of its block ranges is overdue. While this flag
+   * is set, this head locks the ranges itself instead of forwarding such commands.
    */
   private volatile boolean isPeerStalled;
 
@@ -212,8 +212,8 @@ final class ForwardedCommandSender {
   // ---- Sessions
 
   /**
-   * Returns the number of a session, announcing the session to the other head before its first
-   * command.
+   * Returns the ID of a session on the interlink. If the session has not been announced to the
+   * other head yet, this method announces it first.
    */
   private long sessionNumber(NexusSession session) throws DeviceException {
     Long number = announced.get(session);
@@ -389,8 +389,9 @@ final class ForwardedCommandSender {
     }
 
     /**
-     * Notifies the other head if the command has been aborted. Otherwise, if the command modifies
-     * the LUN, reports how much longer the initiator is certain to wait.
+     * Sends the initiator's state to the other head. For an aborted command, the message reports
+     * the abort. For any other command that modifies the LUN, the message reports how much longer
+     * the initiator is certain to wait.
      */
     void sendInitiatorState() {
       if (forwarded.isAborted()) {
@@ -435,7 +436,7 @@ final class ForwardedCommandSender {
 
     /**
      * Returns the result of the command. Returns null if the initiator must first confirm that it
-     * is still waiting for the command.
+     * is still waiting for the command, or if this head must execute the command itself.
      */
     @Nullable ScsiResult outcome() throws DeviceException {
       ForwardedCommandResult reply = result;

@@ -25,9 +25,9 @@ import java.util.concurrent.TimeUnit;
 
 /**
  * This node's membership in the cluster's group of iSCSI heads. An instance lasts for one
- * incarnation of the node, that is, until it leaves the cluster or halts. It also holds the state
- * that is shared by the {@linkplain ClusterLunAdmissionGate admission gates} of all LUNs on the
- * node.
+ * incarnation of the node, that is, until the node leaves the cluster or halts. The instance also
+ * holds the state that is shared by the {@linkplain ClusterLunAdmissionGate admission gates} of all
+ * LUNs on the node.
  *
  * <p>Threading: may be called from any thread except the node's event loop, because the methods
  * wait for that loop.
@@ -189,9 +189,10 @@ public final class IscsiHeadGroupMembership implements Closeable {
   }
 
   /**
-   * Returns how long a head waits for a LUN's cluster lock (the gate) before it continues without
-   * it, in nanoseconds. After a recent timeout, the wait is cut to a fraction of its normal length,
-   * so that a dead head does not cause a full timeout on each of its LUNs.
+   * Returns the timeout for acquiring a LUN's cluster lock (the gate), in nanoseconds. When the
+   * timeout expires, the head continues without the lock. If a wait has timed out recently, the
+   * result is a fraction of the normal value, so that a dead head does not cause a full timeout on
+   * each of its LUNs.
    */
   long gateTimeoutNanos() {
     long timedOutAt = lastTimeout;
@@ -206,8 +207,8 @@ public final class IscsiHeadGroupMembership implements Closeable {
   }
 
   /**
-   * Runs a task on the event loop whenever nodes have joined or left, until {@link #unregister} is
-   * called.
+   * Registers a task that runs on the event loop whenever nodes have joined or left. The task stays
+   * registered until {@link #unregister} is called.
    */
   void onViewChange(Runnable task) {
     viewListeners.add(task);
@@ -234,7 +235,7 @@ public final class IscsiHeadGroupMembership implements Closeable {
 
   /**
    * Unregisters the given callback for restoring a deleted LUN record. If a newer callback has been
-   * registered for the same LUN, it stays registered.
+   * registered for the same LUN, the newer callback stays registered.
    */
   public void unregister(UUID array, Restorer restorer) {
     boolean _ = restorers.remove(array, restorer);

@@ -34,9 +34,9 @@ import java.util.stream.Stream;
  * <p>Before a head requests the gate in EX mode, it acquires a second lock, called the turn lock.
  * The turn lock ensures that only one head at a time requests EX, in order of arrival. To let
  * another head change the record, a head converts its lock to NL and requests PR again in the same
- * commit. That request is granted before any further change, so the head sees every version of the
- * LUN record. With two heads, changing the LUN record takes five ZooKeeper commits: four by the
- * head that changes it and one by the other head.
+ * ZooKeeper commit. The PR request is granted before any head can make a further change, so the
+ * head sees every version of the LUN record. With two heads, changing the LUN record takes five
+ * ZooKeeper commits: four by the head that changes it and one by the other head.
  *
  * <p>Threading: may be used by one thread at a time. An {@link IOException} means that this head no
  * longer participates in the lockspace.
@@ -74,8 +74,8 @@ final class LunAdmissionLock {
 
   /**
    * Converts both of the LUN's cluster locks to null (NL) mode, so that this head blocks no other
-   * head. Call this method first, so that every later request converts a lock that this head
-   * already holds. The lock manager serves conversions before new requests.
+   * head. Call this method before any other, so that every later request converts a lock that this
+   * head already holds. The lock manager serves conversions before new requests.
    */
   void downgradeAll() throws IOException {
     var _ = runSteps(List.of(Step.to(turn, LockMode.NL), Step.to(gate, LockMode.NL)));
@@ -238,8 +238,8 @@ final class LunAdmissionLock {
   }
 
   /**
-   * Lets the next head request the lock in exclusive (EX) mode. This head must not be holding it in
-   * that mode.
+   * Lets the next head request the lock in exclusive (EX) mode. This head must not be holding the
+   * lock in EX mode.
    */
   void releaseTurn() throws IOException {
     var _ = runSteps(List.of(Step.to(turn, LockMode.NL)));
@@ -253,7 +253,7 @@ final class LunAdmissionLock {
     return Bytes.of(ByteBuffer.allocate(ValueBlock.BYTES).putLong(version).rewind());
   }
 
-  /** Returns whether the value block proves that the record has the given version. */
+  /** Returns whether the value block proves that the LUN record has the given version. */
   static boolean hasVersion(ValueBlock value, long version) {
     return value.valid() && value.content().equals(encodeVersion(version));
   }

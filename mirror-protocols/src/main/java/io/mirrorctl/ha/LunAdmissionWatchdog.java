@@ -21,8 +21,8 @@ import java.util.concurrent.TimeUnit;
  * A watchdog that ejects other heads from the cluster if they keep this head waiting too long for a
  * LUN's cluster lock (the gate). Because initiators retry their commands, the watchdog adds up the
  * waits of successive attempts to change the LUN record. The total is reset when a node joins or
- * leaves. The lock holder is then not to blame for the delay, because its I/O is suspended or may
- * be waiting for a dead node's resources.
+ * leaves, because the lock holder is then not responsible for the delay. During such a change, the
+ * lock holder's I/O is suspended or might be waiting for a dead node's resources.
  *
  * <p>Threading: only one thread may wait at a time; {@link #onViewChange} may be called from any
  * thread.
@@ -33,8 +33,8 @@ final class LunAdmissionWatchdog {
   private static final long EJECT_TIMEOUT_NANOS = TimeUnit.SECONDS.toNanos(35);
 
   /**
-   * The longest pause between two waits for the lock that still lets them count as one wait. After
-   * a longer pause, the total waiting time is reset.
+   * The idle time after which the total waiting time is reset. Two waits for the lock are added
+   * together unless the interval between them exceeds this time.
    */
   private static final long IDLE_RESET_NANOS = TimeUnit.SECONDS.toNanos(10);
 
@@ -75,8 +75,8 @@ final class LunAdmissionWatchdog {
   }
 
   /**
-   * Ejects the heads whose lock mode conflicts with the requested mode. This method ejects heads
-   * only if the cluster is stable.
+   * Ejects the heads whose lock mode conflicts with the requested mode. Ejects no head unless the
+   * cluster {@linkplain #isClusterStable is stable}.
    */
   void eject(String resource, LockMode wanted) throws IOException {
     if (resetPending || !isClusterStable()) {

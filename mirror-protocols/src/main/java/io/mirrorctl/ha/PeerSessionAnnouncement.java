@@ -14,8 +14,9 @@ import java.util.ArrayList;
 import java.util.List;
 
 /**
- * A message that announces a session of the other head. The announcement is sent as text in several
- * parts, because the target and initiator names do not fit into one interlink message.
+ * A message with which one head announces an initiator's session to the other head. The
+ * announcement is sent as text in several parts, because the target and initiator names do not fit
+ * into one interlink message.
  *
  * @param previouslyAnnounced whether the session has sent commands over an earlier connection
  */

@@ -22,8 +22,8 @@ import org.jspecify.annotations.Nullable;
 
 /**
  * The SCSI command forwarder for proxy mode. It listens on the interlink, which connects the two
- * heads (nodes). It sends this head's incoming commands to the other head, and executes the
- * commands that the other head sends.
+ * heads (nodes). The forwarder sends the commands of this head's initiators to the other head, and
+ * executes the commands that the other head sends.
  *
  * <p>Threading: safe to call from any thread. A forwarded command that has to block uses a thread
  * of {@link Env#io}.
@@ -46,7 +46,7 @@ public final class ScsiCommandForwarder
       InterlinkSession link, ForwardedCommandSender sender, ForwardedCommandExecutor executor) {}
 
   /**
-   * Creates a proxy that is not connected yet.
+   * Creates a forwarder that is not connected yet.
    *
    * @param targets looks up the targets of this head by name
    */
@@ -63,7 +63,8 @@ public final class ScsiCommandForwarder
 
   /**
    * Returns whether initiators should use the path through this head. The result remains true
-   * during a brief outage of the interlink. Meanwhile, initiators receive BUSY and retry.
+   * during a brief outage of the interlink. During such an outage, initiators receive BUSY and
+   * retry.
    */
   public boolean isReachable() {
     return isUp() || env.ticker().read() - downSince < GRACE_PERIOD_NANOS;

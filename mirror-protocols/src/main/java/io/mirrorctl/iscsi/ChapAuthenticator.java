@@ -20,7 +20,7 @@ import org.jspecify.annotations.Nullable;
 
 /**
  * The security stage of one iSCSI login. The initiator authenticates with CHAP, and the target
- * authenticates itself if the initiator requests it.
+ * authenticates itself if the initiator requests mutual authentication.
  *
  * <p>An initiator that fails to authenticate is not given the reason.
  */
@@ -225,7 +225,7 @@ final class ChapAuthenticator {
       this.name = name;
     }
 
-    /** Returns the number of this algorithm in CHAP_A. */
+    /** Returns the number that identifies this algorithm in the CHAP_A login key. */
     String number() {
       return Integer.toString(number);
     }

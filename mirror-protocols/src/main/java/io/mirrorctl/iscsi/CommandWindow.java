@@ -35,11 +35,11 @@ final class CommandWindow {
   }
 
   /**
-   * Accepts the next command, which is in flight until {@link #onCommandEnded} is called. Returns
-   * false if the command must be ignored.
+   * Accepts the next command. The command counts as in flight until {@link #onCommandEnded} is
+   * called. Returns false if the command must be ignored.
    *
-   * @throws ProtocolViolation if earlier commands are missing; the initiator will not send them any
-   *     more
+   * @throws ProtocolViolation if commands with earlier sequence numbers have not arrived; the
+   *     initiator will never send those commands
    */
   boolean accept(int cmdSn) throws ProtocolViolation {
     int next = expCmdSn;

@@ -3,8 +3,9 @@ package io.mirrorctl.iscsi;
 import io.mirrorctl.net.ProtocolViolation;
 
 /**
- * Tracks the arrival of one command's write data. The initiator may first send one unsolicited
- * Data-Out sequence, and then sends one sequence for each R2T.
+ * Tracks the arrival of one command's write data. The initiator optionally starts with one
+ * unsolicited Data-Out sequence. It then sends one sequence for each Ready To Transfer (R2T)
+ * request from the target.
  *
  * <p>Threading: used by the reader thread, except for {@link #solicit}.
  */
@@ -20,8 +21,8 @@ final class DataOutTransfer {
 
   /**
    * Whether the last PDU of the current sequence has arrived. This field is written after the other
-   * fields and read before them. That order keeps the reader thread from accepting a PDU for a
-   * sequence that is only partly initialized.
+   * fields of this class, and is read before those fields. That order keeps the reader thread from
+   * accepting a PDU for a sequence that is only partly initialized.
    */
   private volatile boolean sequenceComplete;
 
@@ -43,7 +44,10 @@ final class DataOutTransfer {
     return new DataOutTransfer();
   }
 
-  /** Starts a solicited sequence, and returns its number, which is also its tag. */
+  /**
+   * Starts a solicited sequence, and returns the number of its R2T. This number also serves as the
+   * sequence's transfer tag.
+   */
   int solicit(long from, int length) {
     tag = r2tCount++;
     nextDataSn = 0;

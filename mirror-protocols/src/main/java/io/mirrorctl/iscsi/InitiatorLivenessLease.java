@@ -9,16 +9,16 @@ import org.jspecify.annotations.Nullable;
 /**
  * A lease that shows whether the initiator still uses a connection. While the lease is valid, the
  * initiator is certain to be waiting for the commands that it sent over the connection. During a
- * brief network outage, the initiator may abandon the connection, resend a write over another one,
- * and then send newer writes. The original write may still be in a queue or buffer, and must not
- * take effect, because it could overwrite the newer data.
+ * brief network outage, the initiator might abandon the connection, resend a write over another
+ * connection, and then send newer writes. The original write might still be in a queue or buffer.
+ * That write must not take effect, because it could overwrite the newer data.
  *
  * <p>The initiator renews the lease by answering a ping or a request for data. Each renewal lasts
  * for {@link #DURATION}, counted from the moment when the target sent the ping or request. The
  * target sends a ping every second as long as commands arrive, and whenever an operation is waiting
- * for the lease. An idle connection is not pinged. The target defers a ping if data is in flight.
- * Versions of libiscsi before 1.20 drop the connection if a ping arrives in the middle of a data
- * transfer.
+ * for the lease. An idle connection is not pinged. The target defers a ping if data is in flight,
+ * because versions of libiscsi before 1.20 drop the connection if a ping arrives in the middle of a
+ * data transfer.
  *
  * <p>Threading: safe to call from any thread; {@link #isValid} takes no lock.
  */
@@ -26,8 +26,8 @@ final class InitiatorLivenessLease {
   static final Duration DURATION = Duration.ofSeconds(4);
 
   /**
-   * How long an operation waits for a silent initiator to show that it is still connected. After
-   * this time, the connection is considered unusable.
+   * The maximum time that an operation waits for a silent initiator to show that it is still
+   * connected. After this time, the connection is considered unusable.
    */
   static final Duration RESPONSE_TIMEOUT = Duration.ofSeconds(10);
 
@@ -37,7 +37,7 @@ final class InitiatorLivenessLease {
 
   /**
    * The start of the current lease period. When a message is known to have reached the initiator,
-   * this field advances to the time at which it was sent.
+   * this field advances to the time at which that message was sent.
    */
   private volatile DualClockTimestamp renewedAt;
 
@@ -75,7 +75,10 @@ final class InitiatorLivenessLease {
     this.pingSentAt = renewedAt;
   }
 
-  /** Returns whether a write may reach the device at this moment. */
+  /**
+   * Returns whether the lease is valid, which means that a write is currently allowed to reach the
+   * device.
+   */
   boolean isValid() {
     return remainingNanos() > 0;
   }
@@ -145,8 +148,8 @@ final class InitiatorLivenessLease {
   }
 
   /**
-   * Returns the current time. The caller takes this time just before it sends a request, and later
-   * passes it to {@link #renewFrom}.
+   * Returns the current time. The caller obtains this timestamp just before sending a request, and
+   * later passes the timestamp to {@link #renewFrom}.
    */
   DualClockTimestamp now() {
     return DualClockTimestamp.now(env.ticker(), env.wallClock());

@@ -18,8 +18,8 @@ import org.jspecify.annotations.Nullable;
 
 /**
  * A reader that takes an initiator's requests from the stream and returns them when they are ready
- * to execute. It holds back a command until all its data has arrived, and returns a write only if
- * the {@link InitiatorLivenessLease} is valid.
+ * to execute. The reader holds back a command until all of the command's data has arrived. It
+ * returns a write only if the {@link InitiatorLivenessLease} is valid.
  *
  * <p>Threading: used by one thread at a time. The reader blocks only to wait for the initiator,
  * never to wait for memory.
@@ -104,8 +104,8 @@ final class InitiatorRequestReader {
   }
 
   /**
-   * Reads the rest of the PDU whose header has been read. Returns null if there is nothing to
-   * execute.
+   * Reads the rest of the current PDU, after its header has been read. Returns null if there is
+   * nothing to execute.
    */
   private @Nullable IscsiMessage readPdu() throws IOException {
     int opcode = pdu.opcode();
@@ -208,8 +208,8 @@ final class InitiatorRequestReader {
   }
 
   /**
-   * Starts a task management function. If the function affects a command that is still waiting for
-   * its data, that command has not started executing and is discarded immediately.
+   * Starts a task management function. Any affected command that is still waiting for its data is
+   * discarded immediately, because it has not started executing.
    */
   private IscsiMessage startTaskManagement(TaskManagementRequest management) throws IOException {
     boolean _ = pdu.skipData();
@@ -324,7 +324,7 @@ final class InitiatorRequestReader {
 
   /**
    * Decides the next step for a task when none of its data is in transit. If the task needs more
-   * data, this method requests it from the initiator.
+   * data, this method requests the data from the initiator.
    */
   private @Nullable IscsiTask proceed(IscsiTask task) {
     boolean hasAllData = task.hasEnded() || task.received() == task.neededBytes();

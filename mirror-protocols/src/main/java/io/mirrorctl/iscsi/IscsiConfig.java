@@ -17,9 +17,10 @@ import java.util.List;
  * @param maxLogins the maximum number of unfinished logins. One address may use three quarters of
  *     this limit. The same number also limits discovery sessions, which count against no other
  *     limit
- * @param maxInFlightBytes the maximum amount of data that all sessions hold in memory. Commands
- *     with at most 16 KiB of data are not counted. Beyond this limit, commands wait for memory. One
- *     session may use at most half of this limit, unless a single command needs more.
+ * @param maxInFlightBytes the maximum amount of data that all sessions hold in memory. Once this
+ *     limit is reached, commands wait for memory. Commands with at most 16 KiB of data do not count
+ *     against the limit. One session may use at most half of this limit, unless a single command
+ *     needs more.
  * @param loginTimeout the maximum time from connecting to the end of the login
  * @param stallTimeout how long an initiator may pause in the middle of a PDU, fail to read a PDU,
  *     or withhold the data of a write; also the maximum duration of a discovery session
@@ -52,11 +53,14 @@ public record IscsiConfig(
 
   /**
    * The default limit on data in memory. This amount is enough to keep disks and networks busy. The
-   * array needs the same amount again to execute the requests on its disks.
+   * array needs an equal amount of additional memory to execute the requests on its disks.
    */
   private static final long DEFAULT_IN_FLIGHT_BYTES = 32L << 20;
 
-  /** Returns the default session limit for the heap size. Each idle session uses about 100 KiB. */
+  /**
+   * Returns the default session limit, which is derived from the maximum heap size. Each idle
+   * session uses about 100 KiB.
+   */
   private static int defaultMaxSessions() {
     return Math.clamp(Runtime.getRuntime().maxMemory() >> 20, 64, 4096);
   }

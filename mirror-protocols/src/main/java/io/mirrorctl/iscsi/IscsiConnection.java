@@ -159,8 +159,9 @@ final class IscsiConnection
   }
 
   /**
-   * Returns the reason for terminating an older session of the same initiator port. If the
-   * addresses differ, the text warns that two hosts may share an initiator name.
+   * Returns the reason for terminating an older session of the same initiator port. If the two
+   * connections come from different addresses, the text warns that two hosts might be using the
+   * same initiator name.
    */
   String replacementReason(IscsiConnection previous) {
     return remoteAddress.equals(previous.remoteAddress)
@@ -199,8 +200,8 @@ final class IscsiConnection
 
   /**
    * Waits for this connection to release all its resources. The wait ends early if the deadline
-   * passes. It also ends if the socket was still open after {@code later} was accepted. In that
-   * case, the initiator had not abandoned this connection.
+   * passes, or if this connection's socket is found to have been open after the connection {@code
+   * later} was accepted. An open socket shows that the initiator had not abandoned this connection.
    */
   void awaitClosedOrKnownOpen(IscsiConnection later, long deadline) throws InterruptedException {
     while (!socket.wasOpenAfter(later.acceptedAt) && server.env().ticker().read() - deadline < 0) {

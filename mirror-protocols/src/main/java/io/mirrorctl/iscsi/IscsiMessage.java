@@ -59,9 +59,10 @@ sealed interface IscsiMessage
   record ReadyToTransfer(IscsiTask task, int number, long offset, int length) implements Notice {}
 
   /**
-   * One piece of the data of a large read, other than the last piece.
+   * One piece of a large read's data. A large read is transferred in several pieces, and this
+   * message carries any piece except the last.
    *
-   * @param released released when the data has been sent or discarded
+   * @param released a latch that opens when the data has been sent or discarded
    */
   record DataInPiece(IscsiTask task, CountDownLatch released) implements Notice {}
 

@@ -7,8 +7,8 @@ import com.google.common.base.CharMatcher;
 import java.util.regex.Pattern;
 
 /**
- * A validator for iSCSI initiator and target names, which also normalizes names to lower case for
- * comparison.
+ * A validator for iSCSI initiator and target names. The validator also normalizes names to lower
+ * case for comparison.
  *
  * <p>The standard does not allow underscores, but this class accepts them. QEMU puts underscores
  * into the names of its guests, and targetcli copies them from host names into target names.
@@ -23,8 +23,8 @@ public final class IscsiName {
               + "|naa\\.([0-9a-f]{16}|[0-9a-f]{32})");
 
   /**
-   * The prefix of QEMU's initiator names. QEMU appends the guest's name, even if it contains
-   * invalid characters.
+   * The prefix of QEMU's initiator names. QEMU appends the guest's name to this prefix, even if
+   * that name contains invalid characters.
    */
   private static final String QEMU_PREFIX = "iqn.2008-11.org.linux-kvm:";
 
@@ -34,10 +34,10 @@ public final class IscsiName {
   private IscsiName() {}
 
   /**
-   * Validates and normalizes an initiator name, like {@link #of}. A QEMU guest name may contain
-   * bytes that an iSCSI name does not allow. Each disallowed byte in a QEMU guest name is replaced
-   * by an underscore and two hex digits: "win server" becomes {@code win_20server}. The result
-   * never contains spaces, which earlier releases could not parse in a stored record.
+   * Validates and normalizes an initiator name, like {@link #of}. A QEMU guest name can contain
+   * bytes that an iSCSI name does not allow. Each such byte is replaced by an underscore and two
+   * hex digits: "win server" becomes {@code win_20server}. The result never contains spaces, which
+   * earlier releases could not parse in a stored record.
    */
   public static String ofInitiator(String text) {
     String name = Ascii.toLowerCase(text);

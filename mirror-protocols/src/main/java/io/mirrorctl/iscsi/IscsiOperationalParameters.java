@@ -31,8 +31,9 @@ final class IscsiOperationalParameters {
   static final int TARGET_SEGMENT_BYTES = 256 << 10;
 
   /**
-   * The amount of unsolicited data that this target accepts per command. The amount is so small
-   * that memory is always available for it, no matter how many commands arrive concurrently.
+   * The maximum amount of unsolicited data that this target accepts per command. The limit is low
+   * enough that memory is always available for this data, no matter how many commands arrive
+   * concurrently.
    */
   private static final int MAX_FIRST_BURST = SessionMemoryBudget.SMALL_BUFFER_BYTES;
 

@@ -37,7 +37,10 @@ import java.util.function.Consumer;
 public final class IscsiServer implements Closeable {
   private static final System.Logger LOG = System.getLogger(IscsiServer.class.getName());
 
-  /** The maximum time that shutdown waits for hosts to accept the final message. */
+  /**
+   * The maximum time that shutdown waits for initiators to accept the notice that their sessions
+   * are ending.
+   */
   private static final Duration SHUTDOWN_NOTICE_TIMEOUT = Duration.ofSeconds(1);
 
   private static final Comparator<IscsiConnection> OLDEST_FIRST =
@@ -174,7 +177,8 @@ public final class IscsiServer implements Closeable {
   }
 
   /**
-   * Returns the traffic of each target since the server started, including that of closed sessions.
+   * Returns the traffic of each target since the server started, including the traffic of closed
+   * sessions.
    */
   public Map<String, TargetTraffic> traffic() {
     synchronized (closedSessionTraffic) {
@@ -189,9 +193,9 @@ public final class IscsiServer implements Closeable {
   }
 
   /**
-   * Shuts the server down. It stops accepting logins, waits up to {@link IscsiConfig#drainTimeout}
-   * for commands in flight to complete, and then closes every connection. When this method returns,
-   * no logical unit is in use.
+   * Shuts the server down. The server stops accepting logins, waits up to {@link
+   * IscsiConfig#drainTimeout} for commands in flight to complete, and then closes every connection.
+   * When this method returns, no logical unit is in use.
    */
   @Override
   public void close() throws IOException {

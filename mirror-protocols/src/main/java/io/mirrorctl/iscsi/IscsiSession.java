@@ -24,11 +24,12 @@ import java.util.concurrent.atomic.AtomicLong;
 import org.jspecify.annotations.Nullable;
 
 /**
- * An iSCSI session in the full feature phase, which applies the initiator's requests to logical
- * units. The {@link RequestDispatcher} handles receiving, scheduling and sending the messages.
+ * An iSCSI session in the full feature phase. The session applies the initiator's requests to
+ * logical units. The {@link RequestDispatcher} handles receiving, scheduling and sending the
+ * messages.
  *
- * <p>Threading: {@link #serve} is called once and returns when its thread is no longer needed,
- * which may be before the session has ended. The other methods are thread-safe.
+ * <p>Threading: {@link #serve} is called once. It returns when the calling thread is no longer
+ * needed, possibly before the session has ended. The other methods are thread-safe.
  */
 final class IscsiSession
     implements RequestDispatcher.Protocol<IscsiMessage, IscsiMessage>,
@@ -98,8 +99,8 @@ final class IscsiSession
   private volatile long lastLun;
 
   /**
-   * Released when the initiator has been notified that the session is ending, or can no longer be
-   * notified.
+   * A latch that opens when the initiator has been notified that the session is ending, or can no
+   * longer be notified.
    */
   private final CountDownLatch shutdownNoticeSent = new CountDownLatch(1);
 
@@ -296,7 +297,7 @@ final class IscsiSession
     }
   }
 
-  /** Completes a command that has not been dispatched yet with the given status. */
+  /** Completes an undispatched command with the given status. */
   void failUndispatched(IscsiTask task, ScsiStatus status) {
     if (retire(task)) {
       task.refuse(status);
@@ -420,7 +421,7 @@ final class IscsiSession
     dispatcher.executeOnThread(task);
   }
 
-  /** Queues the response of a completed task. The calling thread must not be blocked. */
+  /** Queues the response of a completed task. This method must not block. */
   @Override
   public void onTaskEnded(IscsiTask task) {
     task.releaseData();
@@ -451,8 +452,8 @@ final class IscsiSession
   }
 
   /**
-   * Runs a blocking action and stops if the thread is interrupted. An interrupt means that the
-   * connection is closing, so no outcome needs to be reported.
+   * Runs a blocking action, and returns early if the thread is interrupted. An interrupt means that
+   * the connection is closing, so no outcome needs to be reported.
    */
   private static void runUntilInterrupted(BlockingAction task) {
     try {
@@ -492,8 +493,9 @@ final class IscsiSession
   }
 
   /**
-   * Transfers one piece of a large command's data. Either sends the current piece to the initiator,
-   * or requests the next piece from the initiator and waits for it.
+   * Transfers one piece of a large command's data. For a read, this method sends the current piece
+   * to the initiator. For a write, it requests the next piece from the initiator and waits for the
+   * data.
    */
   private void advanceToNextPiece(IscsiTask task) {
     if (task.returned() > 0) {
@@ -510,7 +512,8 @@ final class IscsiSession
   }
 
   /**
-   * Aborts a dispatched command, unless it completes first, and waits until it is no longer active.
+   * Aborts a dispatched command and waits until the command is no longer active. The command might
+   * complete before the abort takes effect.
    */
   void abort(IscsiTask task) throws InterruptedException, TimeoutException {
     if (memory.cancel(task)) {

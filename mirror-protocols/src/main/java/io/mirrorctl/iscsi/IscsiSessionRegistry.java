@@ -14,7 +14,7 @@ import java.util.concurrent.atomic.AtomicInteger;
  * <p>Threading: thread-safe.
  */
 final class IscsiSessionRegistry {
-  /** How long a login waits for the session that it replaces to finish its device I/O. */
+  /** The maximum time that a login waits for the replaced session to finish its device I/O. */
   private static final Duration REPLACEMENT_TIMEOUT = Duration.ofSeconds(5);
 
   private static final Duration CLOSE_CHECK_TIMEOUT = Duration.ofSeconds(1);
@@ -57,7 +57,7 @@ final class IscsiSessionRegistry {
    * Delays a login until the initiator's previously closed sessions have been cleaned up. An
    * initiator that closes one session and opens another expects the old session's resources to be
    * free. While an old connection is busy, the target cannot always tell whether the initiator has
-   * closed it. The wait for a busy connection is limited to {@link #CLOSE_CHECK_TIMEOUT}.
+   * closed it. The wait is therefore limited to {@link #CLOSE_CHECK_TIMEOUT}.
    */
   void awaitAbandonedSessions(SessionKey key, IscsiConnection connection)
       throws InterruptedException {

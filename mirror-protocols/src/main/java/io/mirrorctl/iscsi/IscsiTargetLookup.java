@@ -22,8 +22,7 @@ public interface IscsiTargetLookup {
 
   /**
    * Returns true if this node is not currently serving the target, although the initiator is
-   * allowed to use it. If the result is true, the initiator should retry later or at another
-   * portal.
+   * allowed to use it. In that case, the initiator should retry later or at another portal.
    */
   default boolean isTemporarilyUnavailable(String target, String initiator) {
     return false;
@@ -94,7 +93,7 @@ public interface IscsiTargetLookup {
       throws UnavailableException;
 
   /**
-   * Reports a refused login, because an operator may have forgotten to allow the initiator.
+   * Reports a refused login to operators, who might have forgotten to grant the initiator access.
    *
    * @param initiator the name that the initiator gave
    * @param peer the address from which it connected

@@ -30,8 +30,8 @@ import org.jspecify.annotations.Nullable;
  */
 final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
   /**
-   * The maximum time that a command may wait to reach the device. A command that has waited longer
-   * is not executed, because the initiator may have abandoned it.
+   * The maximum time that a command is allowed to wait before it reaches the device. A command that
+   * has waited longer is not executed, because the initiator might have abandoned it.
    */
   private static final long MAX_WAIT_NANOS = TimeUnit.SECONDS.toNanos(25);
 
@@ -64,8 +64,8 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
   private volatile boolean aborted;
 
   /**
-   * Whether the command has modified data, or is about to, and must therefore be allowed to
-   * continue.
+   * Whether the command has started modifying data or is about to. Such a command must be allowed
+   * to continue.
    */
   private volatile boolean begun;
 
@@ -185,14 +185,17 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
     return command.modifies();
   }
 
-  /** Returns whether the command has waited too long to be allowed to start. */
+  /**
+   * Returns whether the command has exceeded its maximum waiting time, and therefore must not
+   * start.
+   */
   boolean isExpired() {
     return maxWaitNanos() <= 0;
   }
 
   /**
-   * Returns how long the command may still wait, in nanoseconds. There is no limit once the command
-   * has transferred its first piece of data.
+   * Returns the remaining time that the command is allowed to wait, in nanoseconds. There is no
+   * limit once the command has transferred its first piece of data.
    */
   @Override
   public long maxWaitNanos() {
@@ -210,7 +213,8 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
   }
 
   /**
-   * Assigns a share of the payload memory to this task, and releases its previous share, if any.
+   * Assigns a share of the payload memory to this task, and releases the task's previous share, if
+   * any.
    */
   void assignMemory(PayloadMemoryLimiter.Share share, int bytes) {
     if (budget != null) {
@@ -282,7 +286,10 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
     return timeout != null && (!dispatched || isAwaitingData()) && timeout.isExpired(now);
   }
 
-  /** Returns an R2T that requests the missing data, up to the given number of bytes. */
+  /**
+   * Returns an R2T that requests the data that has not arrived yet, up to the given number of
+   * bytes.
+   */
   ReadyToTransfer nextR2t(int maxBytes) {
     DataOutTransfer sequences = dataOut == null ? DataOutTransfer.solicitedOnly() : dataOut;
     int length = Math.min(maxBytes, neededBytes - received);
@@ -334,7 +341,7 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
 
   // ---- execution on the device
 
-  /** Fails the command with the given sense data before it has started. */
+  /** Fails a command that has not started yet, and reports the given sense data. */
   void refuse(Sense sense) {
     result = ScsiResult.of(sense, false);
   }
@@ -394,8 +401,8 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
   }
 
   /**
-   * Executes the command, or its current piece, and blocks until the execution finishes. A command
-   * that is not allowed to start yet remains unfinished.
+   * Executes the command, or its current piece, and blocks until the execution finishes. If the
+   * command is not allowed to start yet, this method returns without ending the task.
    *
    * @return whether the caller must call {@link #nextPiece} after transferring the data of the
    *     piece
@@ -559,7 +566,7 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
     return dataOut == null ? 0 : dataOut.r2tCount();
   }
 
-  /** Counts a Data-In PDU and returns the previous count. */
+  /** Returns the sequence number (DataSN) for the next Data-In PDU, and increments the counter. */
   int nextDataSn() {
     return dataInPdus++;
   }
@@ -569,7 +576,10 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
     return dataInPdus + r2tCount();
   }
 
-  /** Returns when data was last requested from the initiator, or null if none was requested. */
+  /**
+   * Returns the time at which data was last requested from the initiator, or null if no data has
+   * been requested.
+   */
   @Nullable DualClockTimestamp dataRequestedAt() {
     return dataRequestedAt;
   }

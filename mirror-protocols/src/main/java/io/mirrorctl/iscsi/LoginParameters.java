@@ -6,7 +6,8 @@ import java.util.Optional;
 /**
  * The parameters that an iSCSI login has negotiated.
  *
- * @param initiator the initiator port that has logged in, authenticated if the target requires it
+ * @param initiator the initiator port that has logged in; the initiator has authenticated if the
+ *     target requires authentication
  * @param target the target of a normal session; empty for a discovery session
  * @param group the tag of the portal group through which the initiator connected; 0 for a discovery
  *     session

@@ -36,12 +36,12 @@ import org.jspecify.annotations.Nullable;
  * one response. The login ends with a response that either refuses the login or carries the {@link
  * LoginParameters}.
  *
- * <p>Contract: an initiator can log in only to a target that is offered to it, and must first
- * authenticate if the offer requires authentication. Memory use is bounded by {@link
+ * <p>Contract: an initiator can log in only to a target that is offered to it. If the offer
+ * requires authentication, the initiator must authenticate first. Memory use is bounded by {@link
  * TextInput#MAX_BYTES}. The caller limits the duration of a login by closing the connection.
  *
- * <p>A session has only one connection, so a request to add another is refused with {@link
- * LoginStatus#NO_SUCH_SESSION}.
+ * <p>A session has only one connection, so a request to add a second connection is refused with
+ * {@link LoginStatus#NO_SUCH_SESSION}.
  *
  * <p>Threading: not thread-safe.
  */
@@ -352,7 +352,10 @@ final class LoginStateMachine {
       this.code = code;
     }
 
-    /** Returns the status class and detail as 0xCCDD. */
+    /**
+     * Returns the status as a 16-bit value, with the status class in the high byte and the status
+     * detail in the low byte.
+     */
     int code() {
       return code;
     }

@@ -50,7 +50,7 @@ final class PduBatch implements OutgoingMessageQueue.BatchEncoder<IscsiMessage> 
    */
   private boolean isLastPiece;
 
-  /** How many bytes of the current piece of read data have been packed into PDUs. */
+  /** The number of bytes of the current piece of read data that have been packed into PDUs. */
   private int sentBytes;
 
   /** The maximum number of data bytes that the initiator accepts in one PDU. */
@@ -296,7 +296,10 @@ final class PduBatch implements OutgoingMessageQueue.BatchEncoder<IscsiMessage> 
     return at;
   }
 
-  /** Completes a PDU with its data, which must remain unchanged until it has been sent. */
+  /**
+   * Appends the data to a PDU and completes the PDU. The data must remain unchanged until the PDU
+   * has been sent.
+   */
   private void endPdu(int at, ByteBuffer data) {
     int length = data.remaining();
     staging.putInt(at + PduConstants.TOTAL_AHS_LENGTH, length);

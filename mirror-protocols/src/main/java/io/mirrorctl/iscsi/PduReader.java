@@ -10,8 +10,8 @@ import java.util.Arrays;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A reader of iSCSI PDUs from a stream. The caller reads each header first, and must consume or
- * discard the PDU's data before reading the next PDU.
+ * A reader of iSCSI PDUs from a stream. The caller first reads a PDU's header. It must then consume
+ * or discard that PDU's data before reading the next PDU.
  *
  * <p>Threading: used by one thread at a time.
  */

@@ -11,15 +11,15 @@ import java.util.ArrayDeque;
  * in which they request it. The reader thread never waits for memory, because it must keep reading
  * data for commands that already have buffers. Unsolicited data needs a buffer immediately, and
  * therefore has its own budget. Commands with little data never wait for memory. If small commands
- * had to wait, a SCSI reservation command could deadlock, because the commands queued behind it may
- * hold all the memory.
+ * had to wait, a SCSI reservation command could deadlock, because the commands queued behind it
+ * might hold all the memory.
  *
  * <p>Threading: safe to call from any thread.
  */
 final class SessionMemoryBudget {
   /**
-   * The maximum size of a small buffer, for which memory is always granted. A session needs at most
-   * 2.5 MiB for the small buffers of all its commands.
+   * The maximum size of a buffer that counts as small. Memory for a small buffer is always granted.
+   * A session needs at most 2.5 MiB for the small buffers of all its commands.
    */
   static final int SMALL_BUFFER_BYTES = 16 << 10;
 
@@ -99,8 +99,8 @@ final class SessionMemoryBudget {
    * Reserves a buffer for a task as soon as memory is available.
    *
    * @param callback a callback that runs once the buffer is reserved or the budget is closed. The
-   *     callback does not run if {@link #cancel} was called first, and {@code cancel} waits for a
-   *     callback that is already running.
+   *     callback does not run if {@link #cancel} was called first. If the callback is already
+   *     running, {@code cancel} waits for it to finish.
    */
   synchronized void reserveAsync(IscsiTask task, int bytes, Runnable callback) {
     if (closed) {

@@ -46,7 +46,7 @@ final class TaskManagementRequest implements IscsiMessage {
   private int response = REJECTED;
 
   /**
-   * Creates the function from the header that was just read.
+   * Creates the request from the PDU header that was just read.
    *
    * @param window the session's command window. If the function aborts a command that has not
    *     arrived, the window stops waiting for that command (RFC 7143, 11.6.1).
@@ -80,8 +80,8 @@ final class TaskManagementRequest implements IscsiMessage {
   }
 
   /**
-   * Returns whether this task management request aborts the given command, which comes from the
-   * same initiator.
+   * Returns whether this task management request aborts the given command. The command must come
+   * from the same initiator as this request.
    */
   boolean affects(IscsiTask task) {
     return switch (function) {

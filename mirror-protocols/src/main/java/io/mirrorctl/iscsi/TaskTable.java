@@ -32,8 +32,8 @@ final class TaskTable {
   }
 
   /**
-   * Removes a task that has been answered or never will be. Returns false if it was already
-   * removed.
+   * Removes a task that has been answered or that will get no response. Returns false if it was
+   * already removed.
    */
   boolean remove(IscsiTask task) {
     return tasks.remove(task.tag(), task);

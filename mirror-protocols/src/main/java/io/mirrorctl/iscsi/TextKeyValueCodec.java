@@ -58,7 +58,7 @@ final class TextKeyValueCodec {
     return "0x" + BaseEncoding.base16().lowerCase().encode(bytes);
   }
 
-  /** Splits a list into its choices, most preferred first. */
+  /** Splits a list value into its elements, with the most preferred element first. */
   static List<String> parseList(String text) {
     return Splitter.on(',').splitToList(text);
   }
@@ -72,7 +72,10 @@ final class TextKeyValueCodec {
    * requests.
    */
   static final class TextInput {
-    /** The maximum size of one negotiation, which is more than any real negotiation needs. */
+    /**
+     * The maximum number of text bytes that an initiator can send in one negotiation. The limit is
+     * higher than any real negotiation needs.
+     */
     static final int MAX_BYTES = 16 << 10;
 
     private static final Pattern KEY = Pattern.compile("[A-Za-z][A-Za-z0-9.+@_#-]{0,62}");

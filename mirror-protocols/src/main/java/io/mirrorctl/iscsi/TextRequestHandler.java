@@ -52,7 +52,8 @@ final class TextRequestHandler {
 
   /**
    * Returns the maximum number of data bytes that the initiator accepts in one PDU. If a text
-   * request changes the limit, the new value already applies to the response to that request.
+   * request changes the limit, the new limit takes effect immediately, starting with the response
+   * to that request.
    */
   int segmentToInitiator() {
     return segmentToInitiator;
@@ -104,7 +105,7 @@ final class TextRequestHandler {
 
   /**
    * Lists the targets. A discovery session may request all targets or a single target. A normal
-   * session can list only its own target, and requests it with the target's name or an empty name.
+   * session can request only its own target, by sending either the target's name or an empty name.
    */
   private void sendTargets(String requested) {
     boolean all = requested.equals("All");

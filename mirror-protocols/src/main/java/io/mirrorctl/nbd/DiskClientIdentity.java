@@ -5,7 +5,7 @@ import java.util.UUID;
 /** The identity that a client reports to a disk server. */
 public sealed interface DiskClientIdentity {
 
-  /** A client that does not identify itself, as any NBD client may. */
+  /** A client that has not identified itself. NBD clients are not required to do so. */
   record Unknown() implements DiskClientIdentity {
     @Override
     public String toString() {
@@ -47,7 +47,8 @@ public sealed interface DiskClientIdentity {
    * A host that has attached a node's array for its exclusive use.
    *
    * @param id unique to this client, and the same on all of its connections to all nodes
-   * @param reconnecting whether the host has written before and relies on that data
+   * @param reconnecting whether the host has written data through earlier connections and relies on
+   *     that data
    * @param name a human-readable name
    */
   record Attached(UUID id, boolean reconnecting, String name) implements DiskClientIdentity {
@@ -69,7 +70,7 @@ public sealed interface DiskClientIdentity {
 
   /**
    * Returns whether both identities belong to the same client. The server must recognize a client
-   * across connections, because the client may resend a request on a different one.
+   * across connections, because the client might resend a request on a different connection.
    */
   default boolean isSameAs(DiskClientIdentity other) {
     return switch (this) {

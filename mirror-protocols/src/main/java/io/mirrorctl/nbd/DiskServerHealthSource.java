@@ -5,6 +5,6 @@ package io.mirrorctl.nbd;
  * server. NBD carries the report as text and does not interpret it.
  */
 public interface DiskServerHealthSource {
-  /** Returns the latest report without blocking, or an empty string if there is none. */
+  /** Returns the latest report without blocking, or an empty string if no report is available. */
   String hostReport();
 }

@@ -8,16 +8,16 @@ import java.util.function.Function;
 import java.util.function.Predicate;
 
 /**
- * A lock that gives one attached client at a time access to an array. It applies across all nodes,
- * and remembers which client held it last. A reconnecting client needs this information, because
+ * A lock that gives one attached client at a time access to an array. The lock applies across all
+ * nodes, and records its most recent holder. A reconnecting client needs this information, because
  * its view of the data is stale if another client has written in the meantime.
  *
  * <p>Threading: one call at a time.
  */
 public interface ExclusiveClientAttachLock {
   /**
-   * The text that an error message contains when a node refuses a client permanently. Hosts look
-   * for this text to recognize a permanent refusal.
+   * The text that a node includes in its error message when it refuses a client permanently. Hosts
+   * look for this text to recognize a permanent refusal.
    */
   String PERMANENT_REFUSAL = "detach it with --force, and attach it again";
 
@@ -50,8 +50,8 @@ public interface ExclusiveClientAttachLock {
 
     /**
      * A placeholder that is used when an array's last client is recorded in the cluster rather than
-     * on this node. The node then cannot rule out that another client has written to the array in
-     * the meantime.
+     * on this node. The node must then assume that another client might have written to the array
+     * in the meantime.
      */
     public static final Claim ELSEWHERE = new Claim(new Client(new UUID(0, 1), "another host"), -1);
 

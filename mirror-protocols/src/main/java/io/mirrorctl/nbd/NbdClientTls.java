@@ -25,7 +25,7 @@ public record NbdClientTls(
     boolean verifyHostname) {
 
   /**
-   * The default settings, which trust the Java runtime's authorities, present no client
+   * The default settings, which trust the Java runtime's certificate authorities, present no client
    * certificate, and verify the host name.
    */
   public static final NbdClientTls DEFAULT =
@@ -54,7 +54,7 @@ public record NbdClientTls(
 
   /**
    * Returns a copy that accepts any certificate signed by a trusted authority, regardless of the
-   * host name in it.
+   * host name in the certificate.
    */
   public NbdClientTls withoutHostnameVerification() {
     return new NbdClientTls(authorities, certificate, key, false);

@@ -25,10 +25,13 @@ public final class NbdProtocolConstants {
 
   // ---- magic numbers -----------------------------------------------------------------------
 
-  /** First word from a server: "NBDMAGIC". */
+  /** The first magic number in a server's greeting: "NBDMAGIC" in ASCII. */
   public static final long INIT_MAGIC = 0x4e42444d41474943L;
 
-  /** Second word from a newstyle server, and the start of each option: "IHAVEOPT". */
+  /**
+   * The second magic number in a newstyle server's greeting: "IHAVEOPT" in ASCII. Each option also
+   * starts with this number.
+   */
   public static final long OPTION_MAGIC = 0x49484156454F5054L;
 
   /** The second magic number in the greeting of a server that uses oldstyle negotiation. */
@@ -43,31 +46,42 @@ public final class NbdProtocolConstants {
 
   // ---- sizes of fixed parts ----------------------------------------------------------------
 
-  /** The size of an option header in bytes: magic 8, option 4, length 4. */
+  /**
+   * The size of an option header in bytes. The fields and their sizes are magic (8), option (4) and
+   * length (4).
+   */
   public static final int OPTION_HEADER_BYTES = 16;
 
-  /** The size of an option reply header in bytes: magic 8, option 4, type 4, length 4. */
+  /**
+   * The size of an option reply header in bytes. The fields and their sizes are magic (8), option
+   * (4), type (4) and length (4).
+   */
   public static final int OPTION_REPLY_HEADER_BYTES = 20;
 
   /**
-   * The size of a request header in bytes: magic 4, flags 2, type 2, cookie 8, offset 8, length 4.
+   * The size of a request header in bytes. The fields and their sizes are magic (4), flags (2),
+   * type (2), cookie (8), offset (8) and length (4).
    */
   public static final int REQUEST_BYTES = 28;
 
   /** The size of an extended request header, whose length field has 8 bytes instead of 4. */
   public static final int EXTENDED_REQUEST_BYTES = 32;
 
-  /** The size of a simple reply header in bytes: magic 4, error 4, cookie 8. */
+  /**
+   * The size of a simple reply header in bytes. The fields and their sizes are magic (4), error (4)
+   * and cookie (8).
+   */
   public static final int SIMPLE_REPLY_BYTES = 16;
 
   /**
-   * The size of a structured reply header in bytes: magic 4, flags 2, type 2, cookie 8, length 4.
+   * The size of a structured reply header in bytes. The fields and their sizes are magic (4), flags
+   * (2), type (2), cookie (8) and length (4).
    */
   public static final int STRUCTURED_REPLY_BYTES = 20;
 
   /**
-   * The size of an extended reply header in bytes: magic 4, flags 2, type 2, cookie 8, offset 8,
-   * length 8.
+   * The size of an extended reply header in bytes. The fields and their sizes are magic (4), flags
+   * (2), type (2), cookie (8), offset (8) and length (8).
    */
   public static final int EXTENDED_REPLY_BYTES = 32;
 
@@ -165,8 +179,8 @@ public final class NbdProtocolConstants {
   /**
    * A private option with which a client asks whether a disk server plans to shut down. The
    * option's data is a 32-bit vote that says whether the client still needs the disk; see {@link
-   * ShutdownVoteCodec}. The server replies with {@link #REP_ERR_SHUTDOWN} as soon as it wants to
-   * exit. If no shutdown is planned, the server acknowledges the option after two seconds.
+   * ShutdownVoteCodec}. The server replies with {@link #REP_ERR_SHUTDOWN} as soon as a shutdown is
+   * planned. If no shutdown is planned, the server acknowledges the option after two seconds.
    */
   public static final int OPT_POLL_SHUTDOWN = 0x4d52_0008;
 
@@ -196,7 +210,7 @@ public final class NbdProtocolConstants {
   /** A private reply to {@link #OPT_HOST_REPORT}: the report in UTF-8. */
   public static final int REP_HOST_REPORT = 0x4d52_0010;
 
-  /** Set in every reply type that is an error. */
+  /** The bit that is set in the type of every error reply to an option. */
   public static final int REP_FLAG_ERROR = 1 << 31;
 
   public static final int REP_ERR_UNSUP = REP_FLAG_ERROR | 1;
@@ -212,13 +226,19 @@ public final class NbdProtocolConstants {
 
   // ---- information types of OPT_INFO and OPT_GO --------------------------------------------
 
-  /** The export's size (8 bytes) and transmission flags (2 bytes). */
+  /**
+   * An information reply that contains the export's size (8 bytes) and transmission flags (2
+   * bytes).
+   */
   public static final int INFO_EXPORT = 0;
 
   public static final int INFO_NAME = 1;
   public static final int INFO_DESCRIPTION = 2;
 
-  /** The minimum, preferred and maximum block sizes (4 bytes each). */
+  /**
+   * An information reply that contains the minimum, preferred and maximum block sizes (4 bytes
+   * each).
+   */
   public static final int INFO_BLOCK_SIZE = 3;
 
   // ---- metadata contexts -------------------------------------------------------------------

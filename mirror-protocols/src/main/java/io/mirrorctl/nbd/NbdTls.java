@@ -20,7 +20,7 @@ public record NbdTls(
   public static final NbdTls OFF =
       new NbdTls(Mode.OFF, Optional.empty(), Optional.empty(), Optional.empty());
 
-  /** Whether clients may or must use TLS. */
+  /** The server's TLS policy: disabled, optional or required. */
   public enum Mode {
     /** Clients must use plain text. */
     OFF,

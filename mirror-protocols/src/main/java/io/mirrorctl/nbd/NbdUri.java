@@ -41,14 +41,17 @@ public record NbdUri(
   private static final Set<String> SCHEMES = Set.of("nbd", "nbds", "nbd+unix", "nbds+unix");
 
   /**
-   * Creates a URI without the {@code x-multi-conn} parameter, which would declare that all
+   * Creates a URI without the {@code x-multi-conn} parameter. That parameter declares that all
    * connections see the same data.
    */
   public NbdUri(boolean tls, Endpoint address, String export, Optional<String> tlsHostname) {
     this(tls, address, export, tlsHostname, false);
   }
 
-  /** Returns a copy of this URI that asserts that all connections see the same data. */
+  /**
+   * Returns a copy of this URI with the {@code x-multi-conn} parameter, which declares that all
+   * connections see the same data.
+   */
   public NbdUri withMultiConn() {
     return new NbdUri(tls, address, export, tlsHostname, true);
   }

@@ -17,7 +17,10 @@ import java.util.UUID;
  *     cluster
  */
 public record NodeIdentity(UUID cluster, int node, long incarnation) {
-  /** The encoded size in bytes: cluster 16, node 4, incarnation 8. */
+  /**
+   * The size of an encoded identity: 16 bytes for the cluster UUID, 4 for the node number and 8 for
+   * the incarnation.
+   */
   public static final int BYTES = 28;
 
   private static final int MAX_NODE = 1024;

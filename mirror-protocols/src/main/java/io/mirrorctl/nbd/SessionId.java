@@ -9,13 +9,16 @@ import java.util.function.Supplier;
 /**
  * The ID of a session. A session is a group of connections that a client opens for one device. A
  * disk server that supports sessions terminates a device's old sessions before it admits a new one.
- * It cannot wait for the old connections to close, because it may never see them close.
+ * The server cannot simply wait for the old connections to close, because it might never detect
+ * that they have closed.
  *
  * @param device an ID that is unique among all devices of all clients
  * @param number the sequence number, which increases with each session
  */
 public record SessionId(UUID device, long number) {
-  /** The encoded size in bytes: device 16, number 8. */
+  /**
+   * The size of an encoded session ID: 16 bytes for the device UUID and 8 for the session number.
+   */
   public static final int BYTES = 24;
 
   /** Returns a supplier of consecutive session IDs for a new device. */

@@ -64,7 +64,7 @@ public interface BackingArrayProvider {
     boolean admits(LunLabelStore.LabelStorage storage) throws IOException;
   }
 
-  /** Returns the LUN labels of the arrays. */
+  /** Returns the store for the LUN labels of this node's arrays. */
   LunLabelStore labels();
 
   /**
@@ -93,9 +93,9 @@ public interface BackingArrayProvider {
   /**
    * Reserves or releases the redo area of a running array. The redo area lies at the end of the
    * array and is used for atomic writes. Does nothing if the array is already in the requested
-   * state. The area stays reserved as long as other nodes use the array.
+   * state. The redo area is not released while other nodes are using the array.
    *
-   * @param force whether existing data in the area may be lost
+   * @param force whether to reserve the area even if existing data in it is lost
    * @throws IOException if the area contains data
    */
   void setAtomicWrites(UUID array, boolean enabled, boolean force) throws IOException;

@@ -35,8 +35,8 @@ final class ChapSecretReader {
   private ChapSecretReader() {}
 
   /**
-   * Returns the CHAP credentials for an initiator and its target. Returns empty if the initiator
-   * needs only its name to log in.
+   * Returns the CHAP credentials for an initiator and its target. Returns empty if the initiator is
+   * allowed to log in without authentication.
    *
    * @throws IOException if a secret is unavailable, or its file is accessible to users other than
    *     the owner

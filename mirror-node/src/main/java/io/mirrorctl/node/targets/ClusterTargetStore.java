@@ -50,7 +50,10 @@ public final class ClusterTargetStore implements TargetStore {
     this.configDigestRecords = new ClusterTextRecordStore(node, "configured");
   }
 
-  /** Runs a task whenever the targets or their heads may have changed. The task must not block. */
+  /**
+   * Registers a task that runs whenever the targets or their heads might have changed. The task
+   * must not block.
+   */
   public void watch(Runnable task) throws IOException {
     var _ = Await.response(targets.watch(task), "watching the targets");
     var _ = Await.response(heads.watch(task), "watching the heads of the targets");
@@ -206,8 +209,8 @@ public final class ClusterTargetStore implements TargetStore {
   // The active head of the failover targets
 
   /**
-   * Returns whether this node was the last to serve the targets and did not stop cleanly. That
-   * happens if it crashed or lost its lease.
+   * Returns whether this node was the last to serve the targets and did not stop cleanly, because
+   * it crashed or lost its lease.
    */
   public boolean wasInterrupted(String name) throws IOException {
     return activeHead().filter(last -> last.name().equals(name)).isPresent();
@@ -264,7 +267,7 @@ public final class ClusterTargetStore implements TargetStore {
     return IscsiHeadsSnapshot.of(all);
   }
 
-  /** Publishes this head's entry to the other heads. */
+  /** Publishes this head's registration to the other heads. */
   void publish(IscsiHeadRegistration entry) throws IOException {
     ownRegistrations
         .computeIfAbsent(
@@ -275,8 +278,8 @@ public final class ClusterTargetStore implements TargetStore {
   }
 
   /**
-   * Removes the registration of a head that is down, unless that head has come back in the
-   * meantime. The caller must ensure that no other node removes the registration at the same time.
+   * Removes the registration of a head that is down, unless that head has rejoined in the meantime.
+   * The caller must ensure that no other node removes the registration at the same time.
    */
   void forget(IscsiHeadRegistration registration) throws IOException {
     var record =
@@ -299,7 +302,7 @@ public final class ClusterTargetStore implements TargetStore {
   }
 
   /**
-   * A cluster record whose lock this node holds, so no other node writes it.
+   * A cluster record that only this node writes, because this node holds the record's lock.
    *
    * <p>Threading: one thread at a time.
    */

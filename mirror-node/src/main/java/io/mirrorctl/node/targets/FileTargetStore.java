@@ -20,8 +20,8 @@ import java.util.UUID;
 import org.jspecify.annotations.Nullable;
 
 /**
- * Stores the targets of a standalone node, one file per target; see docs/reference/formats.md. Only
- * one process can use the files at a time, until it closes this store or exits.
+ * Stores the targets of a standalone node, one file per target; see docs/reference/formats.md. A
+ * process has exclusive use of the files until it closes this store or exits.
  *
  * <p>Threading: one thread at a time.
  */

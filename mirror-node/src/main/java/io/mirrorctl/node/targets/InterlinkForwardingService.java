@@ -126,8 +126,8 @@ public final class InterlinkForwardingService implements LinkView, Closeable {
   }
 
   /**
-   * Explains in the status why this head is not connected, if the interlink already connects two
-   * other heads. An interlink cannot connect more than two.
+   * If the interlink already connects two other heads, returns a status that gives this as the
+   * reason why this head is not connected. An interlink connects at most two heads.
    */
   private InterlinkStatus explainIfInReserve(InterlinkStatus status) {
     IscsiHeadsSnapshot now = heads.get();
@@ -147,7 +147,8 @@ public final class InterlinkForwardingService implements LinkView, Closeable {
   }
 
   /**
-   * Returns the head to which this head is or should be connected. At most two heads are connected.
+   * Returns this head's interlink peer, whether or not the connection is established. At most two
+   * heads are connected.
    */
   @Override
   public Optional<InterlinkPeer> other() {

@@ -18,7 +18,7 @@ import java.util.concurrent.ConcurrentHashMap;
  * The operator commands for the heads that serve targets jointly. Each method returns a sentence
  * that describes what was done, or fails with the reason.
  *
- * <p>Threading: may be called from any thread; the methods wait for disks.
+ * <p>Threading: may be called from any thread; the methods block on disk I/O.
  */
 public final class IscsiHaAdminOperations {
   private final String node;
@@ -40,14 +40,14 @@ public final class IscsiHaAdminOperations {
     this.env = env;
   }
 
-  /** An operation on a LUN. If the operation cannot be performed, it returns the reason. */
+  /** An operation on a LUN. If the operation fails, it returns the reason for the failure. */
   private interface LunOperation {
     Optional<String> run(UUID array, LogicalUnitFactory.Unit unit) throws InterruptedException;
   }
 
   /**
-   * Runs an operation on all LUNs concurrently, because each may have to wait for a disk. Returns
-   * the reasons for any failures, by array.
+   * Runs an operation on all LUNs concurrently, because the operation can block on disk I/O for
+   * each LUN. Returns the reasons for any failures, by array.
    */
   private Map<String, String> forEachLun(LunOperation operation) {
     var reasons = new ConcurrentHashMap<String, String>();
@@ -112,7 +112,7 @@ public final class IscsiHaAdminOperations {
         .toList();
   }
 
-  /** Makes the preferred head of each LUN its master. */
+  /** Transfers the mastership of each LUN to that LUN's preferred head. */
   public String failBack() throws CommandException {
     Map<String, String> reasons = forEachLun(election::failBack);
     List<String> failures =

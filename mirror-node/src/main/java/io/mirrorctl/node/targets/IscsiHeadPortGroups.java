@@ -112,8 +112,8 @@ final class IscsiHeadPortGroups implements PortGroups {
   /**
    * Returns whether a head other than the master can serve the LUN in the target's multipath mode.
    *
-   * @param linked whether the interlink is up; a head that is not part of the interlink cannot know
-   *     its state, and assumes that it is up
+   * @param linked whether the interlink is up; a head outside the linked pair cannot know the
+   *     interlink's state, and assumes that the interlink is up
    */
   private boolean canServe(
       IscsiHeadsSnapshot.Head head,

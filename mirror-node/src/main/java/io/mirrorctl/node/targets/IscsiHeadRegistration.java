@@ -21,7 +21,8 @@ import tools.jackson.databind.json.JsonMapper;
  * @param node the node's name
  * @param incarnation the node incarnation that this entry describes
  * @param portals the addresses at which initiators reach the node, as discovery reports them
- * @param interlink the address at which the other head connects to the node, if it has an interlink
+ * @param interlink the address at which the other head connects to the node, if the node has an
+ *     interlink
  * @param arrays the UUIDs of the LUN arrays that are running on the node
  * @param sessions the initiator sessions at the node, by target
  */
@@ -51,8 +52,8 @@ record IscsiHeadRegistration(
   }
 
   /**
-   * Returns the portals that have an explicit host address. Other heads can advertise only these
-   * portals.
+   * Returns the portals that have an explicit host address. These are the only portals of this head
+   * that other heads can advertise.
    */
   List<String> addresses() {
     return portals.stream().filter(portal -> !portal.startsWith(":")).toList();

@@ -4,7 +4,8 @@ import java.io.IOException;
 import java.util.Optional;
 
 /**
- * This node's list of the cluster's iSCSI heads. It also publishes this node's own registration.
+ * This node's list of the cluster's iSCSI heads. The registry also publishes this node's own
+ * registration.
  *
  * <p>Threading: safe to call from any thread, but only one thread at a time may publish.
  */
@@ -13,7 +14,7 @@ final class IscsiHeadRegistry {
   private final ClusterTargetStore store;
   private volatile IscsiHeadsSnapshot heads = IscsiHeadsSnapshot.NONE;
 
-  /** The entry that this head last published to the other heads. */
+  /** The registration that this head last published to the other heads. */
   private Optional<IscsiHeadRegistration> published = Optional.empty();
 
   /**
@@ -27,8 +28,9 @@ final class IscsiHeadRegistry {
   }
 
   /**
-   * Returns the current snapshot of the heads. The same object is returned until the heads change.
-   * This keeps the check for changes cheap, which matters because every SCSI command performs it.
+   * Returns the current snapshot of the heads. The same object is returned until the heads change,
+   * so a caller can detect a change cheaply. The cost matters because every SCSI command checks for
+   * changes.
    */
   IscsiHeadsSnapshot heads() {
     return heads;
@@ -48,7 +50,7 @@ final class IscsiHeadRegistry {
     update(own == null ? snapshot : snapshot.with(own.entry()));
   }
 
-  /** Updates this head's own entry locally. */
+  /** Updates this head's own registration without publishing it. */
   synchronized void updateSelf(IscsiHeadRegistration entry) {
     update(withCurrentLiveness().with(entry));
   }
@@ -59,7 +61,7 @@ final class IscsiHeadRegistry {
     }
   }
 
-  /** Updates this head's own entry and publishes it to all heads. */
+  /** Updates this head's own registration and publishes it to all heads. */
   void publish(IscsiHeadRegistration entry) throws IOException {
     updateSelf(entry);
     if (!published.equals(Optional.of(entry))) {

@@ -54,8 +54,8 @@ record IscsiHeadsSnapshot(SortedMap<Integer, Head> all) {
 
   /**
    * Returns the names of the serving heads that listen only on the wildcard address. The other
-   * heads cannot advertise a wildcard address to hosts. The list is empty if fewer than two heads
-   * are serving.
+   * heads cannot advertise a wildcard address to initiators. The list is empty if fewer than two
+   * heads are serving.
    */
   List<String> headsWithoutAddress() {
     return serving().count() < 2
@@ -142,7 +142,9 @@ record IscsiHeadsSnapshot(SortedMap<Integer, Head> all) {
     return Optional.ofNullable(all.get(group)).filter(Head::isUp).isPresent();
   }
 
-  /** Returns the given head if it can currently be the master of a LUN. */
+  /**
+   * Returns the given head if it is currently eligible to be the master of the given array's LUN.
+   */
   Optional<Head> eligible(int group, UUID array) {
     return Optional.ofNullable(all.get(group)).filter(head -> head.runsArray(array));
   }
@@ -173,7 +175,7 @@ record IscsiHeadsSnapshot(SortedMap<Integer, Head> all) {
   }
 
   /**
-   * Chooses a new master for a LUN that has none. The LUN's preferred head is chosen if it is
+   * Chooses a new master for a LUN that has no master. The LUN's preferred head is chosen if it is
    * eligible; otherwise, the first of the {@link #candidates} is chosen.
    *
    * @param viaInterlink whether the other heads can reach the master only through an interlink
@@ -187,8 +189,8 @@ record IscsiHeadsSnapshot(SortedMap<Integer, Head> all) {
   }
 
   /**
-   * Returns the heads that can be the master of a LUN. If the LUN depends on the interlink, the two
-   * linked heads come first.
+   * Returns the heads that can be the master of a LUN. If the other heads can reach the master only
+   * through the interlink, the two linked heads are listed first.
    */
   Stream<Head> candidates(UUID array, boolean viaInterlink) {
     return all.values().stream()

@@ -5,8 +5,8 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * The status of the nodes that serve targets jointly, as {@code ha status} shows it. The component
- * names are the keys of its JSON form.
+ * The status of the nodes that serve targets jointly, as {@code ha status} shows it. The names of
+ * the record components are the JSON keys.
  *
  * @param mode the mode of the targets, as named by {@link IscsiTargetMultipathMode}; {@code mixed}
  *     if they have several modes; empty if there are no targets
@@ -16,7 +16,7 @@ import java.util.Optional;
  *     hosts may be unable to find all heads
  * @param self the name of this node
  * @param components the components of this node's head, in the order in which they start
- * @param link the interlink between the heads; empty if this node has none
+ * @param link the interlink between the heads; empty if this node has no interlink
  */
 public record IscsiHeadsStatus(
     Optional<String> mode,
@@ -59,14 +59,14 @@ public record IscsiHeadsStatus(
   public record Link(String state, Instant since, Optional<String> reason, Optional<String> node) {}
 
   /**
-   * A node that serves the targets, or did so earlier.
+   * The status of a current or former head.
    *
    * @param state {@code up}, {@code dying} or {@code away}; {@code dying} means that the node's
    *     death is not yet confirmed, so no other node takes over
    * @param role {@code master} if the node is the master of a LUN, and {@code slave} otherwise
    * @param preferred whether the node is the preferred master of a LUN
    * @param aluaState the state in which initiators see the LUNs through the node; {@code mixed} if
-   *     the LUNs differ; empty if there are none
+   *     the LUNs differ; empty if there are no LUNs
    * @param waiting what must happen before the node's death is confirmed, and how to end the wait
    */
   public record Head(

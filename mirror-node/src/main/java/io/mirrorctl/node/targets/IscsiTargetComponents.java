@@ -17,7 +17,7 @@ import java.util.function.Supplier;
 final class IscsiTargetComponents {
   private final ImmutableList<Component> components;
 
-  /** The number of running components, which are always the first ones in the list. */
+  /** The number of running components. The running components always form a prefix of the list. */
   private volatile int startedCount;
 
   /** An action that starts a component. */

@@ -24,7 +24,7 @@ public enum IscsiTargetMultipathMode {
    */
   @JsonProperty("active-standby")
   ACTIVE_STANDBY("active-standby", AccessState.STANDBY),
-  /** The heads other than the master report only that the LUN exists. */
+  /** The heads other than the master report that the LUN exists, but do not serve it. */
   @JsonProperty("active-unavailable")
   ACTIVE_UNAVAILABLE("active-unavailable", AccessState.UNAVAILABLE),
   /** The heads other than the master forward the commands that they receive to the master. */
@@ -42,7 +42,8 @@ public enum IscsiTargetMultipathMode {
   /**
    * Returns the mode with the given name.
    *
-   * @param balanced whether all heads should be equal to the master, if the mode supports that
+   * @param balanced whether initiators should prefer all heads equally, if the mode supports
+   *     balancing
    * @throws IllegalArgumentException if there is no such mode
    */
   public static IscsiTargetMultipathMode of(String word, boolean balanced) {
@@ -66,8 +67,8 @@ public enum IscsiTargetMultipathMode {
   }
 
   /**
-   * Returns whether several heads write concurrently, which requires an array that serializes their
-   * overlapping writes.
+   * Returns whether several heads write concurrently in this mode. Such a mode requires an array
+   * that serializes overlapping writes from different heads.
    */
   boolean needsWriteOrdering() {
     return nonMasterState.isActive() && this != PROXY;

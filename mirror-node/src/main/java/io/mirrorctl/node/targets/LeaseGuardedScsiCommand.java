@@ -10,9 +10,8 @@ import org.jspecify.annotations.Nullable;
 
 /**
  * A SCSI command that returns its result only if this node still has a valid lease to serve the
- * target. Once the lease has expired, another node may have taken over the target and changed its
- * reservations and data. If the lease has expired, the session is ended and the result is
- * discarded.
+ * target. If the lease has expired, the session is ended and the result is discarded, because
+ * another node might have taken over the target and changed its reservations and data.
  */
 record LeaseGuardedScsiCommand(ScsiCommand command, BooleanSupplier isHead, Runnable endSession)
     implements ScsiCommand {

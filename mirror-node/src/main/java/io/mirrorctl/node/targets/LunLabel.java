@@ -8,8 +8,8 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * A record that describes how an array is exported as a LUN. It is stored on the array's disks, so
- * it moves with them. See docs/reference/formats.md.
+ * A record that describes how an array is exported as a LUN. The label is stored on the array's
+ * disks, so it is preserved when the disks move to another host. See docs/reference/formats.md.
  *
  * @param owner the human-readable name of the standalone node or the cluster that owns the LUN;
  *     {@code nobody} if the array is not currently a LUN
@@ -18,8 +18,8 @@ import java.util.Optional;
  * @param record the state that initiators have set; for a cluster's LUN only the identity is valid,
  *     because ZooKeeper stores the rest
  * @param blocks the block sizes that initiators have seen; empty in labels of earlier releases
- * @param stale whether a program that does not update labels has used the array, so that the
- *     reservations may be outdated
+ * @param stale whether a program that does not update labels has used the array, in which case the
+ *     reservations might be outdated
  */
 public record LunLabel(
     String owner,
@@ -57,8 +57,8 @@ public record LunLabel(
 
   /**
    * Returns the label that remains after the LUN is unmapped. The owner field is set to "nobody",
-   * as earlier releases require. The last owner's name is appended to the target field instead.
-   * Earlier releases ignore that field once the LUN is unmapped.
+   * as earlier releases require. The last owner's name is appended to the target field, which
+   * earlier releases ignore once the LUN is unmapped.
    */
   LunLabel unmapped() {
     return isUnmapped()
@@ -149,8 +149,8 @@ public record LunLabel(
   }
 
   /**
-   * Returns whether the LUN belonged to a cluster. A cluster stores the reservations in ZooKeeper,
-   * so its labels do not record them.
+   * Returns whether the owner named in this label is a cluster. A cluster stores the reservations
+   * in ZooKeeper, so its labels do not record them.
    */
   boolean isClusterOwned() {
     return owner.startsWith(CLUSTER_PREFIX);

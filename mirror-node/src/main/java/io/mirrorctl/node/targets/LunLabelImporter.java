@@ -12,8 +12,8 @@ import java.util.OptionalInt;
 import java.util.UUID;
 
 /**
- * Decides what a new LUN inherits from the label on its disks: the WWID, block sizes, number and
- * reservations. A label cannot show whether the disks were moved or copied. If the label was
+ * Decides whether a new LUN inherits the WWID, block sizes, LUN number and reservations from the
+ * label on its disks. A label cannot show whether the disks were moved or copied. If the label was
  * written on another node, the operator must therefore give {@code --moved} or {@code --copy}.
  */
 final class LunLabelImporter {
@@ -102,7 +102,7 @@ final class LunLabelImporter {
 
   /**
    * Returns whether this node or its cluster wrote the label. Node names are not unique, so a
-   * standalone node also requires the label's target name to match.
+   * standalone node also checks that the label names the requested target.
    */
   private boolean isOwnLabel(LunLabel last) {
     return last.owner().equals(owner)
@@ -145,7 +145,10 @@ final class LunLabelImporter {
     return label.flatMap(LunLabel::blocks);
   }
 
-  /** Returns a warning if the LUN's block size differs, or may differ, from its previous one. */
+  /**
+   * Returns a warning if the LUN's block size has changed, or might have changed, since the array
+   * was last mapped.
+   */
   Optional<String> blockSizeWarning(int bytes) {
     if (label.isPresent() && blocks().isEmpty() && request.blockSize().isEmpty()) {
       return Optional.of(

@@ -14,10 +14,13 @@ public interface LunLabelStore {
   /** Returns the owner name that this node, or its cluster, writes into labels. */
   String owner() throws IOException;
 
-  /** Returns the storage of an array's label, or empty if the array is not running on this node. */
+  /**
+   * Returns the object that reads and writes an array's label, or empty if the array is not running
+   * on this node.
+   */
   Optional<LabelStorage> of(UUID array);
 
-  /** The storage of the label on the disks of one array. */
+  /** Read and write access to the LUN label on the disks of one array. */
   interface LabelStorage {
 
     /**

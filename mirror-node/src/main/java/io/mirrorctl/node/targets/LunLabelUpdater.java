@@ -9,10 +9,10 @@ import java.util.UUID;
 import org.jspecify.annotations.Nullable;
 
 /**
- * Keeps the label on a LUN's disks consistent with the LUN state that the node has stored. It also
- * stops the LUN from using an array whose label names another node as the owner. Using another
- * node's array would be unsafe, because this node does not know the reservations that initiators
- * made there.
+ * Keeps the label on a LUN's disks consistent with the LUN state that the node has stored. This
+ * class also prevents the LUN from using an array whose label names another node as the owner.
+ * Using another node's array would be unsafe, because this node does not know the reservations that
+ * initiators made on the other node.
  *
  * <p>Threading: safe to call from any thread.
  */
@@ -41,7 +41,7 @@ final class LunLabelUpdater {
     this.array = lun.arrayUuid();
   }
 
-  /** Returns the label of the running array if it names another node as the owner. */
+  /** Returns the running array's label if that label names another node as the owner. */
   Optional<LunLabel> foreignLabel() {
     return foreignLabel;
   }

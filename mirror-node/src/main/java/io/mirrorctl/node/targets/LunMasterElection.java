@@ -19,7 +19,7 @@ import java.util.function.UnaryOperator;
  * Ensures that each LUN has a master. The LUN record alone determines which head is the master. A
  * new master can be recorded only when two conditions hold. First, every head must have finished
  * the SCSI commands that it accepted under the old record. Second, if a head has died, a surviving
- * head must have taken over its unfinished work.
+ * head must have taken over the dead head's unfinished work.
  *
  * <p>Threading: one thread calls {@link #checkMasters}, and any thread may call the other methods.
  */
@@ -27,15 +27,15 @@ final class LunMasterElection {
   private static final System.Logger LOG = System.getLogger(LunMasterElection.class.getName());
 
   /**
-   * How long a recovered head must stay available before it takes back the master role for a LUN. A
-   * head takes the role back only if it is the preferred head, or if the current master has no
-   * interlink.
+   * The time for which a recovered head must stay available before it takes back the master role
+   * for a LUN. A head takes the role back only if it is the preferred head, or if the current
+   * master has no interlink.
    */
   static final Duration FAILBACK_DELAY = Duration.ofSeconds(30);
 
   /**
-   * How long a LUN without a master is reserved for the head that is next in line. Afterwards, any
-   * head may take it over.
+   * The time during which only the designated successor is allowed to become the master of a LUN
+   * that has no master. After this time, any head is allowed to take over the LUN.
    */
   private static final Duration SUCCESSOR_TIMEOUT = Duration.ofSeconds(3);
 
@@ -78,9 +78,9 @@ final class LunMasterElection {
   }
 
   /**
-   * Suppresses automatic failback, so that LUNs that currently have another master stay there.
-   * Failback is allowed again after this head's next outage. If this head is already trying to
-   * become a master, this method waits for that attempt to finish.
+   * Suppresses automatic failback, so that this head does not take LUNs back from their current
+   * masters. Failback is allowed again after this head's next outage. If this head is already
+   * trying to become a master, this method waits for that attempt to finish.
    */
   void suppressFailback() {
     elections.values().forEach(LunElection::suppressFailback);
@@ -92,19 +92,22 @@ final class LunMasterElection {
    * are ticker readings.
    */
   private sealed interface FailbackState {
-    /** This head cannot be the master, for example because it does not have the array in use. */
+    /**
+     * The state in which this head cannot be the master, for example because the array is not
+     * running on this head.
+     */
     record Unavailable() implements FailbackState {}
 
     /**
-     * Failback was suppressed before this head was known to be available again. The next check
-     * changes the state to {@link Settled} if the head is available, and otherwise to {@link
-     * Unavailable}.
+     * The state in which failback has been suppressed, but this head is not yet known to be
+     * available again. The next check changes the state to {@link Settled} if the head is
+     * available, and otherwise to {@link Unavailable}.
      */
     record Suppressed() implements FailbackState {}
 
     /**
-     * This head has become available again, and may take the LUN back after {@link
-     * #FAILBACK_DELAY}.
+     * The state in which this head has become available again, and is allowed to take the LUN back
+     * after {@link #FAILBACK_DELAY}.
      */
     record Returning(long availableSince) implements FailbackState {}
 
@@ -112,7 +115,7 @@ final class LunMasterElection {
      * The state in which this head does not try to take the master role back (failback). Either
      * failback was suppressed, or this head has already been the master since it became available.
      * If another head is the master, this head assumes that the other head was chosen on purpose.
-     * This head may try a failback again if it is made the LUN's preferred head.
+     * Failback is allowed again if this head is made the LUN's preferred head.
      */
     record Settled(long availableSince) implements FailbackState {}
   }
@@ -238,7 +241,7 @@ final class LunMasterElection {
   }
 
   /**
-   * Makes another head the master of a LUN, if this head is its master.
+   * If this head is the master of a LUN, transfers the mastership to another head.
    *
    * @return the reason why no other head became the master; empty on success
    */
@@ -260,7 +263,7 @@ final class LunMasterElection {
   }
 
   /**
-   * Makes the preferred head of a LUN its master, if the LUN has a preferred head.
+   * If a LUN has a preferred head, transfers the mastership to that head.
    *
    * @return the reason why that failed; empty on success
    */
@@ -277,8 +280,9 @@ final class LunMasterElection {
   }
 
   /**
-   * Returns whether a head has no interlink to the other heads. If a head without an interlink
-   * became the master, it would be the only path to the LUN.
+   * Returns whether the given head, as the master, would be the only path to the LUN. This is the
+   * case if the other heads reach the master only through the interlink, and the given head is not
+   * one of the two linked heads.
    */
   private static boolean wouldBeOnlyPath(
       LogicalUnitFactory.Unit unit, IscsiHeadsSnapshot snapshot, int head) {

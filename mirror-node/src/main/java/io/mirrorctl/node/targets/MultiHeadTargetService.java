@@ -177,8 +177,8 @@ public final class MultiHeadTargetService implements Closeable {
   // Changes
 
   /**
-   * Changes the targets under the cluster-wide change lock, after applying all earlier changes of
-   * other heads.
+   * Applies all earlier changes of other heads, and then runs the given change to the targets under
+   * the cluster-wide change lock.
    *
    * @param affectsAllHeads whether all heads must know about the change before this method returns
    */
@@ -211,8 +211,8 @@ public final class MultiHeadTargetService implements Closeable {
   }
 
   /**
-   * Waits until a LUN is ready. Its array can be briefly unavailable during the takeover from a
-   * dead node.
+   * Waits until a LUN is ready. The LUN's array can be briefly unavailable while a surviving node
+   * takes over from a dead node.
    */
   private void awaitReady(LogicalUnitFactory.Unit lun) throws IOException {
     long deadline = env.ticker().read() + TAKEOVER_TIMEOUT.toNanos();
@@ -285,8 +285,8 @@ public final class MultiHeadTargetService implements Closeable {
 
   /**
    * Returns whether the arrays of all LUNs are in use on this head or, in proxy mode, on another
-   * head. A LUN that has lost its stored state is ignored. Only an operator can fix it, so waiting
-   * would not help.
+   * head. A LUN that has lost its stored state is ignored. Only an operator can fix such a LUN, so
+   * waiting would not help.
    */
   public boolean isReady() {
     return served.units().values().stream()
@@ -434,8 +434,7 @@ public final class MultiHeadTargetService implements Closeable {
   }
 
   /**
-   * Returns the operator commands for the heads, after catching up with the latest changes of other
-   * nodes.
+   * Reads the latest changes of other nodes, and then returns the operator commands for the heads.
    */
   IscsiHaAdminOperations operations() throws IOException {
     catchUp();

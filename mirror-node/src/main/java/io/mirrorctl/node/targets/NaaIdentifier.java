@@ -9,9 +9,9 @@ import java.util.UUID;
  * every restart. The identifier is a locally assigned (type 3) NAA identifier, derived from the
  * array's UUID.
  *
- * <p>The validation of a Windows failover cluster expects a type 6 NAA identifier, which requires a
- * company ID from the IEEE. Linux udev prefers type 6 when it names disks, so adding a second
- * identifier of that type would change the existing names.
+ * <p>Windows failover cluster validation expects a type 6 NAA identifier, which requires a company
+ * ID from the IEEE. Linux udev prefers type 6 when it names disks, so adding a second identifier of
+ * that type would change the names of existing disks.
  */
 final class NaaIdentifier {
   private static final long LOCALLY_ASSIGNED = 3L << 60;

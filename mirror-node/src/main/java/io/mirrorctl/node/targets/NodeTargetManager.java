@@ -26,7 +26,7 @@ import org.jspecify.annotations.Nullable;
  * at a time. A standalone node is always the head of its own targets. A multi-head target has a
  * multipath mode and is served by several heads together.
  *
- * <p>Threading: any thread. Changes are serialized, and logins do not wait for them.
+ * <p>Threading: any thread. Changes to the targets are serialized and do not block logins.
  */
 public final class NodeTargetManager implements Closeable {
   private static final System.Logger LOG = System.getLogger(NodeTargetManager.class.getName());
@@ -73,7 +73,7 @@ public final class NodeTargetManager implements Closeable {
     void open(Consumer<List<Endpoint>> onBound) throws IOException;
 
     /**
-     * Stops accepting initiators. Existing sessions may continue if other targets still need the
+     * Stops accepting initiators. Existing sessions might stay open if other targets still need the
      * portals.
      */
     void close() throws IOException;
@@ -133,7 +133,7 @@ public final class NodeTargetManager implements Closeable {
   }
 
   /**
-   * Loads the stored targets, before any of the arrays is running.
+   * Loads the stored targets. Called before any array is running.
    *
    * @throws IOException if the store cannot be read or is in use by another node; the next change
    *     retries the load
@@ -176,7 +176,7 @@ public final class NodeTargetManager implements Closeable {
 
   /**
    * Returns whether the arrays of all failover targets are available. A LUN that has lost its
-   * stored state is ignored. Only an operator can fix it, so waiting would not help.
+   * stored state is ignored. Only an operator can fix such a LUN, so waiting would not help.
    */
   public boolean isReady() {
     return registry.list().stream()
@@ -266,8 +266,8 @@ public final class NodeTargetManager implements Closeable {
   }
 
   /**
-   * Publishes that an array has started or stopped on this node. The change is published
-   * immediately, because the next command on another node may depend on it.
+   * Notifies the other heads that an array has started or stopped on this node. The change is
+   * published immediately, because the next command on another node may depend on it.
    */
   public void onArraysChanged() {
     registry.multiHeadService().ifPresent(MultiHeadTargetService::onArraysChanged);
@@ -328,8 +328,8 @@ public final class NodeTargetManager implements Closeable {
 
   /**
    * Makes an array read-only for this node's NBD clients if any node exports the array as a LUN.
-   * Targets that only this node serves are skipped, because their logical units protect the arrays
-   * themselves.
+   * Targets that only this node serves are skipped, because their logical units already
+   * write-protect the arrays.
    */
   private void updateNbdWriteProtection() {
     var luns = new HashSet<UUID>();

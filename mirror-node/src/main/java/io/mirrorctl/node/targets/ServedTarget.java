@@ -183,8 +183,8 @@ final class ServedTarget {
   }
 
   /**
-   * The nexus of a logged-in initiator. A session stays in the target's list of sessions until it
-   * is closed.
+   * The session of a logged-in initiator, which SCSI calls an I_T nexus. The target lists the
+   * session until the session is closed.
    */
   final class Session implements Nexus {
     private final Nexus nexus;

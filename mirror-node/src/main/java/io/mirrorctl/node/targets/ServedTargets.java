@@ -43,9 +43,8 @@ final class ServedTargets {
   /**
    * Creates an empty set.
    *
-   * @param authoritative returns whether this node's state of the targets is currently
-   *     authoritative, meaning that no other node can have changed the state; null if no other node
-   *     ever changes the state
+   * @param authoritative returns true as long as no other node can have changed the state of the
+   *     targets; null if no other node ever changes that state
    */
   ServedTargets(LogicalUnitFactory unitFactory, @Nullable BooleanSupplier authoritative) {
     this.unitFactory = unitFactory;
@@ -86,10 +85,7 @@ final class ServedTargets {
     return targets.values().stream().map(ServedTarget::record).toList();
   }
 
-  /**
-   * Loads the stored targets. If loading fails, the next call loads the targets that are still
-   * missing.
-   */
+  /** Loads the stored targets. If loading fails, the next call loads the remaining targets. */
   void load() throws IOException {
     if (!loaded) {
       // No target is removed here, because removing a target would release its LUNs.
@@ -110,8 +106,8 @@ final class ServedTargets {
   /**
    * Updates this set so that it serves exactly the given targets. Each set serves only one kind of
    * target: multi-head targets, which have an {@link IscsiTargetMultipathMode}, or failover
-   * targets, which have none. A multi-head set ignores any failover targets in the list, and vice
-   * versa.
+   * targets, which have no mode. A multi-head set ignores any failover targets in the list, and
+   * vice versa.
    */
   void reconcile(List<TargetRecord> records) throws IOException {
     Map<String, TargetRecord> wanted = new LinkedHashMap<>();

@@ -37,8 +37,8 @@ final class TargetChangeLock implements Closeable {
   private static final Duration RETRY_DELAY = Duration.ofSeconds(1);
 
   /**
-   * How long a change to a target waits for another change on this node to finish. The same limit
-   * applies to waiting for a change on another node.
+   * The maximum time that a change to a target waits for another change on this node to finish. The
+   * same limit applies to waiting for a change on another node.
    */
   private static final Duration LOCAL_LOCK_TIMEOUT = Duration.ofSeconds(60);
 
@@ -50,11 +50,12 @@ final class TargetChangeLock implements Closeable {
 
   /**
    * The local lock that a thread holds while it uses the cluster lock {@link #writerLock}. A thread
-   * that also needs {@link #ackLockGuard} must acquire this lock first.
+   * that also needs {@link #ackLockGuard} must acquire {@code localLock} before {@code
+   * ackLockGuard}.
    */
   private final ReentrantLock localLock = new ReentrantLock(true);
 
-  /** Held by the thread that uses {@link #ackLock}. */
+  /** The local lock that a thread holds while it uses the cluster lock {@link #ackLock}. */
   private final ReentrantLock ackLockGuard = new ReentrantLock();
 
   /**
@@ -163,8 +164,8 @@ final class TargetChangeLock implements Closeable {
   }
 
   /**
-   * Cancels a lock request that has timed out. Returns the outcome if the request completed before
-   * the cancellation.
+   * Cancels a lock request that has timed out. If the request completed before it could be
+   * canceled, returns the request's outcome.
    */
   private static LockOutcome cancelRequest(
       Lock lock, CompletableFuture<LockOutcome> request, LockMode currentMode, IOException failure)
@@ -190,7 +191,7 @@ final class TargetChangeLock implements Closeable {
 
   /**
    * Converts the lock to a weaker mode, so that other heads can continue. The conversion takes
-   * effect even if this method throws an exception while waiting for it.
+   * effect even if this method throws an exception while waiting for the conversion to complete.
    */
   private static void downConvert(Lock lock, LockMode mode) throws IOException {
     var _ = Await.response(lock.convert(mode), "ending a change of targets");

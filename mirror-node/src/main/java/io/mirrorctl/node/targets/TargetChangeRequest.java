@@ -68,8 +68,8 @@ public sealed interface TargetChangeRequest {
    * @param blockSize 512 or 4096; by default, the LUN's previous block size or else the array's
    * @param sharedWithNbd whether NBD clients may continue to write to the array
    * @param atomic whether the LUN supports atomic writes, which reduces its size
-   * @param force whether data in the area needed for atomic writes may be lost; with {@code moved},
-   *     also whether outdated reservations may be cleared
+   * @param force whether to proceed even if data in the area needed for atomic writes is lost.
+   *     Together with {@code moved}, this flag also allows outdated reservations to be cleared
    * @param moved whether the disks were another node's LUN and have moved here with their
    *     reservations
    * @param copy whether the disks are a copy of another LUN's disks
@@ -123,7 +123,7 @@ public sealed interface TargetChangeRequest {
           copy);
     }
 
-    /** Creates a mapping with all options at their defaults. */
+    /** Creates a map request with all options at their defaults. */
     public Map(String target, String array) {
       this(new Builder(target, array));
     }
@@ -144,7 +144,7 @@ public sealed interface TargetChangeRequest {
           from.copy);
     }
 
-    /** Starts a mapping whose options are set by name. */
+    /** Returns a builder for a map request. */
     public static Builder builder(String target, String array) {
       return new Builder(target, array);
     }
@@ -256,7 +256,7 @@ public sealed interface TargetChangeRequest {
               + " secret of both");
     }
 
-    /** Creates a request without authentication. */
+    /** Creates a request that allows the initiator to log in without authentication. */
     public Allow(String target, String initiator) {
       this(target, initiator, Optional.empty(), Optional.empty());
     }

@@ -19,7 +19,7 @@ import java.util.stream.Stream;
 
 /**
  * The component that applies the targets from a node's configuration file. LUNs and initiators that
- * are missing from the file are removed. LUNs that already match the file keep their reservations.
+ * the file does not list are removed. LUNs that already match the file keep their reservations.
  *
  * <p>The file is applied only when the node starts. After startup, the stored targets take
  * precedence over the configuration file. A failover therefore does not change the targets, even if
@@ -113,8 +113,8 @@ public final class TargetConfigApplier {
   }
 
   /**
-   * Stops waiting to map a configured LUN if an operator has mapped its array or deleted its
-   * target.
+   * Cancels the pending mapping of a configured LUN if an operator has mapped the LUN's array or
+   * deleted the LUN's target.
    */
   public void onTargetChanged(TargetChangeRequest change) {
     if (change instanceof TargetChangeRequest.Map map) {
@@ -155,7 +155,7 @@ public final class TargetConfigApplier {
   }
 
   /**
-   * Applies as much of the configuration as is possible when the node starts.
+   * Applies the parts of the configuration that can be applied at node startup.
    *
    * @return the arrays that are configured as LUNs but are not running yet
    */
@@ -307,10 +307,10 @@ public final class TargetConfigApplier {
   }
 
   /**
-   * Adds a LUN number to the request, unless it specifies one or the array had one before. The
-   * number follows from the array's position in the configuration, so it does not depend on which
-   * array starts first. Even a node that has lost its state therefore assigns the same numbers as
-   * before.
+   * Adds a LUN number to the request, unless the request already specifies a number or the array
+   * has a previous number. The number is derived from the array's position in the configuration,
+   * not from the order in which the arrays start. A node therefore assigns the same numbers as
+   * before, even if it has lost its state.
    */
   private TargetChangeRequest.Map withLunNumber(
       WantedTarget entry, TargetChangeRequest.Map map, Map<TargetChangeRequest.Map, Integer> former)

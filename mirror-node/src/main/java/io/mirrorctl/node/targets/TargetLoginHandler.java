@@ -33,8 +33,8 @@ final class TargetLoginHandler implements IscsiTargetLookup {
   private final TargetRegistry registry;
 
   /**
-   * Refused logins and lost sessions are rate-limited separately, so that a flood of one kind does
-   * not hide the other.
+   * The reporter for refused logins. Refused logins and lost sessions are rate-limited separately,
+   * so that a flood of one kind does not hide the other.
    */
   private final RateLimitedReporter refusals;
 
@@ -137,7 +137,7 @@ final class TargetLoginHandler implements IscsiTargetLookup {
     refusals.report(initiator, "at %s was refused: %s".formatted(peer, reason));
   }
 
-  /** Returns advice on granting access, if no target allows the initiator to log in. */
+  /** If no target allows the initiator to log in, returns advice on how to grant it access. */
   private Optional<String> advice(String initiator) {
     List<String> targets =
         registry
@@ -195,7 +195,8 @@ final class TargetLoginHandler implements IscsiTargetLookup {
      *
      * @param listener receives the subject and the rest of a sentence, as {@link
      *     NodeTargetManager.LoginListener} does
-     * @param kind the text that follows "8 more", such as "logins were refused"
+     * @param kind the text that follows the count in a summary report, such as "logins were
+     *     refused" in "8 more logins were refused"
      */
     RateLimitedReporter(BiConsumer<String, String> listener, String kind, Env env) {
       this.listener = listener;

@@ -43,7 +43,8 @@ public final class TargetOperations {
   }
 
   /**
-   * Applies a change while no other thread or node changes the targets.
+   * Applies a change, and prevents other threads and nodes from changing the targets at the same
+   * time.
    *
    * @param affectsAllHeads whether all heads must have applied the change before this method
    *     returns
@@ -314,7 +315,10 @@ public final class TargetOperations {
         .formatted(isAny(name) ? "an initiator that is not allowed by name" : name, record.name());
   }
 
-  /** Resumes serving an array as a LUN although its reservations have been lost. */
+  /**
+   * Resumes serving a LUN whose stored reservations have been lost. The LUN then has no
+   * reservations.
+   */
   public String renew(String array) throws IOException {
     LunRecordAccessor state =
         registry
@@ -343,8 +347,8 @@ public final class TargetOperations {
   }
 
   /**
-   * Removes a head that will not return. The head is no longer advertised to initiators. If it was
-   * a LUN's preferred master, the preference passes to the current master.
+   * Removes a head that will not return. The head is no longer advertised to initiators. If the
+   * head was a LUN's preferred master, the preference passes to the current master.
    */
   public String forget(String head) throws IOException {
     return registry.requireMultiHeadService().forget(head);

@@ -94,9 +94,9 @@ public record TargetRecord(
     }
 
     /**
-     * Returns whether this LUN may use the named instance of its array. The same array can run
-     * twice under different names. An instance that was assembled with {@code --readonly} may have
-     * older data than the other instance.
+     * Returns whether this LUN may use the named instance of its array. Two instances of the same
+     * array can run concurrently under different names. An instance that was assembled with {@code
+     * --readonly} may have older data than the other instance.
      */
     public boolean canBeServedFrom(String name, boolean assembledReadOnly) {
       return !assembledReadOnly || (readOnly && name.equals(array));
@@ -172,8 +172,8 @@ public record TargetRecord(
   }
 
   /**
-   * Returns whether the target has a mode for which {@link
-   * IscsiTargetMultipathMode#needsWriteOrdering} is true.
+   * Returns whether the target's mode lets several heads write concurrently; see {@link
+   * IscsiTargetMultipathMode#needsWriteOrdering}.
    */
   boolean needsWriteOrdering() {
     return mode.filter(IscsiTargetMultipathMode::needsWriteOrdering).isPresent();

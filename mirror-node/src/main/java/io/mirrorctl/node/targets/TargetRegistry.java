@@ -176,7 +176,7 @@ public final class TargetRegistry {
   /**
    * Returns the multi-head targets.
    *
-   * @throws CommandException if they cannot be changed on this node
+   * @throws CommandException if the multi-head targets cannot be changed on this node
    */
   MultiHeadTargetService requireMultiHeadService() throws CommandException {
     if (!isClustered) {
@@ -234,7 +234,9 @@ public final class TargetRegistry {
         .allMatch(lun -> arrays.labels().of(lun.arrayUuid()).isPresent());
   }
 
-  /** Returns how an array is used, if it is a LUN that this node serves. */
+  /**
+   * Returns the LUN mapping of an array, or empty if this node does not serve the array as a LUN.
+   */
   public Optional<LunUsage> localUsage(UUID array) {
     return served()
         .flatMap(targets -> targets.all().stream())
@@ -252,7 +254,7 @@ public final class TargetRegistry {
   }
 
   /**
-   * Returns how an array is used as a LUN. Unlike {@link #localUsage}, this method first reads the
+   * Returns the LUN mapping of an array. Unlike {@link #localUsage}, this method first reads the
    * recent changes that other nodes have made.
    */
   public Optional<LunUsage> refreshedUsage(UUID array) throws IOException {
@@ -274,7 +276,7 @@ public final class TargetRegistry {
     return clusterTargets.stream().filter(target -> target.name().equals(name)).findFirst();
   }
 
-  /** Returns how an array is used, if it is a LUN of any node. */
+  /** Returns the LUN mapping of an array, or empty if the array is not a LUN on any node. */
   Optional<LunUsage> usageOnAnyNode(UUID array) {
     Stream<LunUsage> elsewhere =
         clusterTargets.stream()
@@ -283,7 +285,10 @@ public final class TargetRegistry {
     return localUsage(array).or(elsewhere::findFirst);
   }
 
-  /** Returns the records of all targets, whichever node serves them, sorted by name. */
+  /**
+   * Returns the records of all targets, sorted by name. Targets that other nodes serve are
+   * included.
+   */
   List<TargetRecord> all() {
     Optional<ServedTargets> loaded = failoverTargets().filter(ServedTargets::isLoaded);
     return Stream.concat(

@@ -15,8 +15,8 @@ import java.util.function.Function;
  * @param mode {@code single} if the target belongs to one node; {@code failover} if one cluster
  *     node at a time serves the target; otherwise the name of the target's {@link
  *     IscsiTargetMultipathMode}
- * @param balanced whether the multipath mode is {@code BALANCED}, in which all heads rank equally
- *     with the master
+ * @param balanced whether the multipath mode is {@code BALANCED}, in which initiators prefer all
+ *     heads equally
  * @param head the node that currently serves the target; empty if no node serves the target, or if
  *     several nodes can serve it concurrently
  * @param heads all nodes that serve the target

@@ -333,7 +333,7 @@ public final class InterlinkConnectionManager implements Closeable {
 
   // ---- Established sessions
 
-  /** Runs a session once the previous session has ended. */
+  /** Ends the previous session, waits for it to stop, and then runs the given session. */
   private void run(InterlinkSession session) {
     if (!makeCurrent(session)) {
       session.end("replaced by a newer connection");
@@ -364,8 +364,8 @@ public final class InterlinkConnectionManager implements Closeable {
   }
 
   /**
-   * Makes the given session the current one. This method first ends the previous session, which the
-   * other head has abandoned, and waits until that session has stopped.
+   * Makes the given session the current one. The other head has abandoned the previous session, so
+   * this method first ends that session and waits until it has stopped.
    *
    * @return false if a newer session has arrived or the link has been closed in the meantime
    */
@@ -426,8 +426,8 @@ public final class InterlinkConnectionManager implements Closeable {
 
   /**
    * Notifies the other head and shuts the interlink down. When this method returns, the listener
-   * receives no further calls and all threads of the link have stopped. However, this method never
-   * waits longer than five seconds.
+   * receives no further calls and all threads of the link have stopped. As an exception, this
+   * method returns after five seconds even if the shutdown is incomplete.
    */
   @Override
   public void close() throws IOException {

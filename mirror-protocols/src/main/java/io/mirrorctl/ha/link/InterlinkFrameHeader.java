@@ -30,7 +30,7 @@ record InterlinkFrameHeader(Kind kind, boolean last, int length, long id) {
   /** The layout of a payload. */
   private enum PayloadLayout {
     MESSAGE,
-    /** A message followed by at least one byte of data. */
+    /** A payload that consists of a message followed by at least one byte of data. */
     MESSAGE_WITH_DATA,
     TEXT,
     /**
@@ -66,7 +66,7 @@ record InterlinkFrameHeader(Kind kind, boolean last, int length, long id) {
     LOADED_COMMAND(1, 2, PayloadLayout.MESSAGE_WITH_DATA),
     /** Data that the sending head transfers without a preceding request. */
     PUSH(2, 1, PayloadLayout.PIECE),
-    /** A request that the other head send data from one of its buffers. */
+    /** A request for data from one of the other head's buffers. */
     PULL(2, 2, PayloadLayout.MESSAGE),
     /** Data that was requested by a pull. */
     PULLED(2, 3, PayloadLayout.PIECE),
@@ -79,8 +79,8 @@ record InterlinkFrameHeader(Kind kind, boolean last, int length, long id) {
         Arrays.stream(values()).collect(toUnmodifiableMap(kind -> kind.code, kind -> kind));
 
     /**
-     * The frame type's channel and number as one 16-bit value. Reading the header's channel and
-     * number bytes as a single little-endian value gives this code.
+     * The frame type's channel and number as one 16-bit value. The code equals the header's channel
+     * and number bytes, read as a single little-endian value.
      */
     private final int code;
 

@@ -15,7 +15,7 @@ import org.jspecify.annotations.Nullable;
 /**
  * The thread that reads frames from an interlink. The reader thread also submits the incoming
  * commands in groups, so that no other thread has to be woken. The reader does not wait for the
- * commands to complete, because measurements showed that waiting causes more system calls.
+ * commands to complete, because in measurements, waiting increased the number of system calls.
  *
  * <p>The reader thread can block on a disk while it is submitting commands. In that case, {@link
  * #replaceIfBlocked} starts a new reader thread, so that pings are still answered.
@@ -52,7 +52,7 @@ final class InterlinkFrameReader {
   /** The thread that is executing {@link Source#read}. */
   private volatile @Nullable Thread readerThread;
 
-  /** The commands to start after the current read. Used by the reader thread. */
+  /** The commands to start after the current read. Only the reader thread uses this list. */
   private List<Consumer<Batch>> pendingStarts = new ArrayList<>();
 
   /**

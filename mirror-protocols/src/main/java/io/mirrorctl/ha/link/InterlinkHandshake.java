@@ -23,8 +23,8 @@ import java.util.Objects;
 import java.util.Optional;
 
 /**
- * The handshake in which two heads verify that their settings match. Each head sends a hello
- * message, and the head that initiated the connection sends first. After the hello messages, each
+ * The handshake in which two heads verify that their settings match. The heads exchange hello
+ * messages, starting with the head that initiated the connection. After the hello messages, each
  * head either reports that it is ready or names the setting that differs.
  *
  * <p>Threading: used by one thread.
@@ -34,7 +34,8 @@ final class InterlinkHandshake {
   private static final int MAX_SHOWN_CHARS = 1000;
 
   /**
-   * The READY payload that announces support for inline data. Heads of the first release send 0.
+   * The READY payload that announces support for inline data. Heads that run the first release of
+   * mirrorctl send 0 instead.
    */
   private static final int ACCEPTS_INLINE = 1;
 
@@ -52,8 +53,8 @@ final class InterlinkHandshake {
    * @param outgoing whether this head initiated the connection
    * @param expected the hello that the other head must send
    * @return whether the other head accepts {@link Kind#LOADED_COMMAND}
-   * @throws IOException if the heads differ or the other head violates the protocol; the message
-   *     gives the details
+   * @throws IOException if the heads' settings differ or the other head violates the protocol; the
+   *     message gives the details
    */
   boolean perform(boolean outgoing, Hello own, Hello expected) throws IOException {
     if (outgoing) {
@@ -77,7 +78,7 @@ final class InterlinkHandshake {
 
   /**
    * Reads the other head's reply before the connection is closed. If the connection were closed
-   * first, the other head might not learn why it was refused.
+   * first, the other head might not receive the reason for the refusal.
    */
   private void drainReply() {
     try {
@@ -176,8 +177,8 @@ final class InterlinkHandshake {
     /**
      * The version of the interlink protocol, which is independent of the release. Heads with
      * different protocol versions do not connect. To add a feature without changing the version,
-     * announce it in a field that earlier releases fill with zeroes. The READY message announces
-     * support for inline data in this way.
+     * announce the feature in a field that earlier releases fill with zeroes. The READY message
+     * announces support for inline data in this way.
      */
     private static final String VERSION = "2";
 

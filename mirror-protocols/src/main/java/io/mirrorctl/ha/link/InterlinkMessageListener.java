@@ -4,9 +4,9 @@ import io.mirrorctl.net.ProtocolViolation;
 import java.nio.ByteBuffer;
 
 /**
- * A listener that receives everything that arrives over the interlink, in order and on one thread
- * at a time. The listener must not block, because a blocked listener stops all responses to the
- * other head.
+ * A listener for the messages and connection events of the interlink. The listener receives them in
+ * order and on one thread at a time. The listener must not block, because a blocked listener stops
+ * all responses to the other head.
  */
 public interface InterlinkMessageListener {
 

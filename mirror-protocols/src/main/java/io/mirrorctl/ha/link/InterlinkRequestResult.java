@@ -22,6 +22,6 @@ public enum InterlinkRequestResult {
   INVALID,
   /** The link is down. Anything that was in flight may or may not have arrived. */
   DISCONNECTED,
-  /** Too much is already in flight. Nothing was sent. */
+  /** Too many messages or transfers are already in flight. Nothing was sent. */
   BUSY
 }

@@ -19,8 +19,8 @@ import java.util.function.Consumer;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The send queue of an interlink. Messages are sent in order, interleaved with the pieces of data
- * transfers, which are served round-robin.
+ * The send queue of an interlink. Messages are sent in order. Data transfers are split into frames,
+ * which are interleaved with the messages. Concurrent transfers are served round-robin.
  *
  * <p>Threading: safe to call from any thread; no method blocks.
  */
@@ -30,19 +30,19 @@ final class InterlinkSendQueue
   private static final int MAX_MESSAGES = 1024;
 
   /**
-   * The maximum number of queued messages, including replies. Replies may fill the queue beyond
-   * {@link #MAX_MESSAGES}. A well-behaved head never has enough outstanding replies to reach this
-   * limit.
+   * The maximum number of queued messages, including replies. Replies are allowed to fill the queue
+   * beyond {@link #MAX_MESSAGES}. A well-behaved head never has enough outstanding replies to reach
+   * this limit.
    */
   private static final int MAX_MESSAGES_WITH_REPLIES = 4 * MAX_MESSAGES;
 
   /**
-   * The maximum number of queued transfers. The limit allows one transfer for each shared buffer of
-   * the two heads.
+   * The maximum number of queued transfers. The limit allows one transfer for each buffer that
+   * either head can lend.
    */
   private static final int MAX_TRANSFERS = 2 * InterlinkSession.MAX_BUFFERS;
 
-  /** The maximum number of data pieces that can be queued ahead of a message. */
+  /** The maximum number of data frames that can be queued ahead of a message. */
   private static final int MAX_PIECES = 2;
 
   private static final int MESSAGE_FRAME_BYTES =

@@ -32,8 +32,8 @@ import org.jspecify.annotations.Nullable;
  * One connection between two heads, from the completion of the handshake until the connection ends.
  * Each new connection is a new session, so traffic from different connections is never confused.
  *
- * <p>Threading: safe to call from any thread; no method blocks. One thread at a time reads, and
- * calls the listener and the completions.
+ * <p>Threading: safe to call from any thread; no method blocks. One thread at a time reads from the
+ * connection, and that thread calls the listener and the {@link Completion} callbacks.
  */
 public final class InterlinkSession implements ConnectionWatchdog.Watched {
   private static final System.Logger LOG = System.getLogger(InterlinkSession.class.getName());
@@ -45,8 +45,8 @@ public final class InterlinkSession implements ConnectionWatchdog.Watched {
   static final int MAX_BUFFER_BYTES = AlignedBuffers.MAX_BUFFER_BYTES;
 
   /**
-   * A callback that receives the outcome of a transfer. The callback is called once, for a transfer
-   * whose start returned {@link InterlinkRequestResult#WAIT}.
+   * A callback that receives the outcome of a transfer. The callback is called once, and only if
+   * the call that started the transfer returned {@link InterlinkRequestResult#WAIT}.
    */
   @FunctionalInterface
   public interface Completion {
@@ -204,7 +204,8 @@ public final class InterlinkSession implements ConnectionWatchdog.Watched {
    * Copies a local buffer's remaining bytes to a buffer on the other head, and then sends a
    * message. The other head receives the message once all data has arrived.
    *
-   * @param id the ID of the message; this parameter and the content are as for {@link #send}
+   * @param id the ID of the message; the ID and the content have the same meaning as in {@link
+   *     #send}
    * @return WAIT, or the reason why neither the data nor the message is sent
    */
   public InterlinkRequestResult push(
@@ -368,8 +369,8 @@ public final class InterlinkSession implements ConnectionWatchdog.Watched {
   }
 
   /**
-   * Runs the session, and returns when the link is down. Reading messages and notifying the
-   * listener are left to other threads.
+   * Runs the session, and returns when the link is down. The calling thread reports the new
+   * connection to the listener, and other threads then read and deliver the messages.
    */
   void run() {
     try {
@@ -392,8 +393,8 @@ public final class InterlinkSession implements ConnectionWatchdog.Watched {
 
   /**
    * Starts an operation that may block on a disk. When called from a listener callback, this method
-   * batches the operation with the others that have just arrived. When called on any other thread,
-   * this method starts the operation immediately.
+   * batches the operation with the other operations that have just arrived. When called on any
+   * other thread, this method starts the operation immediately.
    *
    * @param starter adds the operation to a batch, which is submitted afterwards; must not throw
    */

@@ -23,8 +23,8 @@ import javax.net.ssl.SSLEngine;
 import javax.net.ssl.SSLException;
 
 /**
- * The TLS 1.3 layer between two heads, which authenticate each other with certificates that contain
- * their node names.
+ * The TLS 1.3 layer between two heads. The heads authenticate each other with certificates that
+ * contain their node names.
  *
  * @param files the certificate and key files
  */
@@ -32,7 +32,8 @@ record InterlinkTls(LinkConfig files) {
   private static final int DNS_NAME = 2;
 
   /**
-   * Checks in advance whether this node can use the files.
+   * Checks, before any connection is made, that the TLS files are usable and that the certificate
+   * was issued for the given node.
    *
    * @throws IOException if a file is unusable; the message names the file and the problem
    */
@@ -87,7 +88,7 @@ record InterlinkTls(LinkConfig files) {
     return transport;
   }
 
-  /** Returns whether the other side detected the failure and sent an alert. */
+  /** Returns whether the given exception was caused by a TLS alert from the other head. */
   private static boolean isPeerAlert(SSLException e) {
     return String.valueOf(e.getMessage()).contains("Received fatal alert");
   }

@@ -36,14 +36,14 @@ public interface LentBuffer {
   record Region(int buffer, int generation, int offset, int length) {
     public static final int BYTES = 16;
 
-    /** Returns a subrange of this range. */
+    /** Returns a subrange of this region. */
     public Region part(int from, int bytes) {
       checkArgument(
           from >= 0 && bytes >= 0 && bytes <= length - from, "%s+%s of %s", from, bytes, this);
       return new Region(buffer, generation, offset + from, bytes);
     }
 
-    /** Reads a range from the buffer's current position, without validating it. */
+    /** Reads a region from the buffer's current position, without validating the region. */
     public static Region read(ByteBuffer from) {
       return new Region(from.getInt(), from.getInt(), from.getInt(), from.getInt());
     }

@@ -6,7 +6,7 @@ import java.nio.file.Path;
 
 /**
  * The listen address of a head's interlink, and the credentials with which the heads authenticate
- * each other. The files are in PEM format and are read again for each connection.
+ * each other. The credential files are in PEM format and are read again for each connection.
  *
  * @param certificate a certificate whose names include the node's name (subjectAltName=DNS:NAME),
  *     followed by any intermediate certificates
@@ -16,7 +16,8 @@ import java.nio.file.Path;
 public record LinkConfig(Endpoint.Tcp address, Path certificate, Path key, Path authorities) {
 
   /**
-   * Checks in advance whether a node can use the files.
+   * Checks, before any connection is made, that the TLS files are usable and that the certificate
+   * was issued for the given node.
    *
    * @throws IOException if a file is unusable; the message names the file and the problem
    */

@@ -7,8 +7,8 @@ import java.util.concurrent.TimeUnit;
 
 /**
  * A record of the times at which this head sent its pings. These times show whether the other head
- * answers promptly. They also let this head determine the maximum age of a message from the other
- * head.
+ * answers promptly. The send times also let this head determine the maximum age of a message from
+ * the other head.
  *
  * <p>Threading: safe to call from any thread.
  */
@@ -74,8 +74,8 @@ final class PingTracker {
   }
 
   /**
-   * Returns an upper bound on the time since the other head received the given ping. If it sent a
-   * message after receiving that ping, the message cannot be older than this bound.
+   * Returns an upper bound on the time since the other head received the given ping. If the other
+   * head sent a message after receiving that ping, the message cannot be older than this bound.
    *
    * @return the age in nanoseconds, or {@link Long#MAX_VALUE} if it is unknown
    */

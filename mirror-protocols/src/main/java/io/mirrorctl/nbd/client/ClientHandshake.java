@@ -34,10 +34,11 @@ import javax.net.ssl.SSLException;
  * The client side of fixed newstyle negotiation, up to the transmission phase.
  *
  * <p>If the URI requires TLS, the client starts TLS before any other option. The client then
- * requests structured replies, identifies itself (as a cluster node on a shared disk, or as the
- * disk's exclusive user), requests {@code base:allocation}, and selects the export with its block
- * sizes. If the server does not support NBD_OPT_GO, the client falls back to NBD_OPT_EXPORT_NAME.
- * No input from the server can cause unbounded allocation, looping or waiting.
+ * requests structured replies. Next, it identifies itself, either as a cluster node on a shared
+ * disk or as the disk's exclusive user. Finally, it requests the {@code base:allocation} metadata
+ * context, selects the export and obtains the export's block sizes. If the server does not support
+ * NBD_OPT_GO, the client falls back to NBD_OPT_EXPORT_NAME. No input from the server can cause
+ * unbounded allocation, looping or waiting.
  */
 final class ClientHandshake {
 
@@ -128,8 +129,8 @@ final class ClientHandshake {
   }
 
   /**
-   * Asks the server for its report about the host on which it runs. Returns an empty string for
-   * servers of earlier releases, which send no report.
+   * Requests the server's report about its host. Returns an empty string for servers of earlier
+   * releases, which send no report.
    */
   String hostReport() throws IOException {
     byte[] export = uri.export().getBytes(UTF_8);
@@ -145,8 +146,8 @@ final class ClientHandshake {
   }
 
   /**
-   * Asks the server whether the export would survive a restart, and disconnects. If the export
-   * would be lost in a restart, returns the reason.
+   * Asks the server whether the export would survive a server restart, and then disconnects. If the
+   * export would not survive, returns the reason.
    */
   Optional<String> checkPath() throws IOException {
     byte[] export = uri.export().getBytes(UTF_8);
@@ -180,8 +181,8 @@ final class ClientHandshake {
   /**
    * Instructs a server to fence nodes, and disconnects.
    *
-   * @param expected the storage ID that the server must report, which proves that it is the right
-   *     server
+   * @param expected the storage ID that the server must report, which proves that the client has
+   *     reached the right server
    * @throws IOException if the server has not fenced the nodes, or the outcome is unknown
    */
   void fence(NodeIdentity node, List<NodeIdentity> victims, Optional<UUID> expected)
@@ -219,8 +220,8 @@ final class ClientHandshake {
   }
 
   /**
-   * Identifies this client to the server as one that wants exclusive access to the disk. Only
-   * mirrorctl disk servers support this handshake option.
+   * Identifies this client to the server and requests exclusive access to the disk. Only mirrorctl
+   * disk servers support this handshake option.
    */
   private void claim(DiskClientIdentity.Standalone self) throws IOException {
     int accessMode = self.writes() ? (self.reconnecting() ? 2 : 1) : 0;
@@ -231,7 +232,7 @@ final class ClientHandshake {
             .isAck();
   }
 
-  /** Identifies a client that wants to attach the array exclusively. */
+  /** Identifies this client to the server and requests an exclusive attachment to the array. */
   private void attach(DiskClientIdentity.Attached self) throws IOException {
     Reply reply =
         server.request(
@@ -370,7 +371,7 @@ final class ClientHandshake {
   /**
    * Requests the export.
    *
-   * @param option {@code OPT_GO}, or {@code OPT_INFO} to query only its properties
+   * @param option {@code OPT_GO}, or {@code OPT_INFO} to query only the export's properties
    */
   private NegotiatedExport requestExport(int option, boolean structured, OptionalInt context)
       throws IOException {

@@ -26,9 +26,9 @@ import java.util.function.Supplier;
 /**
  * A group of connections to one server, which the client opens and closes together.
  *
- * <p>If one connection is lost, the client closes all of them, because the server may have
- * restarted. A late reply on another connection could then acknowledge data that was lost in the
- * restart.
+ * <p>If one connection is lost, the client closes all of them, because the server might have
+ * restarted. If the other connections stayed open, a late reply on one of them could acknowledge
+ * data that was lost in the restart.
  *
  * <p>Threading: thread-safe.
  */
@@ -267,7 +267,7 @@ final class ClientSession {
    * request is sent.
    *
    * @param deadline the time by which the server must have replied
-   * @throws IOException if the disk is not admitted or cannot be queried
+   * @throws IOException if the disk fails the check or cannot be queried
    */
   void verifyDisk(VolatileCacheDevice.ConnectionCheck admission, Setup setup, Deadline deadline)
       throws IOException {
@@ -291,8 +291,8 @@ final class ClientSession {
   }
 
   /**
-   * Returns the ID by which other nodes can refer to this session after it is lost. Returns empty
-   * if the server cannot identify sessions.
+   * Returns the ID by which other nodes can refer to this session after its connections have
+   * broken. Returns empty if the server cannot identify sessions.
    */
   Optional<LostSession> asLost() {
     return id.filter(_ -> export.toleratesResets())
@@ -305,13 +305,17 @@ final class ClientSession {
   }
 
   /**
-   * Takes ownership of a request. Returns false, and does nothing, if the session is about to end.
+   * Submits a request, and takes ownership of it. Returns false, and does nothing, if the session
+   * is about to end.
    */
   boolean submit(NbdRequest request) {
     return leastLoaded().submit(request);
   }
 
-  /** See {@link NbdClientConnection#submit(NbdRequest, Batch, Consumer)}. */
+  /**
+   * Submits a request as part of a batch; see {@link NbdClientConnection#submit(NbdRequest, Batch,
+   * Consumer)}.
+   */
   boolean submit(NbdRequest request, Batch batch, Consumer<NbdRequest> fallback) {
     return leastLoaded().submit(request, batch, fallback);
   }
@@ -345,7 +349,7 @@ final class ClientSession {
     connections.forEach(c -> c.abort(cause));
   }
 
-  /** Changes the request timeout, also for requests in flight. */
+  /** Changes the request timeout. The new timeout also applies to requests in flight. */
   void setRequestTimeout(Duration limit) {
     connections.forEach(c -> c.setRequestTimeout(limit));
   }
@@ -376,7 +380,7 @@ final class ClientSession {
     return Collections.max(connections.stream().map(NbdClientConnection::timeLeft).toList());
   }
 
-  /** Returns the unanswered requests, once the session has ended. */
+  /** Returns the unanswered requests. Call this method only after the session has ended. */
   List<NbdRequest> unansweredRequests() {
     return connections.stream().flatMap(c -> c.unansweredRequests().stream()).toList();
   }

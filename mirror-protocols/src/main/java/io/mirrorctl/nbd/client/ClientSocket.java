@@ -38,8 +38,8 @@ import tlschannel.TlsChannel;
 /**
  * A plain or TLS connection to a server. The connection is always in non-blocking mode.
  *
- * <p>An interrupt closes a channel only in blocking mode. Any thread may therefore write to this
- * socket, even a thread that is being interrupted.
+ * <p>A thread interrupt closes a Java channel only if the channel is in blocking mode. Any thread
+ * can therefore safely write to this socket, even a thread that is being interrupted.
  *
  * <p>Threading: one thread reads and waits, and one thread at a time writes. Any thread may call
  * {@link #wakeup}, {@link #setWriteInterest} and {@link #close}.
@@ -52,8 +52,8 @@ final class ClientSocket implements Closeable {
   private static final Keepalive DEFAULT_KEEPALIVE = new Keepalive(5, 5, 3);
 
   /**
-   * The keepalive settings used while a reply is overdue, which detect a dead host after four
-   * seconds.
+   * The keepalive settings that apply while a reply is overdue. These settings detect a dead host
+   * after four seconds.
    */
   private static final Keepalive URGENT_KEEPALIVE = new Keepalive(1, 1, 3);
 
@@ -99,8 +99,8 @@ final class ClientSocket implements Closeable {
   }
 
   /**
-   * Resolves a host name on another thread, because an unresponsive name server blocks the caller
-   * for half a minute.
+   * Resolves a host name on another thread, because an unresponsive name server would block the
+   * caller for half a minute.
    */
   private static InetAddress[] resolve(String host, Deadline deadline) throws IOException {
     if (InetAddresses.isInetAddress(host)) {
@@ -245,7 +245,7 @@ final class ClientSocket implements Closeable {
     }
   }
 
-  /** Waits during connection setup until data may be available to read. */
+  /** Waits during connection setup until data might be available to read. */
   void awaitReadable(Deadline deadline, String activity) throws IOException {
     select(selector, deadline, activity);
   }
@@ -275,7 +275,7 @@ final class ClientSocket implements Closeable {
   // ---- reading and writing -----------------------------------------------------------------
 
   /**
-   * Reads the available data. Returns the number of bytes read, 0 if none are available, or -1 at
+   * Reads the available data. Returns the number of bytes read, 0 if no data is available, or -1 at
    * the end of the stream.
    */
   int read(ByteBuffer into) throws IOException {
@@ -398,8 +398,8 @@ final class ClientSocket implements Closeable {
   }
 
   /**
-   * Returns how many times the kernel has retransmitted the same data since it last heard from the
-   * server.
+   * Returns how many times the kernel has retransmitted the same data since it last received a
+   * response from the server's host.
    */
   int retransmissions() {
     return TcpRetransmissionCounter.of(channel);
@@ -408,8 +408,8 @@ final class ClientSocket implements Closeable {
   // ---- closing -----------------------------------------------------------------------------
 
   /**
-   * Closes the socket immediately. Discards unsent data, so that the server receives as little of
-   * it as possible.
+   * Closes the socket immediately. Data that is still in the send buffer is discarded instead of
+   * being delivered to the server.
    */
   void abort() {
     try {

@@ -9,7 +9,7 @@ import org.jspecify.annotations.Nullable;
 
 /**
  * A check that a server still serves the expected disk. The check runs before the device sends any
- * request to the disk. A restarted server may serve a different disk at the same address.
+ * request to the disk. A restarted server might serve a different disk at the same address.
  *
  * <p>Threading: thread-safe.
  */
@@ -37,10 +37,10 @@ final class DiskIdentityCheck {
   }
 
   /**
-   * Checks the disk's identity over a read-only connection. Any other kind of connection (as a
-   * writer or as a node) would leave state on the disk server. State left by a mere check could
-   * lock out the legitimate users of the disk. If the server keeps no state about its clients, this
-   * method does nothing, and {@link #check} verifies the disk later.
+   * Checks the disk's identity over a read-only connection. Connecting as a writer or as a node
+   * would leave state on the disk server, and that state could lock out the legitimate users of the
+   * disk. If the server keeps no state about its clients, this method does nothing, and {@link
+   * #check} verifies the disk later.
    *
    * @throws IOException if a different disk is being served, or its identity cannot be determined
    */

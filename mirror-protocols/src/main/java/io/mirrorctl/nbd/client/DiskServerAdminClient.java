@@ -19,7 +19,7 @@ import java.util.Optional;
 /**
  * A client for the administrative calls that a node makes to a disk server. A call either fences
  * dead nodes or terminates the session of a node that has lost its connection to the server. Each
- * call uses its own connection. The whole cluster may be waiting for a call to complete.
+ * call uses its own connection. A slow call can delay the whole cluster.
  *
  * <p>Threading: thread-safe.
  */
@@ -27,8 +27,8 @@ final class DiskServerAdminClient implements DiskServerSessionRecovery {
   private static final Duration TERMINATE_TIMEOUT = Duration.ofSeconds(2);
 
   /**
-   * The connect timeout for testing whether the server is reachable. It can be short, because the
-   * server has just responded to another node.
+   * The connect timeout for testing whether the server is reachable. The timeout can be short,
+   * because the server has just responded to another node.
    */
   private static final Duration CONNECT_TIMEOUT = Duration.ofSeconds(1);
 
@@ -87,8 +87,8 @@ final class DiskServerAdminClient implements DiskServerSessionRecovery {
   }
 
   /**
-   * Aborts the current session. Before it sends any request, the next session tells the server
-   * which nodes still have to be fenced.
+   * Aborts the current session. The next session will send the pending fences to the server before
+   * sending any request.
    */
   private void abortSession(String reason) {
     // Do not use IoFailure.GONE, which would close the session cleanly. Data that the server has
@@ -117,10 +117,10 @@ final class DiskServerAdminClient implements DiskServerSessionRecovery {
   }
 
   /**
-   * Returns whether the server may be reachable again. A restarted server may already be up while
+   * Returns whether the server might be reachable again. A restarted server can already be up while
    * the client is still waiting to reconnect. This method also returns true if the server's host
-   * name cannot be resolved. A name lookup may fail merely because a container is restarting, and
-   * Java caches the failure for 10 s.
+   * name cannot be resolved. Such a failure does not prove that the server is down: a name lookup
+   * can fail while a container restarts, and Java caches the failure for 10 s.
    */
   private boolean mayBeReachable() {
     try {

@@ -30,9 +30,8 @@ final class DiskServerShutdownPoller {
   private final FutureTask<Void> task = new FutureTask<>(this::run, null);
 
   /**
-   * If the server does not support shutdown polling, this field records the reconnect count at
-   * which that was detected. The poller tries again after each reconnection, because the server may
-   * have been upgraded.
+   * The reconnect count at which the server was found not to support shutdown polling. The poller
+   * tries again after each reconnection, because the server may have been upgraded.
    */
   private long unsupportedAt = -1;
 

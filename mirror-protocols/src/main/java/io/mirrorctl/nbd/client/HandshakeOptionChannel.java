@@ -99,15 +99,15 @@ final class HandshakeOptionChannel {
     deadline = next;
   }
 
-  /** Sends an option, and returns its first reply. */
+  /** Sends an option, and returns the server's first reply to it. */
   Reply request(int option, byte... data) throws IOException {
     sendOption(option, data);
     return readReply(option);
   }
 
   /**
-   * Requests an export with the legacy EXPORT_NAME option, and returns its size and transmission
-   * flags.
+   * Requests an export with the legacy EXPORT_NAME option, and returns the export's size and
+   * transmission flags.
    */
   ByteBuffer exportName(String name) throws IOException {
     sendOption(NbdProtocolConstants.OPT_EXPORT_NAME, name.getBytes(UTF_8));

@@ -10,7 +10,7 @@ import java.util.concurrent.TimeUnit;
  * <p>Threading: confined to the thread that reads from the server.
  */
 final class HostLivenessMonitor {
-  /** How long a server must be silent before its host is probed. */
+  /** The time for which a server must be silent before its host is probed. */
   private static final long PROBE_DELAY_NANOS = TimeUnit.SECONDS.toNanos(1);
 
   /**

@@ -5,15 +5,16 @@ import java.util.OptionalLong;
 import java.util.concurrent.TimeUnit;
 
 /**
- * Tracks whether a server may still execute writes that were in flight when their connection broke.
+ * Tracks whether a server might still execute writes that were in flight when their connection
+ * broke.
  *
  * <p>Threading: not thread-safe; guarded by its owner's lock.
  */
 final class InDoubtWrites {
   /**
-   * How long a server might still execute requests that were in flight when their connection broke.
-   * The time is measured from the moment that the server responds again. Once this time has passed,
-   * the client assumes that the server has executed or dropped the old requests. The assumption is
+   * The period during which a server might still execute requests that were in flight when their
+   * connection broke. The period starts when the server responds again. After this period, the
+   * client assumes that the server has executed or dropped the old requests. The assumption is
    * reasonable because a stalled server reads its backlog of requests as soon as it recovers.
    */
   private static final long SETTLE_NANOS = TimeUnit.SECONDS.toNanos(10);
@@ -46,7 +47,7 @@ final class InDoubtWrites {
   }
 
   /**
-   * Returns whether the server may still execute writes from a broken connection.
+   * Returns whether the server might still execute writes from a broken connection.
    *
    * @param closed whether the device is closed. If the device is closed, the server counts as
    *     responsive from now on, because the caller has its own connection to the server

@@ -41,7 +41,7 @@ final class InFlightRequestTable {
     return SLOTS - freeCount;
   }
 
-  /** Adds a request and returns its cookie. There must be room for the request. */
+  /** Adds a request and returns its cookie. {@link #hasRoomFor} must be true for the request. */
   long add(NbdRequest request, long nowNanos) {
     int slot = free[--freeCount];
     requests[slot] = request;

@@ -13,8 +13,9 @@ import java.util.Optional;
  * @param tls the certificates for {@code nbds} URIs; ignored for other URIs
  * @param connectTimeout the time limit for one connection attempt, including name resolution,
  *     connecting, TLS and negotiation
- * @param requestTimeout the time limit from sending a request to the end of its reply. The client
- *     treats a slower server as lost, because it cannot predict what that server will do
+ * @param requestTimeout the time limit from sending a request to the end of its reply. If a server
+ *     exceeds this limit, the client treats the connection as lost, because the server's further
+ *     behavior is unpredictable
  * @param retryLimit how long requests wait for a lost connection to be re-established. Requests
  *     fail when the limit expires, or immediately if the limit is zero. If the client detects an
  *     unresponsive host before the request timeout expires, it adds the rest of that timeout to the
@@ -25,8 +26,8 @@ import java.util.Optional;
  *     connections
  * @param node this client's identity as a cluster node, if the client shares the device with other
  *     nodes. Other nodes may also have written to a shared device. A node therefore reports every
- *     broken connection as a possible loss of writes, unless it knows that the server has lost
- *     nothing
+ *     broken connection as a possible loss of writes, unless the server is known to have lost no
+ *     data
  * @param user the human-readable name of a client that is not a cluster node. A disk server that
  *     receives the name prevents other clients from writing. If the name is empty, the client is
  *     anonymous, like any ordinary NBD client

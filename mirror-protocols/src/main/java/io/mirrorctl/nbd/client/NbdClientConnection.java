@@ -26,7 +26,7 @@ import java.util.function.Consumer;
  *
  * <p>Threading: the thread that submits a request normally also sends it. If another thread is
  * already sending, that thread sends the new request too. The thread that calls {@link #run}
- * becomes the reader thread and reads the replies. A single request therefore costs one hand-off
+ * becomes the reader thread and reads the replies. An isolated request therefore costs one hand-off
  * between threads, and concurrent requests share system calls. The socket never blocks; the reader
  * thread sends any data that the socket does not accept immediately.
  *
@@ -76,10 +76,13 @@ final class NbdClientConnection implements ReplyReader.Requests {
   /** The requests that each pending batch will submit. */
   private final Map<Batch, SubmitHook> hooks = new ConcurrentHashMap<>();
 
-  /** Whether the socket's send buffer is full, in which case the reader thread resumes sending. */
+  /**
+   * Whether the socket's send buffer is full. The reader thread resumes sending when the buffer has
+   * room again.
+   */
   private volatile boolean blocked;
 
-  /** The reason why the connection must end, or null if there is none. */
+  /** The reason why the connection must end, or null if no reason has been recorded. */
   private final AtomicReference<IOException> reason = new AtomicReference<>();
 
   private volatile boolean receivedReply;
@@ -94,8 +97,8 @@ final class NbdClientConnection implements ReplyReader.Requests {
   private boolean receivedSinceCheck;
 
   /**
-   * The approximate time at which data last arrived from the server. It is updated only during
-   * timeout checks.
+   * The approximate time at which data last arrived from the server. This field is updated only
+   * during timeout checks.
    */
   private long lastReceivedNanos;
 
@@ -129,14 +132,14 @@ final class NbdClientConnection implements ReplyReader.Requests {
 
   // ---- for the owner -----------------------------------------------------------------------
 
-  /** Changes the request timeout, also for requests in flight. */
+  /** Changes the request timeout. The new timeout also applies to requests in flight. */
   void setRequestTimeout(Duration limit) {
     requestTimeout = limit;
   }
 
   /**
-   * Takes ownership of a request. If the connection ends before it has completed the request,
-   * {@link #unansweredRequests} returns the request.
+   * Submits a request, and takes ownership of it. If the connection ends before it has completed
+   * the request, {@link #unansweredRequests} returns the request.
    *
    * @return false if this connection no longer accepts requests, in which case nothing was done
    */
@@ -234,7 +237,10 @@ final class NbdClientConnection implements ReplyReader.Requests {
     return timeLeft;
   }
 
-  /** Returns the unanswered requests, oldest first, once the connection has ended. */
+  /**
+   * Returns the unanswered requests, oldest first. Call this method only after the connection has
+   * ended.
+   */
   List<NbdRequest> unansweredRequests() {
     return unanswered;
   }
@@ -346,7 +352,7 @@ final class NbdClientConnection implements ReplyReader.Requests {
     return Math.clamp(requestTimeout.toMillis() / 8, 1, hostMonitor.isPresent() ? 250 : 1000);
   }
 
-  /** Reads the available data, and returns whether more may be available. */
+  /** Reads the available data, and returns whether more data might be available. */
   private boolean receive() throws IOException {
     for (int round = 0; round < MAX_READER_ROUNDS; round++) {
       ByteBuffer direct = replies.directSink();

@@ -52,14 +52,14 @@ import org.jspecify.annotations.Nullable;
  * <p>The minimum request size is one sector of 512 bytes, or the minimum that the server requires.
  * A partial block at the end of an export is not used.
  *
- * <p>Discard and write-zeroes requests may have any length. The device splits a long request into
- * parts, so a failed request may have been executed in part.
+ * <p>Discard and write-zeroes requests can have any length. The device splits a long request into
+ * several NBD requests, so a failed request might have been partly executed.
  */
 public final class NbdDevice
     implements DiskServerHealthSource, VolatileCacheDevice, FenceableDevice {
   /**
-   * The maximum length of a block status request. The limit does no harm, because a server may
-   * always reply for only part of the requested range.
+   * The maximum length of a block status request. The limit is harmless, because the protocol
+   * allows any reply to cover only part of the requested range.
    */
   private static final long MAX_STATUS_BYTES = 1 << 30;
 
@@ -122,9 +122,9 @@ public final class NbdDevice
 
   /**
    * Attaches to an array that a node serves. The attachment is exclusive: no other client can
-   * attach to the array with this method. Before it admits the client, the node waits for that
-   * client's earlier requests to finish on all nodes. A reconnecting client is refused if another
-   * client has attached the array in the meantime.
+   * attach to the array with this method. The node admits the client only after the client's
+   * earlier requests have finished on all nodes. A reconnecting client is refused if another client
+   * has attached the array in the meantime.
    *
    * @param client the client's identity, which is the same on all of its connections
    * @param reconnecting whether the client has written data through earlier connections and relies
@@ -360,9 +360,9 @@ public final class NbdDevice
   }
 
   /**
-   * Zeroes a range in a way that may deallocate storage. If the server reports that it cannot zero
-   * the range quickly, this method falls back to slow zeroing, and the device stops advertising
-   * discard support.
+   * Zeroes a range, and allows the server to deallocate its storage. If the server reports that it
+   * cannot zero the range quickly, this method falls back to slow zeroing, and the device stops
+   * advertising discard support.
    */
   private void discardToZeroes(long offset, long length, Set<WriteOption> options)
       throws IOException {

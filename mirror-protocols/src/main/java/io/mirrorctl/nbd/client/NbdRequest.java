@@ -17,13 +17,14 @@ import java.util.function.Predicate;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A single NBD request, from its creation to its completion. The request may be resent over several
- * connections.
+ * A single NBD request, from its creation to its completion. If a connection breaks, the request
+ * can be resent over a later connection.
  *
  * <p>Threading: the calling thread creates the request. The caller either waits for completion or
  * supplies a {@link Transfer}, which is notified on completion. The connection that accepted the
  * request owns it until completion. When there is no connection, the {@link ReconnectingServerLink}
- * owns it. The request uses the caller's buffer directly, and never accesses it after completion.
+ * owns the request. The request uses the caller's buffer directly, and never accesses that buffer
+ * after completion.
  */
 final class NbdRequest {
   /** The reason why a request failed. */
@@ -188,8 +189,8 @@ final class NbdRequest {
   }
 
   /**
-   * Returns whether the request may be sent now. The result is always true if a server may already
-   * have received the request.
+   * Returns whether the request is allowed to be sent now. The result is always true if a server
+   * might already have received the request.
    */
   boolean mayBeSent() {
     return sent
@@ -257,7 +258,7 @@ final class NbdRequest {
     return coverage != null && coverage.isComplete();
   }
 
-  /** Begins the list of extents. */
+  /** Starts collecting the extents of a block status reply. */
   void startExtents() throws ProtocolViolation {
     if (extents != null) {
       throw new ProtocolViolation("received two replies to one block status request");
@@ -359,12 +360,12 @@ final class NbdRequest {
     return lostAtNanos;
   }
 
-  /** Returns whether the request modifies data and a server may have received it. */
+  /** Returns whether the request modifies data and might have reached a server. */
   boolean mayHaveModifiedData() {
     return sent && modifiesData();
   }
 
-  /** Returns whether any part of this request may have reached a server. */
+  /** Returns whether any part of this request might have reached a server. */
   boolean mayHaveBeenSent() {
     return sent;
   }
@@ -426,8 +427,8 @@ final class NbdRequest {
    * Waits for completion even if the thread is interrupted, and preserves the interrupt status.
    *
    * @param withdraw a callback that tries to withdraw the request when the thread is interrupted.
-   *     The callback returns true on success, which is possible only if no server has seen the
-   *     request
+   *     The callback returns true on success, which is possible only if the request has not been
+   *     sent to any server
    * @param name the device name, for messages
    */
   void await(Predicate<NbdRequest> withdraw, String name)

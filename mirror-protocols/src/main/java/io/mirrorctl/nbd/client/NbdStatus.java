@@ -8,7 +8,7 @@ package io.mirrorctl.nbd.client;
  *     is connected
  * @param lossUnacknowledged whether the server may have lost completed writes and the user has not
  *     yet acknowledged the loss. Every request fails until the user acknowledges the loss
- * @param reconnects how many times a lost connection was re-established
+ * @param reconnects the number of times that a lost connection was re-established
  */
 public record NbdStatus(
     Connection connection, String lastError, boolean lossUnacknowledged, long reconnects) {

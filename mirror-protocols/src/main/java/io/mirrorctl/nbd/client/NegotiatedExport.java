@@ -41,10 +41,10 @@ record NegotiatedExport(
     Optional<UUID> storageId,
     boolean endsSessions) {
 
-  /** The largest minimum block size that the protocol allows. */
+  /** The protocol's upper limit on the minimum block size that a server can advertise. */
   private static final int LARGEST_MINIMUM = 64 << 10;
 
-  /** The block sizes that apply if the server states none. */
+  /** The block sizes that apply if the server does not advertise any. */
   static final BlockSizes DEFAULT_SIZES =
       new BlockSizes(SectorRange.SECTOR_BYTES, 4096, NbdProtocolConstants.DEFAULT_MAX_PAYLOAD);
 
@@ -101,8 +101,8 @@ record NegotiatedExport(
 
   /**
    * Returns whether discarded ranges can be made to read as zeroes. NBD does not guarantee that a
-   * trimmed range reads as zeroes, so the client discards a range by zeroing it. Trim support is
-   * still required, as evidence that the server can deallocate storage.
+   * trimmed range reads as zeroes, so the client discards a range by zeroing it. The client
+   * nevertheless requires trim support, because it shows that the server can deallocate storage.
    */
   boolean discardsToZeroes() {
     return has(NbdProtocolConstants.FLAG_SEND_TRIM)
@@ -165,8 +165,9 @@ record NegotiatedExport(
 
   /**
    * Checks whether an open device can continue with the export that the server now offers. Returns
-   * the reason if it cannot, and empty otherwise. The new export must still have every capability
-   * that this client relies on. Additional capabilities are allowed.
+   * the reason why the new export is incompatible, or empty if it is compatible. The new export
+   * must still have every capability that this client relies on. Additional capabilities are
+   * allowed.
    */
   Optional<String> incompatibilityWith(NegotiatedExport current) {
     if (current.sizeBytes != sizeBytes) {

@@ -23,9 +23,10 @@ import java.util.Queue;
 import org.jspecify.annotations.Nullable;
 
 /**
- * An NBD client connection to an attached array. The connection's owner drives it from an event
- * loop. Unlike {@link NbdDevice}, this class has no thread and never reconnects. After a method has
- * thrown an exception, the owner may only close the connection.
+ * An NBD client connection to an attached array. The connection's owner performs the I/O by calling
+ * this class from an event loop. Unlike {@link NbdDevice}, this class has no thread and never
+ * reconnects. After a method has thrown an exception, the only permitted operation is to close the
+ * connection.
  *
  * <p>Threading: one thread at a time.
  */

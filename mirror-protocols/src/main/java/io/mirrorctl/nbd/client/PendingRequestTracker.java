@@ -36,7 +36,10 @@ final class PendingRequestTracker {
   @GuardedBy("lock")
   private final InFlightRequestTable inFlight = new InFlightRequestTable();
 
-  /** Whether new requests are rejected while the pending requests are completed. */
+  /**
+   * Whether the connection is draining: it rejects new requests, but still completes the pending
+   * ones.
+   */
   @GuardedBy("lock")
   private boolean draining;
 
@@ -44,8 +47,8 @@ final class PendingRequestTracker {
   private boolean ended;
 
   /**
-   * Whether the reader thread is waiting without a time limit. If so, a new request must wake the
-   * thread so that it can enforce the request's timeout.
+   * Whether the reader thread is waiting without a time limit. If so, the submitter of a new
+   * request must wake the reader thread, which enforces the request's timeout.
    */
   @GuardedBy("lock")
   private boolean readerSleeping;
@@ -78,7 +81,7 @@ final class PendingRequestTracker {
   }
 
   /**
-   * Registers the intent to queue a request, which the caller later passes to {@link
+   * Announces that a request will be queued. The caller later passes the request to {@link
    * #addAnnounced}. Returns false if the connection no longer accepts requests.
    */
   boolean announce() {

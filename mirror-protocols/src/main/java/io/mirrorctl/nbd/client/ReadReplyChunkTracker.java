@@ -7,8 +7,8 @@ import java.util.TreeMap;
  * Tracks which bytes of a read have been received, because the chunks of a structured reply may
  * arrive in any order.
  *
- * <p>Memory use is bounded regardless of the input: a server may not leave more than {@link
- * #MAX_RANGES} disjoint ranges at a time.
+ * <p>Memory use is bounded regardless of the input: the chunks received so far must never form more
+ * than {@link #MAX_RANGES} disjoint ranges.
  */
 final class ReadReplyChunkTracker {
   /** The maximum number of disjoint ranges in one read. Real servers stay far below this limit. */
@@ -16,7 +16,7 @@ final class ReadReplyChunkTracker {
 
   private final long length;
 
-  /** Maps the start of each received range to its end. The ranges neither overlap nor touch. */
+  /** Maps the start of each received range to its end. No two ranges overlap or are adjacent. */
   private final TreeMap<Long, Long> ranges = new TreeMap<>();
 
   ReadReplyChunkTracker(long length) {

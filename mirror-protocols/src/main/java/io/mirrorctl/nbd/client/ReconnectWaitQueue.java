@@ -31,8 +31,8 @@ final class ReconnectWaitQueue {
   }
 
   /**
-   * Withdraws a request that no server has seen. Returns false if the request is no longer waiting
-   * or may already have been sent.
+   * Withdraws a request that has not been sent to any server. Returns false if the request is no
+   * longer waiting or might already have been sent.
    */
   boolean withdraw(NbdRequest request) {
     return waiting.contains(request) && !request.mayHaveBeenSent() && waiting.remove(request);

@@ -18,7 +18,7 @@ import java.util.concurrent.RejectedExecutionException;
 import java.util.concurrent.TimeUnit;
 
 /**
- * The link between an NBD device and its server. It maintains a session, reconnects when the
+ * The link between an NBD device and its server. The link maintains a session, reconnects when the
  * session is lost, and decides whether to resend or fail the requests that were in flight.
  *
  * <p>If a session is lost before acknowledged writes have been flushed, the server may have lost
@@ -74,7 +74,7 @@ final class ReconnectingServerLink {
   /** The session that accepts requests, or null if there is no usable session. */
   private volatile ClientSession usableSession;
 
-  /** The current session, whether or not it may be used; null between sessions. */
+  /** The current session, even if it is not allowed to accept requests; null between sessions. */
   @GuardedBy("this")
   private ClientSession session;
 
@@ -90,14 +90,14 @@ final class ReconnectingServerLink {
 
   /**
    * The reason why the server may have lost writes; null if no data loss is suspected or {@link
-   * #acknowledgeLoss} has cleared it.
+   * #acknowledgeLoss} has been called since.
    */
   @GuardedBy("this")
   private Failure suspectedLoss;
 
   /**
-   * The storage ID that the server reported in the last session, or empty if the server reported
-   * none.
+   * The storage ID that the server reported in the last session, or empty if the server reported no
+   * ID.
    */
   @GuardedBy("this")
   private Optional<UUID> storageId;
@@ -119,8 +119,8 @@ final class ReconnectingServerLink {
   private Failure closeFailure = CLOSED;
 
   /**
-   * The background thread that reconnects to the server. The field is set only during a connection
-   * attempt, when the thread may be interrupted, and is null otherwise.
+   * The background thread that reconnects to the server. The field is null except during a
+   * connection attempt, which is when other threads are allowed to interrupt this thread.
    */
   @GuardedBy("this")
   private Thread connectingThread;
@@ -144,7 +144,7 @@ final class ReconnectingServerLink {
     this.usableSession = first;
   }
 
-  /** Makes the first connection, which is not retried. */
+  /** Opens the link's first session. If the attempt fails, it is not retried. */
   static ReconnectingServerLink open(ClientSession.Setup setup) throws IOException {
     if (setup.uri().tls()) {
       // The first use of TLS in a process is slow, so TLS is initialized before the connect timeout
@@ -254,8 +254,8 @@ final class ReconnectingServerLink {
 
   /**
    * Stops trying to replace the given lost session, fails all current and future requests, and
-   * returns true. If the link has reconnected since, the requests may already have been resent, so
-   * this method does nothing and returns false.
+   * returns true. If the link has reconnected since that session was lost, this method does nothing
+   * and returns false, because the requests might already have been resent.
    */
   boolean abandon(LostSession expected) {
     synchronized (this) {
@@ -306,10 +306,10 @@ final class ReconnectingServerLink {
   }
 
   /**
-   * Closes the link. Requests that were already submitted to the session may complete, and all
-   * other requests fail. The method disconnects after the submitted requests have completed, and
-   * returns once all threads have ended. If the calling thread is interrupted, the method stops
-   * waiting for the server.
+   * Closes the link. Requests that were already submitted to the session are allowed to complete,
+   * and all other requests fail. The method disconnects after the submitted requests have
+   * completed, and returns once all threads have ended. If the calling thread is interrupted, the
+   * method stops waiting for the server.
    *
    * @param disconnectCookie the cookie to send with the disconnect request
    */
@@ -422,7 +422,10 @@ final class ReconnectingServerLink {
     return true;
   }
 
-  /** Reconnects to the server. Returns the new session, or null if the device was closed first. */
+  /**
+   * Reconnects to the server. Returns the new session, or null if the device was closed before a
+   * session was established.
+   */
   private ClientSession reconnect(ReconnectDelay backoff) {
     while (awaitNextAttempt(backoff.nextDelayNanos())) {
       Deadline full = setup.connectDeadline();
@@ -481,8 +484,8 @@ final class ReconnectingServerLink {
   }
 
   /**
-   * Returns the deadline for reconnecting, after which the waiting requests fail. Returns {@code
-   * withoutLimit} if the link is already failing all new requests.
+   * Returns the deadline for reconnecting. The waiting requests fail when this deadline passes.
+   * Returns {@code withoutLimit} if the link is already failing all new requests.
    */
   private synchronized Deadline retryDeadline(Deadline withoutLimit) {
     return outage.failure() != null ? withoutLimit : outage.deadline();

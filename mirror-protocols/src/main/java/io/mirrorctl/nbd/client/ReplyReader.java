@@ -13,9 +13,10 @@ import java.nio.ByteBuffer;
 /**
  * A parser that decodes a server's stream of replies and validates every field.
  *
- * <p>Input may arrive in pieces of any size. Completed replies are reported to {@link Requests}.
- * The parser validates every length field against the request before using it, and never allocates
- * memory based on one. After an exception the stream is unusable.
+ * <p>The parser accepts input in fragments of any size. Completed replies are reported to {@link
+ * Requests}. The parser validates every length field against the request before using the field. A
+ * length field never determines how much memory is allocated. After an exception the stream is
+ * unusable.
  *
  * <p>Threading: confined to one thread.
  */
@@ -74,7 +75,8 @@ final class ReplyReader {
   }
 
   /**
-   * Consumes as much of the buffer as possible. A few bytes of an incomplete header may remain.
+   * Consumes as much of the buffer as possible. A few bytes of an incomplete header might remain in
+   * the buffer.
    *
    * @throws ProtocolViolation if the bytes are not a valid reply to a pending request
    * @throws DeviceException if the server reports that it is shutting down
@@ -87,8 +89,8 @@ final class ReplyReader {
   }
 
   /**
-   * Returns a buffer that can be filled directly from the socket, if the next bytes are a large
-   * read payload. Returns null if the next bytes must go through {@link #consume}. Call {@link
+   * If the next bytes are a large read payload, returns a buffer that can be filled directly from
+   * the socket. Returns null if the next bytes must go through {@link #consume}. Call {@link
    * #onDirectRead} after filling the buffer partly or completely.
    */
   ByteBuffer directSink() {

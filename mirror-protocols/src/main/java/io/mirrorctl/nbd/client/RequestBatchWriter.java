@@ -16,7 +16,8 @@ final class RequestBatchWriter {
   private static final int STAGING_BYTES = 128 << 10;
 
   /**
-   * The payload size below which copying is faster than an additional buffer in a gathering write.
+   * The size below which a payload is copied. Copying such a payload is faster than passing it as
+   * an additional buffer in a gathering write.
    */
   private static final int MAX_COPY_BYTES = 16 << 10;
 
@@ -50,7 +51,7 @@ final class RequestBatchWriter {
   }
 
   /**
-   * Sends requests until none is left, the socket's send buffer is full, or {@code maxRounds}
+   * Sends requests until all have been sent, the socket's send buffer is full, or {@code maxRounds}
    * iterations have run.
    *
    * @param next supplies the next request, or null if there is none
@@ -76,8 +77,8 @@ final class RequestBatchWriter {
   }
 
   /**
-   * Records which request will be sent next. Call this method before a reply can be matched to that
-   * request.
+   * Records which request will be sent next. This method must be called before it becomes possible
+   * to match a reply to that request.
    */
   void markSending(NbdRequest request) {
     sending = request;

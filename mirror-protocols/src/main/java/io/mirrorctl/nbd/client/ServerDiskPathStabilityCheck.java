@@ -23,9 +23,8 @@ final class ServerDiskPathStabilityCheck {
   private Deadline expiry;
 
   /**
-   * If the server does not support this check, this field records the reconnect count at which that
-   * was detected. The check is retried after each reconnect, because the server may have been
-   * upgraded.
+   * The reconnect count at which the server was found not to support this check. The check is
+   * retried after each reconnect, because the server may have been upgraded.
    */
   private long unsupportedAt = -1;
 
@@ -36,8 +35,9 @@ final class ServerDiskPathStabilityCheck {
   }
 
   /**
-   * Returns the last known problem, if any, with the path by which the server opens its disk. This
-   * method queries only mirrorctl disk servers, never other NBD servers.
+   * Returns the last known problem with the server's disk path, if there is a problem. The disk
+   * path is the name by which the server opens its disk. This method queries only mirrorctl disk
+   * servers, never other NBD servers.
    */
   synchronized Optional<String> check() throws IOException {
     NbdStatus status = link.status();

@@ -10,11 +10,11 @@ import java.time.Duration;
 import java.util.List;
 
 /**
- * The state of a period in which a server is unusable: when it began, the last error, and whether
- * the waiting requests have been failed.
+ * The state of an outage, which is a period in which a server is unusable. The state records when
+ * the outage began, the last error, and whether the waiting requests have been failed.
  *
- * <p>A server that accepts connections but replies to nothing is also unusable, so an outage may
- * span several sessions.
+ * <p>A server that accepts connections but never replies to requests is also unusable, so an outage
+ * can span several sessions.
  *
  * <p>Threading: not thread-safe; guarded by its owner's lock.
  */
@@ -62,9 +62,9 @@ final class ServerOutageState {
   }
 
   /**
-   * Extends the time that requests wait during this outage. The client may detect an outage before
-   * the request timeout expires. The extension then gives the server the rest of that timeout to
-   * recover.
+   * Extends the time that requests wait during this outage. The client sometimes detects an outage
+   * before the request timeout expires. The extension then gives the server the rest of that
+   * timeout to recover.
    */
   void extend(Duration extraTime) {
     extension = extraTime;
@@ -85,7 +85,10 @@ final class ServerOutageState {
     return isNewError;
   }
 
-  /** Records that a new session has been established, although it may yet prove unusable. */
+  /**
+   * Records that a new session has been established. The session might still turn out to be
+   * unusable.
+   */
   void onConnected() {
     failure = null;
   }

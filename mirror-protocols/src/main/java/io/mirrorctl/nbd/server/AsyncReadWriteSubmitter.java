@@ -80,7 +80,7 @@ final class AsyncReadWriteSubmitter {
     return device.start(batch, request.offset(), request.payload(), new Write(request));
   }
 
-  /** An asynchronous write, which may have to wait before it starts. */
+  /** An asynchronous write, which might have to wait before it starts. */
   private final class Write extends Transfer.Write {
     private final Request request;
 

@@ -17,11 +17,11 @@ import java.util.concurrent.TimeUnit;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The single client that has an export attached, and its sessions. The client keeps the export
- * until its last session has ended and all its requests have completed. If another client is
- * waiting, sessions whose host is unresponsive are terminated. After a disconnect, the export stays
- * {@linkplain ReattachGracePeriod reserved} for a grace period, unless the client has reported that
- * it detached the array.
+ * A tracker for the one client that has attached an export, and for that client's sessions. The
+ * client keeps the export until its last session has ended and all its requests have completed. If
+ * another client is waiting, sessions whose host is unresponsive are terminated. After a
+ * disconnect, the export stays {@linkplain ReattachGracePeriod reserved} for a grace period, unless
+ * the client has reported that it detached the array.
  *
  * <p>Threading: thread-safe.
  */
@@ -29,9 +29,9 @@ final class AttachedClient {
   private static final long POLL_INTERVAL_NANOS = TimeUnit.MILLISECONDS.toNanos(20);
 
   /**
-   * How long the server keeps checking whether the attached client's host is alive. The check need
-   * not run longer, because any client that is waiting to attach will retry and trigger another
-   * one.
+   * The time for which the server keeps checking whether the attached client's host is alive. The
+   * check need not run longer, because any client that is waiting to attach will retry and trigger
+   * another check.
    */
   private static final long PROBE_DURATION_NANOS = TimeUnit.SECONDS.toNanos(10);
 
@@ -138,7 +138,7 @@ final class AttachedClient {
 
   /**
    * Returns the name of the connected host. The call also starts checking whether that host is
-   * alive. If it is dead, its sessions are terminated a few seconds later.
+   * alive. If the host is dead, its sessions are terminated a few seconds later.
    */
   synchronized Optional<String> probeConnectedHost(Env env) {
     if (holder == null) {
@@ -166,8 +166,9 @@ final class AttachedClient {
   }
 
   /**
-   * Terminates the sessions of a dead host because another client is waiting. This method detects a
-   * dead host much sooner than the normal TCP keepalive does.
+   * Probes the attached client's host, and terminates its sessions if the host does not respond.
+   * Called when another client is waiting. This method detects a dead host much sooner than the
+   * normal TCP keepalive does.
    */
   private synchronized void endUnresponsiveSessions(Ticker ticker) {
     probingThreads++;

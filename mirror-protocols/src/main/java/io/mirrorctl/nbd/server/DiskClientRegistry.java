@@ -7,8 +7,8 @@ import java.util.Map;
 import java.util.Optional;
 
 /**
- * The clients that have a disk server's disk open. At any time, either the nodes of one cluster or
- * a single client may write to the disk.
+ * The registry of the clients that have a disk server's disk open. At any time, either the nodes of
+ * one cluster or a single client may write to the disk.
  *
  * <p>Threading: not thread-safe.
  *
@@ -26,8 +26,8 @@ final class DiskClientRegistry<S> {
   record ConnectedClient<S>(S connection, DiskClientIdentity client) {}
 
   /**
-   * Registers a connection. The connection's requests may reach the disk until {@link #remove} is
-   * called.
+   * Registers a connection. The connection's requests are allowed to reach the disk until {@link
+   * #remove} is called.
    */
   void add(S connection, DiskClientIdentity client, boolean writes) {
     registrations.put(connection, new Registration(client, writes));
@@ -56,9 +56,9 @@ final class DiskClientRegistry<S> {
   }
 
   /**
-   * Returns the writer, if any, that may have changed the disk while the given client was
+   * Returns the writer, if any, that might have changed the disk while the given client was
    * disconnected. After another client's writes, a reconnecting client has a stale view of the disk
-   * and must not base writes on it.
+   * and must not issue writes that are based on this view.
    */
   Optional<DiskClientIdentity> interveningWriter(DiskClientIdentity client) {
     boolean reconnecting =

@@ -46,7 +46,10 @@ import org.jspecify.annotations.Nullable;
 public final class DiskFencingEnforcer {
   private static final System.Logger LOG = System.getLogger(DiskFencingEnforcer.class.getName());
 
-  /** The maximum number of recorded nodes, far more than would legitimately use one disk. */
+  /**
+   * The maximum number of nodes in the state file. The limit is far higher than the number of nodes
+   * that would legitimately use one disk.
+   */
   private static final int MAX_NODES = 4096;
 
   /** The interval between checks of whether a conflicting client has disconnected. */
@@ -96,9 +99,9 @@ public final class DiskFencingEnforcer {
    * @param file the state file, which is created when the first node connects
    * @param storageId the storage ID, which stays the same as long as no written data has been lost
    * @param allowAnonymousWriters whether non-node clients may write to a disk that nodes have used;
-   *     they may never write when a node is connected
-   * @param timeout how long a fence waits for the victim's last requests, and how long a node waits
-   *     for non-node clients to disconnect
+   *     such clients are never allowed to write while a node is connected
+   * @param timeout how long a fence waits for the fenced node's last requests, and how long a node
+   *     waits for non-node clients to disconnect
    * @throws IOException if the file cannot be used
    */
   public static DiskFencingEnforcer load(
@@ -174,8 +177,8 @@ public final class DiskFencingEnforcer {
    *
    * @throws RefusedException if the requester is not allowed to fence these nodes, in which case no
    *     node is fenced
-   * @throws IOException if the fence cannot be stored, or requests of a victim are still in flight;
-   *     the nodes are fenced nevertheless
+   * @throws IOException if the fence cannot be stored, or requests of a fenced node are still in
+   *     flight; the nodes are fenced nevertheless
    */
   void fence(NodeIdentity requester, List<NodeIdentity> victims)
       throws RefusedException, IOException, InterruptedException {
@@ -317,9 +320,8 @@ public final class DiskFencingEnforcer {
   /**
    * Returns whether a client gets read-only access. Access is read-only if the client asks for it.
    * An anonymous client also gets read-only access if another writer is connected or the disk is
-   * reserved for nodes. The connected writer may in fact be the same anonymous client, on an old
-   * connection that has broken. This method therefore waits a limited time for the existing
-   * writer's connection to end.
+   * reserved for nodes. The connected writer might be an old, broken connection of the same
+   * anonymous client. This method therefore waits a limited time for that connection to end.
    *
    * @param arrivalNanos the ticker time at which the client connected
    * @param maxWaitNanos the maximum time to wait
@@ -352,9 +354,9 @@ public final class DiskFencingEnforcer {
   }
 
   /**
-   * Returns whether the disk is reserved for cluster nodes. It is reserved while nodes use it.
-   * Unless anonymous writers are allowed, it stays reserved afterwards, because the nodes may
-   * return at any time.
+   * Returns whether the disk is reserved for cluster nodes. The disk is reserved while nodes use
+   * it. Unless anonymous writers are allowed, the disk stays reserved after the nodes disconnect,
+   * because they might return at any time.
    */
   @GuardedBy("this")
   private boolean isReservedForNodes() {
@@ -362,10 +364,10 @@ public final class DiskFencingEnforcer {
   }
 
   /**
-   * Admits a session, which stays registered until {@link #onSessionEnded} is called. If a writer
-   * conflicts with clients that are not cluster nodes, this method waits a limited time for them to
-   * disconnect. The wait is usually short, because most conflicting clients are only probing the
-   * disk, and a dead client's connection soon ends.
+   * Admits a session, which stays registered until {@link #onSessionEnded} is called. If the new
+   * session is a writer and conflicts with clients that are not cluster nodes, this method waits a
+   * limited time for those clients to disconnect. The wait is usually short, because most
+   * conflicting clients are only probing the disk, and a dead client's connection soon ends.
    *
    * @param writer whether the handshake granted the client write access
    * @param arrivalNanos the ticker time at which the client connected

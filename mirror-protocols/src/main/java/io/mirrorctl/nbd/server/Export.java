@@ -20,21 +20,24 @@ import org.jspecify.annotations.Nullable;
 /**
  * A device exported under a name, and the sessions that use it.
  *
- * <p>When a client reconnects, a write from its old connection must not overwrite the data that it
- * writes on the new one. The server therefore admits a new session only after all writes of closed
- * sessions have completed. A session may look open although its client has already disconnected.
- * The server therefore also confirms that each remaining session was still open when the new client
- * connected. If clients identify themselves, the server checks only the sessions of the same
+ * <p>When a client reconnects, a write from its old connection must not overwrite the data that the
+ * client writes over the new connection. The server therefore admits a new session only after all
+ * writes of closed sessions have completed. Because a session can appear open after its client has
+ * disconnected, the server also confirms that each remaining session was still open when the new
+ * client connected. If clients identify themselves, the server checks only the sessions of the same
  * client.
  *
  * <p>A host or network failure can hide a client's disconnect from the server. After a hidden
  * disconnect, the old session appears idle until the keepalive timeout closes it. If the client
- * then reconnects without a {@linkplain SessionId session ID}, its old and new writes may race.
+ * then reconnects without a {@linkplain SessionId session ID}, its old and new writes might race.
  *
  * <p>Threading: thread-safe.
  */
 final class Export {
-  /** How long the server waits to find out whether a busy session's client is still connected. */
+  /**
+   * The maximum time that the server waits to find out whether a busy session's client is still
+   * connected.
+   */
   static final Duration DISCONNECT_TIMEOUT = Duration.ofSeconds(1);
 
   private static final Backoff POLL_BACKOFF =
@@ -56,7 +59,7 @@ final class Export {
 
   private boolean closed;
 
-  /** Whether clients may only read, even if the device is writable. */
+  /** Whether clients are restricted to reading, even if the device is writable. */
   private boolean readOnly;
 
   Export(
@@ -187,7 +190,7 @@ final class Export {
 
   /**
    * Returns the reason why a new session cannot start yet, or null if it can. If several clients
-   * may have disconnected, their connections are checked concurrently, so the caller waits only
+   * might have disconnected, their connections are checked concurrently, so the caller waits only
    * once.
    */
   private @Nullable String reasonToWait(NbdTransmissionSession candidate, long arrivalNanos) {
@@ -214,7 +217,7 @@ final class Export {
   }
 
   /**
-   * Waits until a new session may start, and registers it.
+   * Waits until a new session is allowed to start, and then registers the session.
    *
    * @param arrivalNanos the ticker time at which the session's client connected
    * @param maxWaitNanos how long to wait
@@ -280,7 +283,7 @@ final class Export {
   }
 
   /**
-   * Returns the running sessions whose client may have disconnected. Such a session is either
+   * Returns the running sessions whose client might have disconnected. Such a session is either
    * ending or has not been confirmed as open since the given time.
    */
   private static List<NbdTransmissionSession> possiblyDisconnected(
@@ -324,8 +327,8 @@ final class Export {
   }
 
   /**
-   * Ends sessions. Requests that have already been received may complete until the drain timeout
-   * expires.
+   * Ends the given sessions. Requests that have already been received are allowed to complete until
+   * the drain timeout expires.
    */
   static void closeSessions(List<NbdTransmissionSession> all, Duration drainTimeout)
       throws InterruptedException {

@@ -18,7 +18,7 @@ import java.util.UUID;
 /**
  * The file in which a disk server records the nodes that it has fenced; see
  * docs/reference/formats.md. The whole file is written under a temporary name and then renamed, so
- * that it contains either the old state or the new state.
+ * that the file always contains either the old state or the new state.
  *
  * <p>Threading: one thread at a time.
  */

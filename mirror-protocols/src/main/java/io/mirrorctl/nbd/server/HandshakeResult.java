@@ -22,13 +22,13 @@ record HandshakeResult(
     Optional<SessionId> session) {
   /** The wire format of requests and replies. */
   enum HeaderFormat {
-    /** Replies have no type, and lengths have 32 bits. */
+    /** The format with simple replies, which have no type field. Length fields have 32 bits. */
     SIMPLE,
-    /** Read replies and errors are sent in chunks. */
+    /** The format with structured replies, in which read replies and errors are sent in chunks. */
     STRUCTURED,
     /**
-     * Every reply is sent in chunks, lengths have 64 bits, and requests indicate whether a payload
-     * follows.
+     * The format with extended headers, in which every reply is sent in chunks. Length fields have
+     * 64 bits, and requests indicate whether a payload follows.
      */
     EXTENDED;
 

@@ -19,7 +19,7 @@ import java.util.Set;
  * An executor that runs NBD requests on the device after they have passed the {@link
  * RequestValidator}.
  *
- * <p>Threading: thread-safe. A call blocks for as long as the device does.
+ * <p>Threading: thread-safe. A call blocks until the device has completed the request.
  *
  * <p>Failure: every device error, including an unexpected one, becomes a {@link
  * NbdRequestResult.Failed}, and the connection stays open.
@@ -34,8 +34,8 @@ final class NbdCommandExecutor {
   private static final int MAX_DESCRIPTORS = 1 << 14;
 
   /**
-   * The maximum number of bytes that one device call zeroes or discards, so that a cancelled
-   * connection stops soon.
+   * The maximum number of bytes that one device call zeroes or discards. The limit ensures that a
+   * long request stops promptly when its connection is cancelled.
    */
   private static final long MAX_STEP_BYTES = 1L << 30;
 

@@ -7,8 +7,8 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * Explains the waits that affect the whole node, and therefore all its arrays; see {@link
- * WaitChainBuilder}.
+ * A builder of wait chains for conditions that block the whole node, and therefore all its arrays;
+ * see {@link WaitChainBuilder}.
  */
 record NodeWaitChainBuilder(BlockedIoStateSnapshot snapshot) {
   String self() {

@@ -87,7 +87,8 @@ final class WaitChainBuilder {
   }
 
   /**
-   * Returns whether an earlier entry already lists the same node-wide wait under one of the arrays.
+   * Returns whether {@code earlier} reports the same node-wide wait as {@code waiter}, but under a
+   * different array.
    */
   private static boolean isReportedForArray(BlockedOperation waiter, BlockedOperation earlier) {
     return !earlier.array().equals(waiter.array()) && isSame(waiter, earlier);
