@@ -42,8 +42,8 @@ public enum IscsiTargetMultipathMode {
   /**
    * Returns the mode with the given name.
    *
-   * @param balanced whether initiators should prefer all heads equally, if the mode supports
-   *     balancing
+   * @param balanced whether initiators should prefer all heads equally; must be false unless the
+   *     name is that of {@link #BALANCED}
    * @throws IllegalArgumentException if there is no such mode
    */
   public static IscsiTargetMultipathMode of(String word, boolean balanced) {
