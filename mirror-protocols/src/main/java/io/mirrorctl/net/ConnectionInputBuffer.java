@@ -91,7 +91,7 @@ public final class ConnectionInputBuffer {
     return buffer;
   }
 
-  /** Fills the remainder of the given buffer. */
+  /** Reads from the stream until the given buffer is full. */
   public void readFully(ByteBuffer into) throws IOException {
     int buffered = Math.min(buffer.remaining(), into.remaining());
     into.put(into.position(), buffer, buffer.position(), buffered);

@@ -13,12 +13,12 @@ import java.util.concurrent.locks.ReentrantLock;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The thread pool of one connection, which uses the leader/followers pattern. One thread at a time
- * has the reader role, which is the right to read from the socket. A thread reads a request, gives
- * up the reader role and then executes the request itself. Meanwhile, another thread continues
- * reading. After a thread finishes its request, it takes the reader role back if the role is still
- * free. If a client sends one request at a time, a single thread therefore serves that client
- * without a hand-off.
+ * The thread pool of one connection. The pool uses the leader/followers pattern. One thread at a
+ * time has the reader role, which is the right to read from the socket. A thread reads a request,
+ * gives up the reader role and then executes the request itself. Meanwhile, another thread
+ * continues reading. After a thread finishes its request, it takes the reader role back if the role
+ * is still free. If a client sends one request at a time, a single thread therefore serves that
+ * client without a hand-off.
  *
  * <p>When a thread releases the reader role, the {@link Worker} decides whether to wake another
  * thread. If no thread is woken and the request takes a long time, {@link #wakeReaderIfStalled}
@@ -26,18 +26,18 @@ import org.jspecify.annotations.Nullable;
  *
  * <p>The pool can also let an external reader take over the socket; see {@linkplain
  * Worker#shouldHandOffReading shouldHandOffReading}. While an external reader reads the socket, no
- * pool thread does, and the pool may have no threads at all.
+ * pool thread reads it. During that time, the pool can shrink to zero threads.
  *
  * <p>Threading: thread-safe. The pool terminates when {@link #shutdown} has been called and every
  * thread has exited. The last thread to exit runs {@link Worker#onTerminated}. The pool cannot
- * terminate until {@link #runFirstThread} has been called, so that call is required even after a
- * shutdown.
+ * terminate until {@link #runFirstThread} has been called, so {@code runFirstThread} must be called
+ * even after a shutdown.
  *
  * @param <T> the type of a unit of work
  */
 public final class ConnectionThreadPool<T> {
 
-  /** The work that the pool's threads perform. None of these methods may throw. */
+  /** The work that the pool's threads perform. These methods must not throw exceptions. */
   public interface Worker<T> {
     /**
      * Waits for the next unit of work. Returns null when the work has ended and the pool can stop
@@ -66,8 +66,8 @@ public final class ConnectionThreadPool<T> {
     default void onReadingHandedOff() {}
 
     /**
-     * Called when the current thread has finished its work and is about to become idle or exit
-     * instead of reading the next request.
+     * Called when the current thread has finished its work and will not read the next request. The
+     * thread is about to become idle or exit.
      */
     default void onIdle() {}
 
@@ -99,7 +99,7 @@ public final class ConnectionThreadPool<T> {
    */
   private final AtomicInteger pendingWakeups = new AtomicInteger();
 
-  /** Guards the pool's membership. Held only briefly. */
+  /** Guards the set of threads that belong to the pool. Held only briefly. */
   private final ReentrantLock lock = new ReentrantLock();
 
   private final ArrayDeque<PoolThread> idle = new ArrayDeque<>();
@@ -166,9 +166,9 @@ public final class ConnectionThreadPool<T> {
   }
 
   /**
-   * Wakes a thread to read requests if none has read since the previous call to this method.
-   * Reading stalls when all threads are busy executing their requests. A single thread calls this
-   * method periodically.
+   * Wakes a thread to read requests if no thread has held the reader role since the previous call
+   * to this method. Reading stalls when all threads are busy executing their requests. A single
+   * thread calls this method periodically.
    */
   public void wakeReaderIfStalled() {
     int now = readerTurns.get();
@@ -181,7 +181,7 @@ public final class ConnectionThreadPool<T> {
   /**
    * Shuts the pool down, so that no thread starts new work. If {@code interrupt} is set, the
    * working threads are interrupted, so that they abandon requests that have not started to
-   * execute. Otherwise, the threads finish their requests.
+   * execute. If {@code interrupt} is not set, the threads finish their requests.
    */
   public void shutdown(boolean interrupt) {
     boolean justTerminated;

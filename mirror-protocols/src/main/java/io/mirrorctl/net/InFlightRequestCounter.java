@@ -13,7 +13,7 @@ import java.util.function.BooleanSupplier;
 final class InFlightRequestCounter {
   private final int maxInFlight;
 
-  /** Requests read and not yet answered. */
+  /** The number of requests that have been read and not yet answered. */
   private final AtomicInteger inFlight = new AtomicInteger();
 
   /**
@@ -26,7 +26,7 @@ final class InFlightRequestCounter {
   /** The number of in-flight requests that arrived before the connection began draining. */
   private final AtomicInteger accepted = new AtomicInteger();
 
-  /** The lock that threads use to wait until the request counts fall or the connection ends. */
+  /** The lock on which threads wait for requests to complete or for the connection to end. */
   private final ReentrantLock lock = new ReentrantLock();
 
   private final Condition progress = lock.newCondition();
@@ -67,7 +67,7 @@ final class InFlightRequestCounter {
   }
 
   /**
-   * Records that a counted request was rejected or answered, so that {@link #awaitAnswered} does
+   * Records that an in-flight request was rejected or answered, so that {@link #awaitAnswered} does
    * not wait for it.
    */
   void excludeFromDrain() {

@@ -104,8 +104,8 @@ public final class InheritedSocket {
   }
 
   /**
-   * Closes a socket and keeps the standard streams open. When the JDK closes an inherited socket,
-   * it normally closes the standard streams too.
+   * Closes a socket and keeps the standard streams open. Normally, the JDK closes the standard
+   * streams when it closes an inherited socket.
    */
   static void close(ServerSocketChannel socket) throws IOException {
     if (SOCKET.equals(Optional.of(socket)) && socket.isOpen()) {

@@ -90,7 +90,8 @@ public final class ListeningSocket implements Closeable {
   }
 
   /**
-   * Listens at all of the given addresses, or at none if any of them fails.
+   * Listens at all of the given addresses. If listening fails at any address, no socket is left
+   * open.
    *
    * @param allowed the address ranges from which TCP connections are accepted; if empty, any
    *     address is allowed
@@ -188,8 +189,8 @@ public final class ListeningSocket implements Closeable {
   }
 
   /**
-   * Accepts connections until this listener is closed, regardless of failures of individual
-   * connections.
+   * Accepts connections until this listener is closed. The failure of an individual connection does
+   * not stop this method.
    *
    * @param protocol the protocol name for log messages
    */

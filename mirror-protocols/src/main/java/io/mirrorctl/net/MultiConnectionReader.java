@@ -30,8 +30,9 @@ import org.jspecify.annotations.Nullable;
  * threads.
  *
  * <p>One thread reads at a time. The reading thread can block while it submits I/O to a disk. The
- * watchdog detects this in its periodic {@code check} and wakes another thread to continue reading.
- * Because a disk can block a whole batch, requests to different devices are never started together.
+ * watchdog detects a blocked reading thread in its periodic {@code check}, and wakes another thread
+ * to continue reading. Because a disk can block a whole batch, requests to different devices are
+ * never started together.
  *
  * <p>Threading: thread-safe.
  */
@@ -84,11 +85,11 @@ public final class MultiConnectionReader
   }
 
   private enum State {
-    /** The connection's own thread reads. */
+    /** The connection's own thread reads from the connection. */
     DEDICATED,
     /** The connection is waiting for data, and no thread is reading from it. */
     WAITING,
-    /** A thread of the shared reader is reading. */
+    /** A thread of the shared reader is reading from the connection. */
     READING,
     /**
      * The shared reader is still reading from the connection, and will then hand it back to its
@@ -187,7 +188,7 @@ public final class MultiConnectionReader
     pool.runFirstThread();
   }
 
-  /** Returns the group for connections to the given device. */
+  /** Returns the group of connections that use the given device. */
   public Group groupFor(BlockDevice device) {
     return new Group(device);
   }

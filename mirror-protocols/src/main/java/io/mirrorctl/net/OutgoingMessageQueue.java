@@ -13,7 +13,8 @@ import java.util.concurrent.locks.ReentrantLock;
  * is already writing, the submitting thread only queues its reply.
  *
  * <p>Some writers must not block, because their threads have other connections to serve. Such a
- * writer hands over to another thread if the socket is full or there is a lot of data to send.
+ * writer passes the writer role to another thread if the socket is full or there is a lot of data
+ * to send.
  *
  * <p>Threading: thread-safe. Only {@link #send} can block, and only if the calling thread becomes
  * the writer.

@@ -11,10 +11,10 @@ import java.util.concurrent.atomic.AtomicLong;
  * connection.
  *
  * <p>Contract: each connection stays within the per-connection limit, except that a single request
- * is always allowed. All connections together stay within the total limit, with one exception: a
- * connection that holds no memory can always acquire up to {@link #GUARANTEED_BYTES} bytes. This
- * guaranteed minimum ensures that a client is not starved when other clients stop reading.
- * Connections that wait for memory are served in order of arrival. Bytes granted under the
+ * is allowed to exceed that limit. All connections together stay within the total limit, with one
+ * exception: a connection that holds no memory can always acquire up to {@link #GUARANTEED_BYTES}
+ * bytes. This guaranteed minimum ensures that a client is not starved when other clients stop
+ * reading. Connections that wait for memory are served in order of arrival. Bytes granted under the
  * guaranteed minimum do not count toward the total limit, so they do not delay a waiting
  * connection.
  *
@@ -31,12 +31,12 @@ public final class PayloadMemoryLimiter {
   private final long limit;
   private final long share;
 
-  /** Bytes that count towards the limit. */
+  /** The number of acquired bytes that count toward the total limit. */
   private final AtomicLong used = new AtomicLong();
 
   /**
-   * Bytes that were granted under the guaranteed minimum ({@link #GUARANTEED_BYTES}) and do not
-   * count towards the limit.
+   * The number of bytes that were granted under the guaranteed minimum ({@link #GUARANTEED_BYTES}).
+   * These bytes do not count toward the total limit.
    */
   private final AtomicLong guaranteedUsed = new AtomicLong();
 

@@ -35,8 +35,8 @@ import org.jspecify.annotations.Nullable;
 public final class PeerSocket implements ByteChannel, GatheringByteChannel {
   /**
    * How long a remote peer may be silent and still count as alive. A client notices a silent
-   * connection failure only after a timeout. By the time it reconnects, its old connection has
-   * therefore exceeded this limit.
+   * connection failure only after a timeout. By the time the client reconnects, its old connection
+   * has therefore been silent for longer than this limit.
    */
   private static final long MAX_SILENCE_NANOS = TimeUnit.SECONDS.toNanos(10);
 
@@ -60,14 +60,14 @@ public final class PeerSocket implements ByteChannel, GatheringByteChannel {
   private static final int MAX_RETRANSMISSIONS = 4;
 
   /**
-   * Once in this many reads, the reader ignores {@link #setWaitBeforeRead} and reads without first
-   * waiting for data.
+   * The interval, in reads, at which the reader ignores {@link #setWaitBeforeRead} and reads
+   * without first waiting for data.
    */
   private static final int EAGER_READ_INTERVAL = 8;
 
   /**
-   * A wait shorter than this is taken to mean that the data had already arrived. A thread that
-   * really goes to sleep takes longer than this to wake up.
+   * The threshold below which a wait for data counts as immediate, meaning that the data had
+   * already arrived. A thread that actually sleeps takes longer than this threshold to wake up.
    */
   private static final long IMMEDIATE_NANOS = 5_000;
 
@@ -164,16 +164,16 @@ public final class PeerSocket implements ByteChannel, GatheringByteChannel {
   }
 
   /**
-   * Sets whether the reading thread busy-polls the socket before it sleeps. It skips polling for a
-   * while after unsuccessful polls.
+   * Sets whether the reading thread busy-polls the socket before it sleeps. After a poll that finds
+   * no data, the thread skips polling for a while.
    */
   void busyPoll(boolean value) {
     busyPollEnabled = value;
   }
 
   /**
-   * Registers the socket with a selector that reports available data, for a reader that uses {@link
-   * #readNow}.
+   * Registers the socket with a selector, so that the selector reports when data is available. This
+   * method is for readers that use {@link #readNow}.
    */
   SelectionKey register(Selector selector, MultiConnectionReader.Registration reader)
       throws ClosedChannelException {
@@ -202,8 +202,8 @@ public final class PeerSocket implements ByteChannel, GatheringByteChannel {
 
   /**
    * Returns whether the peer's side of the connection was certainly still open at the given time.
-   * This is certain if a later read found the socket empty but not closed. It is also certain if a
-   * later read emptied the socket and more data arrived afterwards.
+   * Two observations prove that it was open: a later read found the socket empty but not closed, or
+   * a later read emptied the socket and more data arrived afterwards.
    *
    * @param time the ticker time in nanoseconds
    */

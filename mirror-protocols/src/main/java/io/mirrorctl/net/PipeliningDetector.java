@@ -1,9 +1,9 @@
 package io.mirrorctl.net;
 
 /**
- * A heuristic that detects whether a client keeps several requests in flight, based on how they
- * arrive. A client that waits for each reply is best served by a single thread. Waking a second
- * reader thread costs more than all the other work for a small request.
+ * A heuristic that uses the arrival pattern of requests to detect whether a client keeps several in
+ * flight. A client that waits for each reply is best served by a single thread. For a small
+ * request, waking a second reader thread costs more than all the other work.
  *
  * <p>A wrong guess affects only performance: either too many threads are woken, or a request waits
  * until the {@link ConnectionWatchdog} notices it.

@@ -73,8 +73,8 @@ public final class RequestDispatcher<Q, R>
     boolean isStalled(long now);
 
     /**
-     * Returns whether the request announces that the peer will send nothing more and expects no
-     * reply.
+     * Returns whether the request is a disconnect request. Such a request announces that the peer
+     * will send nothing more, and it gets no reply.
      */
     boolean isDisconnect(Q request);
 
@@ -124,8 +124,8 @@ public final class RequestDispatcher<Q, R>
 
   /**
    * A unit of work that a thread executes after it has stopped reading from the connection. The
-   * work is either a batch or a single request. It is never both, because submitting the batch may
-   * block and would then delay the single request.
+   * work is either a batch or a single request. It is never both, because submitting the batch can
+   * block, which would delay the single request.
    *
    * @param batch requests that start when the batch is submitted
    * @param request a request to execute
@@ -296,7 +296,7 @@ public final class RequestDispatcher<Q, R>
     return inFlight.awaitAnswered(nanos);
   }
 
-  /** Waits until the last thread has exited and the owner has been notified. */
+  /** Waits until the last thread has exited and the {@code onClosed} callback has run. */
   public void awaitTermination() throws InterruptedException {
     var _ = inFlight.awaitTermination(Long.MAX_VALUE);
   }
@@ -350,8 +350,8 @@ public final class RequestDispatcher<Q, R>
   }
 
   /**
-   * Starts the next request if it has already arrived. Returns false if serving the connection may
-   * now block, so that another thread has to take over.
+   * Starts the next request if it has already arrived. Returns false if further work on the
+   * connection could block, in which case another thread has to take over.
    */
   private boolean tryStartSingle(Batch batch) {
     Q request = read(true);
@@ -516,7 +516,7 @@ public final class RequestDispatcher<Q, R>
 
   /**
    * Sends a message that is not a reply to a request. This method does not block. Because the
-   * message answers no request, its outcome is {@link ReplyTarget#NOTHING}.
+   * message answers no request, its reply target is {@link ReplyTarget#NOTHING}.
    */
   public void send(R message) {
     outbox.add(message);
@@ -524,8 +524,8 @@ public final class RequestDispatcher<Q, R>
   }
 
   /**
-   * Executes a request on a thread that may block, because it could not be completed
-   * asynchronously.
+   * Executes a request that could not be completed asynchronously, using a thread that is allowed
+   * to block.
    */
   public void executeOnThread(Q request) {
     env.ioWhenPossible(() -> executeAndReply(request));

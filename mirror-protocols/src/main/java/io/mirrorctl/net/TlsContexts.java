@@ -99,8 +99,8 @@ public final class TlsContexts {
 
   /**
    * Returns the time at which a certificate file expires. A certificate chain expires as soon as
-   * any of its certificates expires. A list of certificate authorities expires only when all of
-   * them have expired, because it may include some that are no longer in use.
+   * any of its certificates expires. A list of certificate authorities expires only when all of its
+   * certificates have expired, because the list can include authorities that are no longer in use.
    */
   public static Instant expiry(Path file) throws IOException {
     List<X509Certificate> all = Pem.certificates(file);

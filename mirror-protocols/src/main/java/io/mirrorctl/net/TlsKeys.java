@@ -18,8 +18,8 @@ public final class TlsKeys {
 
   /**
    * Disables TLS key updates. This method must be called before the process first uses TLS, because
-   * Java reads the setting only once. A node calls it at startup. For an embedded node, that is too
-   * late if the application has already used TLS.
+   * Java reads the setting only once. A node calls it at startup. In an embedded node, the call has
+   * no effect if the application has already used TLS.
    */
   public static void keep() {
     Security.setProperty(

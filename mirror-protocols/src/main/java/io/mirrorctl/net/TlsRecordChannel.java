@@ -195,7 +195,7 @@ final class TlsRecordChannel implements ByteChannel {
 
   /**
    * Moves the data written since the previous call into the send buffer, and returns whether there
-   * is any.
+   * is data to send.
    */
   private boolean swapBuffers() {
     lock.lock();

@@ -31,7 +31,7 @@ public final class TlsStream extends BlockingByteStream {
 
   /**
    * Whether the last read filled its destination buffer. If so, the TLS layer may still hold the
-   * rest of a record. Otherwise it holds no unread data.
+   * rest of a record. If the buffer was not filled, the TLS layer holds no unread data.
    */
   private boolean lastReadFilledBuffer;
 

@@ -12,7 +12,7 @@ import javax.net.ssl.SSLException;
  * loading would use up the handshake timeout of the first real connection.
  */
 final class TlsWarmUp {
-  /** A handshake needs fewer records than this in each direction. */
+  /** An upper bound on the number of TLS records that a handshake needs in each direction. */
   private static final int MAX_RECORDS = 16;
 
   private static final int BUFFER_BYTES = 128 << 10;

@@ -14,7 +14,10 @@ enum CommandAccessType {
   IDENTITY,
   /** Commands that report on the unit: REPORT SUPPORTED OPERATION CODES, LOG SENSE. */
   NONE,
-  /** Commands that eject or load the medium: START STOP UNIT, which checks reservations itself. */
+  /**
+   * Commands that eject or load the medium: START STOP UNIT. That command performs its own
+   * reservation check.
+   */
   REMOVAL,
   /** Commands that need a medium, regardless of its content: TEST UNIT READY, READ CAPACITY. */
   MEDIUM,

@@ -9,8 +9,8 @@ import org.jspecify.annotations.Nullable;
 /**
  * A command that this head forwards to another head, because the other head holds the locks on the
  * command's block ranges. If the other head does not complete the command, this head executes the
- * command itself. It must first acquire the range locks, so it cannot start until the other head
- * has stopped working on those blocks.
+ * command itself. This head must first acquire the range locks, so execution cannot start until the
+ * other head has stopped working on those blocks.
  */
 final class CommandForwardedToRangeOwner extends ForwardedScsiCommand {
   private final ScsiTask task;
@@ -46,7 +46,7 @@ final class CommandForwardedToRangeOwner extends ForwardedScsiCommand {
 
   /**
    * Ends the command. Although another head executed the write, this head must record it as
-   * unflushed, because the initiator will send its flush here.
+   * unflushed, because the initiator will send its flush to this head.
    */
   @Override
   public void onEnded(@Nullable ScsiResult result) {

@@ -23,7 +23,7 @@ final class DefaultNexus implements Nexus {
   private final NexusSession session;
   private final Kind kind;
 
-  /** The per-unit state of this nexus, for each unit that it has used. */
+  /** The per-unit state of this nexus, for each unit that the nexus has used. */
   private final Map<LogicalUnit, LunNexusState> unitStates = new ConcurrentHashMap<>();
 
   /** The tasks for commands that address a nonexistent logical unit. */

@@ -84,7 +84,10 @@ final class ExtendedCopy {
   private record CopyRange(
       LogicalUnit from, long fromOffset, LogicalUnit to, long toOffset, long length) {
 
-    /** Returns whether a forward copy would overwrite data that it has not read yet. */
+    /**
+     * Returns whether copying in ascending order would overwrite source data that has not been read
+     * yet.
+     */
     boolean mustCopyBackwards() {
       return from == to && toOffset > fromOffset && toOffset < fromOffset + length;
     }
@@ -192,7 +195,10 @@ final class ExtendedCopy {
     }
   }
 
-  /** Writes a piece of the copy. On a thin unit, a piece of zeroes is left unallocated. */
+  /**
+   * Writes one buffer of copied data. On a thin-provisioned unit, the range is left unallocated if
+   * the buffer contains only zeroes.
+   */
   private static void write(LogicalUnit to, long offset, ByteBuffer data) throws IOException {
     if (to.properties().thin() && WriteSame.isZeroes(data)) {
       to.device().writeZeroes(offset, data.limit(), WriteOption.NONE);
@@ -231,9 +237,10 @@ final class ExtendedCopy {
 
   /**
    * The source and destination units of a copy, which may be the same unit. The copy proceeds in
-   * pieces. While a piece is being copied, the LUN records of both units are locked against
-   * changes. To avoid deadlock, all commands lock LUN records in the same order. A piece is copied
-   * only if the source's LUN record allows reading and the destination's LUN record allows writing.
+   * steps, each of which is a {@link Piece}. During a step, the LUN records of both units are
+   * locked against changes. To avoid deadlock, all commands lock LUN records in the same order. A
+   * step runs only if the source's LUN record allows reading and the destination's LUN record
+   * allows writing.
    */
   private static final class CopyUnits {
     /**
@@ -254,14 +261,14 @@ final class ExtendedCopy {
       this.to = to;
     }
 
-    /** One piece of the copy. */
+    /** One step of the copy, which transfers part of the data. */
     @FunctionalInterface
     interface Piece {
       void run() throws IOException;
     }
 
     /**
-     * Runs a piece of the copy while the LUN records of both units are locked against changes.
+     * Runs one step of the copy while the LUN records of both units are locked against changes.
      *
      * @throws CheckCondition if a unit refuses the access
      */

@@ -4,9 +4,9 @@ import java.io.Closeable;
 import java.util.UUID;
 
 /**
- * An initiator session on another head (iSCSI node), which forwards the session's commands to this
- * head for execution. The other head reports unit attentions to the initiator. This head checks the
- * forwarded commands only against the LUN records.
+ * An initiator's session with another head (iSCSI node). The other head forwards the session's
+ * commands to this head for execution. The other head reports unit attentions to the initiator.
+ * This head checks the forwarded commands only against the LUN records.
  *
  * <p>Threading: safe to call from any thread.
  */

@@ -35,7 +35,8 @@ class ForwardedScsiCommand implements LunMasterCommandForwarder.ForwardedCommand
 
   /**
    * Forwards the command to the master and waits for the result. Returns null if the initiator may
-   * have stopped waiting. The caller must confirm that it is still waiting before trying again.
+   * have stopped waiting. Before trying again, the caller must confirm that the initiator is still
+   * waiting.
    */
   final @Nullable ScsiResult execute(LunMasterCommandForwarder master)
       throws ScsiStatusException, IOException {

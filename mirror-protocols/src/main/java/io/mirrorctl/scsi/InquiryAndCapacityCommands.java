@@ -42,7 +42,9 @@ final class InquiryAndCapacityCommands {
               IDENTITY,
               InquiryAndCapacityCommands::reportLuns));
 
-  /** The vendor, product and revision, of 8, 16 and 4 characters. */
+  /**
+   * The vendor (8 characters), product (16 characters) and revision (4 characters), concatenated.
+   */
   private static final String PRODUCT = "MIRRORCTMirrored disk   1   ";
 
   /** SAM-5, iSCSI, SPC-4, SBC-3. */

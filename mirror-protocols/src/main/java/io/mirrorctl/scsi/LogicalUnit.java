@@ -171,8 +171,8 @@ public final class LogicalUnit {
 
   /**
    * Returns whether commands may have been aborted since the given version of the LUN record. The
-   * result is also true if the given version is higher than the current one, which means that the
-   * earlier record was lost.
+   * result is also true if the given version is higher than the current one. In that case, the
+   * record that had the given version was lost.
    */
   boolean hasAbortedSince(long version, LunRecord current) {
     return version < current.version() ? version < lastAbortVersion : version > current.version();

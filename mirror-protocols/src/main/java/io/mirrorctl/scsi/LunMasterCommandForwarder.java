@@ -17,8 +17,8 @@ import org.jspecify.annotations.Nullable;
 public interface LunMasterCommandForwarder {
 
   /**
-   * A command that this head has admitted and forwards to the master. The master checks the command
-   * again through a {@link ForwardedInitiatorSession}.
+   * A command that this head has admitted and is forwarding to the master. The master checks the
+   * command again through a {@link ForwardedInitiatorSession}.
    */
   interface ForwardedCommand {
 
@@ -43,7 +43,7 @@ public interface LunMasterCommandForwarder {
      */
     int dataInLength();
 
-    /** Returns whether the command may change the content of the medium. */
+    /** Returns whether the command can change the content of the medium. */
     boolean modifies();
 
     /**
@@ -53,7 +53,7 @@ public interface LunMasterCommandForwarder {
     long remainingValidityNanos();
 
     /**
-     * Returns how long the command may wait before it starts; see {@link
+     * Returns how long the command is allowed to wait before it starts; see {@link
      * ScsiCommand.Caller#maxWaitNanos}. The master enforces this limit, because only the master
      * knows when the command starts.
      */
@@ -117,13 +117,16 @@ public interface LunMasterCommandForwarder {
    */
   @Nullable ScsiResult execute(ForwardedCommand forwarded) throws IOException;
 
-  /** Reports that a session of this head has ended and that its commands have completed. */
+  /**
+   * Reports that a session of this head has ended and that the session's commands have completed.
+   */
   void onEnded(NexusSession session);
 
   /**
    * Signals that contact with the master was lost, so that the outcome of a forwarded command is
-   * unknown. A forwarded command that has not started by then will never start. If the forwarded
-   * command has already locked its range at the master, newer commands wait until it finishes.
+   * unknown. A forwarded command that has not started when this exception is thrown will never
+   * start. If the forwarded command has already locked its range at the master, newer commands wait
+   * until it finishes.
    */
   final class MasterLostException extends DeviceException {
     private static final long serialVersionUID = 1L;

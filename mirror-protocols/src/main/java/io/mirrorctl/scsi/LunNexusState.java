@@ -37,8 +37,8 @@ final class LunNexusState {
   private final LostWriteReporter lostWrites;
 
   /**
-   * How many reports of lost writes the initiator has certainly received. A report counts as
-   * received once the initiator sends its next flush.
+   * The number of reports of lost writes that the initiator has certainly received. A report counts
+   * as received once the initiator sends its next flush.
    */
   private volatile long acknowledgedLosses;
 
@@ -143,29 +143,33 @@ final class LunNexusState {
 
   /**
    * Tracks how often a logical unit has lost unflushed writes. When a session ends, the tracker
-   * remembers how many of these losses were reported to its initiator. The count must outlive the
-   * session, because the initiator still relies on its earlier writes after it reconnects.
+   * remembers how many of these losses were reported to its initiator. The number of reported
+   * losses must outlive the session, because the initiator still relies on its earlier writes after
+   * it reconnects.
    *
    * <p>Threading: safe to call from any thread.
    */
   static final class UnflushedLosses {
     /**
      * The maximum number of disconnected initiators that are remembered. When the limit is
-     * exceeded, the oldest initiator is forgotten and counts as new when it returns. The limit is
-     * many times the number of concurrent initiators, so an initiator that merely reconnects is not
-     * forgotten.
+     * exceeded, the initiator that disconnected first is forgotten, and is treated as new if it
+     * reconnects. The limit is many times the number of concurrent initiators, so an initiator that
+     * merely reconnects is not forgotten.
      */
     static final int MAX_REMEMBERED = 1024;
 
     private final BlockDevice device;
 
     /**
-     * How many times the device had already lost unflushed writes when the logical unit was
-     * created.
+     * The number of times that the device had already lost unflushed writes when the logical unit
+     * was created.
      */
     private final long initialLosses;
 
-    /** The departed initiators, with the most recent departure last. */
+    /**
+     * The number of losses that were reported to each disconnected initiator. The most recently
+     * disconnected initiator is last.
+     */
     @GuardedBy("this")
     private final SequencedMap<Registrant, Long> departed = new LinkedHashMap<>();
 

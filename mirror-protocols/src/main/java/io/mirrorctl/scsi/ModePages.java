@@ -11,7 +11,7 @@ import java.util.Arrays;
 import java.util.Collection;
 import java.util.List;
 
-/** The mode pages of a unit, encoded from the settings that initiators can change. */
+/** The mode pages of a unit. The pages are encoded from the settings that initiators can change. */
 final class ModePages {
   private static final int CONTROL = 0x0a;
   private static final int ALL = 0x3f;
@@ -26,7 +26,10 @@ final class ModePages {
   private static final int SWP_OFFSET = 4;
   private static final int SOFTWARE_WRITE_PROTECT = 0x08;
 
-  /** The pages by page code. The control page corresponds to {@link ModePageSettings#DEFAULT}. */
+  /**
+   * The mode pages, keyed by page code. The control page contains the values of {@link
+   * ModePageSettings#DEFAULT}.
+   */
   private static final ImmutableSortedMap<Integer, byte[]> PAGES =
       ImmutableSortedMap.<Integer, byte[]>naturalOrder()
           .put(0x01, page(0x01, 10, 0xc0)) // Errors are repaired as they are found.
@@ -75,7 +78,8 @@ final class ModePages {
   }
 
   /**
-   * Returns the changeable masks of the pages, with ones in the bits that initiators can change.
+   * Returns a bit mask for each page. A bit is set in the mask if initiators can change that bit of
+   * the page.
    */
   static List<byte[]> changeable(int code, int subpage) throws CheckCondition {
     List<byte[]> unset = read(code, subpage, new ModePageSettings(false, false));

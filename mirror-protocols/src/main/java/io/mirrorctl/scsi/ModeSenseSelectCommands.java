@@ -129,7 +129,10 @@ final class ModeSenseSelectCommands {
     return ModePages.applyModeSelect(list.position(headerBytes + descriptorBytes), record.modes());
   }
 
-  /** Checks a block descriptor, which may state the unit's size but must not change it. */
+  /**
+   * Checks a block descriptor. The descriptor is allowed to state the unit's current size, but not
+   * to change it.
+   */
   private static void checkBlockDescriptor(
       ByteBuffer list, int headerBytes, int length, LogicalUnit unit, boolean longLba)
       throws CheckCondition {

@@ -8,10 +8,10 @@ import java.util.concurrent.TimeoutException;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A READ, WRITE or VERIFY command that transfers more than {@code BlockLimits.MAX_TRANSFER_BYTES}
- * and is therefore split into pieces. Firmware and hypervisors send oversized commands without
- * checking the unit's transfer limit. An instance executes the first piece as a separate command,
- * and {@link #remainder} returns a command for the rest.
+ * A READ, WRITE or VERIFY command that transfers more than {@code BlockLimits.MAX_TRANSFER_BYTES}.
+ * Such a command is split into smaller transfers, called pieces. Firmware and hypervisors send
+ * oversized commands without checking the unit's transfer limit. An instance executes the first
+ * piece as a separate command, and {@link #remainder} returns a command for the rest.
  *
  * <p>Each piece is checked against the current LUN record, which includes the unit's reservations.
  * If another initiator makes a conflicting reservation between two pieces, the remaining pieces are
@@ -19,8 +19,8 @@ import org.jspecify.annotations.Nullable;
  */
 final class OversizedCommandSplitter implements ScsiCommand {
   /**
-   * The size of each piece of a split command. It limits both the command's memory use and how long
-   * the command can delay a change to the LUN record.
+   * The size of each piece of a split command. This size limits both the command's memory use and
+   * the time for which the command can delay a change to the LUN record.
    */
   static final int PIECE_BYTES = 4 << 20;
 

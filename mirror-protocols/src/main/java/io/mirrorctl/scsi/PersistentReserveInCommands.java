@@ -31,7 +31,10 @@ final class PersistentReserveInCommands {
 
   private static final int IS_HOLDER = 0x01;
 
-  /** The TransportID format: iSCSI, with the session ID in the name. */
+  /**
+   * The first byte of a TransportID. The value specifies the iSCSI format in which the initiator's
+   * name includes the session ID.
+   */
   private static final int TRANSPORT = 0x45;
 
   private PersistentReserveInCommands() {}

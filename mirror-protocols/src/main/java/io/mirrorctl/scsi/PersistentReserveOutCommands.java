@@ -41,7 +41,7 @@ final class PersistentReserveOutCommands {
   /** The SPEC_I_PT flag, which indicates that the parameter list specifies other initiators. */
   private static final int SPEC_I_PT = 0x08;
 
-  /** ALL_TG_PT: the initiator registers with all target ports. */
+  /** The ALL_TG_PT flag, which indicates that the initiator registers with all target ports. */
   private static final int ALL_TG_PT = 0x04;
 
   private PersistentReserveOutCommands() {}
@@ -122,7 +122,7 @@ final class PersistentReserveOutCommands {
   /**
    * Returns whether two sessions connect the same initiator port and target port. A pair of ports
    * has only one session at a time. A new session therefore proves that the old one has ended, even
-   * if that has not been reported yet.
+   * if the end of the old session has not been reported yet.
    */
   private static boolean isSameNexus(NexusSession holder, NexusSession session) {
     return holder.registrant().equals(session.registrant());

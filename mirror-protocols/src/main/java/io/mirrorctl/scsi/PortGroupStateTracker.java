@@ -104,8 +104,8 @@ final class PortGroupStateTracker {
   }
 
   /**
-   * Returns the port group that contains a port. If the LUN record has been lost, every group has
-   * the state unavailable.
+   * Returns the port group that contains a port. If the LUN record has been lost, every group is in
+   * the ALUA state "unavailable".
    */
   PortGroup groupOf(LunRecord record, TargetPort port) {
     PortGroup group = find(groups.groupsFor(record), port);

@@ -45,7 +45,7 @@ public interface PortGroups {
    * Returns the port groups that a LUN record defines, in ascending tag order. All heads (the nodes
    * that serve the unit) normally return the same groups. The results can differ when one head
    * detects an unreachable peer before the others do. This method is called for each command, so it
-   * reuses the same list until something changes.
+   * returns the same list object until the groups change.
    *
    * <p>A head keeps its port group even while it is unreachable. A new head may add a port group.
    */
@@ -78,10 +78,10 @@ public interface PortGroups {
   /**
    * Returns a LUN record that makes the head (node) of the given port group the master. An
    * initiator requests a new master with SET TARGET PORT GROUPS. For the returned record, {@link
-   * #groupsFor} must show the new master. The operator's choice of preferred head is left
-   * unchanged, because Linux sends SET TARGET PORT GROUPS at every path switch and would keep
-   * overriding it. This method is called only when no head is executing a command on the unit. The
-   * new record takes effect on all heads simultaneously.
+   * #groupsFor} must show the new master. The preferred head, which the operator chooses, is left
+   * unchanged. Linux sends SET TARGET PORT GROUPS at every path switch, and would otherwise keep
+   * overriding the operator's choice. This method is called only when no head is executing a
+   * command on the unit. The new record takes effect on all heads simultaneously.
    *
    * @param group a group returned by {@link #groupsFor}
    * @return the same record if the group's head is already the master, or empty if that head cannot

@@ -43,8 +43,8 @@ final class RemovableMediumCommands {
   private RemovableMediumCommands() {}
 
   /**
-   * Executes START STOP UNIT. A mirror has nothing to start or stop; its medium is only either
-   * loaded or ejected.
+   * Executes START STOP UNIT. A mirror has nothing to start or stop, so the command can only load
+   * or eject the medium.
    */
   private static ScsiResult startOrStop(ScsiTask task) throws ScsiStatusException, IOException {
     Cdb cdb = task.cdb();

@@ -25,15 +25,15 @@ public interface ScsiCommand {
     boolean mayBegin();
 
     /**
-     * Returns how many more nanoseconds the initiator is certain to wait for the command, even if
-     * it sends nothing further. The result is zero or negative if the initiator may already have
-     * stopped waiting.
+     * Returns the remaining time, in nanoseconds, for which the initiator is certain to wait for
+     * the command. The result holds even if the initiator sends nothing further. The result is zero
+     * or negative if the initiator may already have stopped waiting.
      */
     long remainingValidityNanos();
 
     /**
-     * Returns how many more nanoseconds the command may wait before it starts to modify the unit.
-     * The result is zero or negative if the command has waited too long.
+     * Returns the remaining time, in nanoseconds, that the command is allowed to wait before it
+     * starts to modify the unit. The result is zero or negative if the command has waited too long.
      */
     long maxWaitNanos();
 
@@ -66,9 +66,9 @@ public interface ScsiCommand {
   long dataInLength();
 
   /**
-   * Returns the number of bytes that this piece of the command transfers. The transport needs
-   * memory only for this many bytes. A long command is split into pieces, and {@link #remainder}
-   * returns the next one.
+   * Returns the number of bytes that the current piece of the command transfers. A long command is
+   * split into smaller transfers, called pieces, and {@link #remainder} returns the next piece. The
+   * transport needs memory only for the current piece.
    */
   long pieceLength();
 
@@ -76,13 +76,13 @@ public interface ScsiCommand {
    * Returns the command for the next piece of a split transfer. Call this method only after the
    * current piece has ended with GOOD status. The initiator sees all pieces as one command. The
    * caller must either execute the returned command or {@linkplain #abort abort the current one}.
-   * Until then, later writes to the same blocks must wait.
+   * Until the caller does so, later writes to the same blocks must wait.
    *
    * @return null if no data remains, which is the case for nearly every command
    */
   @Nullable ScsiCommand remainder();
 
-  /** Returns whether the command may modify the contents of the device. */
+  /** Returns whether the command can modify the contents of the device. */
   boolean modifies();
 
   /**

@@ -42,7 +42,7 @@ final class ScsiCommandBlockIo {
     }
   }
 
-  /** One piece of a long command. */
+  /** An action that processes one part (piece) of a long command's range. */
   @FunctionalInterface
   interface Piece {
     /**
@@ -55,7 +55,7 @@ final class ScsiCommandBlockIo {
 
   /**
    * Executes a long command piece by piece. Between two pieces, the command can be aborted or the
-   * LUN record can change. In either case, the remaining pieces may be refused.
+   * LUN record can change. Either event can cause the remaining pieces to be refused.
    *
    * @param maxPieceBytes the maximum size of a piece, chosen so that a piece completes within a
    *     second
@@ -129,8 +129,8 @@ final class ScsiCommandBlockIo {
   }
 
   /**
-   * Executes the request for the given number of bytes from the buffer's position. After a medium
-   * error, this method bisects the range to find the first bad block.
+   * Executes the device request on the given number of bytes, starting at the buffer's position.
+   * After a medium error, this method bisects the range to find the first bad block.
    */
   private void run(long offset, ByteBuffer buffer, int length, Request request)
       throws ScsiStatusException, IOException {

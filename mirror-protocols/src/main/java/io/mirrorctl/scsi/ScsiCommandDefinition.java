@@ -14,8 +14,9 @@ import java.util.function.Predicate;
 import org.jspecify.annotations.Nullable;
 
 /**
- * An entry in the table of SCSI commands, which describes everything that the target must know
- * about a command before running it. An entry does not change once the table has been built.
+ * An entry in the table of SCSI commands. The entry describes everything that the target must know
+ * about a command before running the command. An entry does not change once the table has been
+ * built.
  */
 final class ScsiCommandDefinition {
   private static final int MAX_CDB_BYTES = 16;
@@ -80,7 +81,7 @@ final class ScsiCommandDefinition {
     }
 
     /**
-     * Returns the number of bytes. Called before any data is fetched.
+     * Returns the number of bytes that the command transfers. Called before any data is fetched.
      *
      * @throws CheckCondition if the CDB is invalid in a way that the command table cannot detect
      */

@@ -29,8 +29,8 @@ sealed class ScsiRequest permits ScsiTask {
   private long unitBlocks;
 
   /**
-   * The list of blocks from the command's data. The list is null until the data has arrived, and
-   * stays null if the command has its block range in the CDB instead of a parameter list.
+   * The list of blocks from the command's data. The list is null until the data has arrived. It
+   * stays null for a command whose CDB specifies the block range.
    */
   private volatile @Nullable UnmapList unmapList;
 
@@ -117,7 +117,7 @@ sealed class ScsiRequest permits ScsiTask {
   }
 
   /**
-   * Returns whether the command may address a block from {@code from} (inclusive) to {@code end}
+   * Returns whether the command might address a block from {@code from} (inclusive) to {@code end}
    * (exclusive).
    */
   boolean overlaps(long from, long end) {

@@ -28,10 +28,10 @@ import java.util.concurrent.locks.ReentrantLock;
 /**
  * The background worker that wipes a logical unit for the SANITIZE command. The LUN record
  * specifies the wipe to perform. The worker has its own thread, because the initiator that
- * requested the wipe may have disconnected. Nothing else uses the device during the wipe, because
- * the LUN record blocks all other access and only the master head wipes. The worker flushes the
- * wiped blocks before storing the progress in the LUN record. Another head can then resume the
- * wipe, and so can this head after a restart.
+ * requested the wipe can disconnect before the wipe ends. Nothing else uses the device during the
+ * wipe, because the LUN record blocks all other access and only the master head wipes. The worker
+ * flushes the wiped blocks before storing the progress in the LUN record. The stored progress lets
+ * another head resume the wipe, or this head after a restart.
  *
  * <p>Limits: erased blocks are deallocated and read as zeroes, but the disks may retain the old
  * data. Only an overwrite destroys the old data, and only on disks that write in place.
@@ -46,7 +46,7 @@ final class ScsiSanitizeWorker {
       Sets.immutableEnumSet(
           IoFailure.CLOSED, IoFailure.BUSY, IoFailure.GONE, IoFailure.VOLATILE_LOSS);
 
-  /** The interval at which progress is stored in the record. */
+  /** The interval at which the progress of the wipe is stored in the LUN record. */
   private static final long CHECKPOINT_INTERVAL_NANOS = TimeUnit.SECONDS.toNanos(2);
 
   /** The minimum duration of an overwrite, so that initiators can observe it in progress. */
@@ -236,7 +236,8 @@ final class ScsiSanitizeWorker {
 
   /**
    * Erases the data of the last atomic write from the device's redo area. The redo area is located
-   * after the device's last block, and keeps a copy of each atomic write until the next one.
+   * after the device's last block, and keeps a copy of each atomic write until the next atomic
+   * write.
    */
   private void wipeLastAtomicWrite() throws IOException {
     int maxBytes = BlockLimits.MAX_ATOMIC_BLOCKS * LogicalUnitProperties.MAX_BLOCK_SIZE;

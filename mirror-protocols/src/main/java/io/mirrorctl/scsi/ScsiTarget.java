@@ -73,7 +73,7 @@ public final class ScsiTarget {
     next.values().forEach(unit -> unit.raiseAttention(UnitAttentions.LUNS_CHANGED, this));
   }
 
-  /** Returns the current units by LUN. */
+  /** Returns the currently exported units, keyed by LUN. */
   public SortedMap<Integer, LogicalUnit> units() {
     return units;
   }

@@ -27,8 +27,8 @@ import org.jspecify.annotations.Nullable;
  * ScsiTaskDispatcher} executes the task.
  *
  * <p>A running task first registers with its {@link TaskSet}, so that aborts can wait for it. It
- * then registers with the {@link LunRecordAccessor}, so that changes to the LUN record wait too. It
- * removes both registrations before its result is reported.
+ * then registers with the {@link LunRecordAccessor}, so that changes to the LUN record also wait
+ * for the task. It removes both registrations before its result is reported.
  */
 final class ScsiTask extends ScsiRequest {
   private static final byte READ_16 = (byte) 0x88;
@@ -48,8 +48,8 @@ final class ScsiTask extends ScsiRequest {
   private final UnitAttentions attentions;
 
   /**
-   * If this task is one piece of a larger write, the block range that is locked for the whole
-   * write. Otherwise null.
+   * The block range that is locked for the larger write of which this task is a piece. Null if this
+   * task is not a piece of a larger write.
    */
   private final SplitWriteRangeLock.@Nullable Range lockRange;
 
@@ -260,8 +260,8 @@ final class ScsiTask extends ScsiRequest {
   }
 
   /**
-   * Returns whether this forwarded command may have been aborted on its way here, by a reset or a
-   * preemption.
+   * Returns whether this forwarded command may have been aborted by a reset or a preemption while
+   * it was in transit to this head.
    */
   private boolean isStale(LunRecord record) {
     return forwardedVersion != 0 && modifies() && unit().hasAbortedSince(forwardedVersion, record);
@@ -330,8 +330,8 @@ final class ScsiTask extends ScsiRequest {
 
   /**
    * Changes the LUN record. The change is made only if the latest record still permits the command
-   * and the initiator is still waiting for it. The command must not access the unit after this
-   * call.
+   * and the initiator is still waiting for the command. The command must not access the unit after
+   * this call.
    */
   LunRecord changeRecord(LunRecord.Cause cause, LunRecordAccessor.Transition transition)
       throws ScsiStatusException {
@@ -417,8 +417,8 @@ final class ScsiTask extends ScsiRequest {
   }
 
   /**
-   * Activates the task, and returns whether it may run. It stays active until {@link #pause} or
-   * {@link #end}.
+   * Activates the task, and returns whether it is allowed to run. The task stays active until
+   * {@link #pause} or {@link #end} is called.
    */
   boolean begin(@Nullable ByteBuffer dataOut, Caller startedBy) {
     if (!state.begin()) {
@@ -430,8 +430,8 @@ final class ScsiTask extends ScsiRequest {
   }
 
   /**
-   * Returns whether the command may still modify the logical unit. The command calls this method
-   * just before it writes, when it no longer has to wait for anything.
+   * Returns whether the command is still allowed to modify the logical unit. The command calls this
+   * method just before it writes, when it no longer has to wait for anything.
    */
   boolean mayModify() {
     return !state.isAborted() && isRangeFree() && caller().mayBegin();
@@ -521,7 +521,10 @@ final class ScsiTask extends ScsiRequest {
     return refusalResult(requireNonNull(refusal));
   }
 
-  /** Returns the result for a refusal, with sense data in the unit's format. */
+  /**
+   * Returns the result for a command that is refused for the given reason. The sense data is in the
+   * format that the unit uses.
+   */
   ScsiResult refusalResult(ScsiStatusException reason) {
     if (!(reason instanceof CheckCondition condition)) {
       return ScsiResult.of(reason.status());

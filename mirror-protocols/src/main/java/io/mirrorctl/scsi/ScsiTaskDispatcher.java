@@ -150,8 +150,8 @@ final class ScsiTaskDispatcher implements ScsiCommand {
   }
 
   /**
-   * Returns the forwarder that sends commands to the master head. It exists whenever a task has to
-   * be forwarded.
+   * Returns the forwarder that sends commands to the master head. The forwarder exists whenever a
+   * task has to be forwarded.
    */
   private LunMasterCommandForwarder masterForwarder() {
     return requireNonNull(task.unit().groups().masterForwarder());

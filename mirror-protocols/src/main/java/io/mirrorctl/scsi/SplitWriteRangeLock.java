@@ -32,7 +32,7 @@ final class SplitWriteRangeLock {
 
   /**
    * The block ranges of the writes that are currently being executed in several pieces (long
-   * writes). Modified only under the lock.
+   * writes). Modified only while {@code lock} is held.
    */
   private volatile ImmutableList<Range> lockedRanges = ImmutableList.of();
 
@@ -110,8 +110,8 @@ final class SplitWriteRangeLock {
 
   /**
    * Waits until no other write blocks the command, or the command is aborted. The caller must call
-   * {@link #endTurn} afterwards. Until then, no new multi-piece write starts in the command's
-   * range.
+   * {@link #endTurn} afterwards. Until {@code endTurn} is called, no new multi-piece write starts
+   * in the command's range.
    *
    * @return false if the command may not wait any longer
    */
@@ -139,7 +139,8 @@ final class SplitWriteRangeLock {
   }
 
   /**
-   * Claims the range if possible, and returns whether it is claimed. The caller must hold the lock.
+   * Adds the range to the locked ranges unless it overlaps another locked range or a queued write.
+   * Returns whether the range is now locked. The caller must hold {@code lock}.
    */
   private boolean tryClaim(Range range) {
     if (lockedRanges.contains(range)) {

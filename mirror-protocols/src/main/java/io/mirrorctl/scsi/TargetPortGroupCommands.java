@@ -164,9 +164,9 @@ final class TargetPortGroupCommands {
   }
 
   /**
-   * Returns whether all port groups requested as optimized are already active. If so, SET TARGET
-   * PORT GROUPS succeeds even when the master cannot change yet. Returning BUSY would stall the
-   * host, which suspends all I/O to the disk until the command completes.
+   * Returns whether every port group that the initiator asks to make optimized is already active.
+   * If so, SET TARGET PORT GROUPS succeeds even when the master cannot change yet. Returning BUSY
+   * would stall the host, which suspends all I/O to the disk until the command completes.
    */
   private static boolean alreadyActive(List<PortGroup> now, List<RequestedState> requested) {
     return now.stream()
@@ -194,9 +194,9 @@ final class TargetPortGroupCommands {
 
   /**
    * A record of which initiator last chose the master of a unit. Once an initiator has chosen a
-   * master, other initiators must wait a while before they can choose a different one. Otherwise,
-   * two hosts that are connected to different heads would move the master role back and forth
-   * indefinitely.
+   * master, other initiators must wait a while before they can choose a different one. Without this
+   * delay, two hosts that are connected to different heads would move the master role back and
+   * forth indefinitely.
    *
    * <p>Threading: thread-safe.
    */

@@ -34,7 +34,10 @@ final class UnitAttentions {
 
   private static final int RESET_ASC = 0x29;
 
-  /** The pending conditions, without duplicates and with any reset first. */
+  /**
+   * The pending conditions, without duplicates. If a reset condition is pending, it is at the head
+   * of the queue.
+   */
   private final Deque<Integer> pending = new ArrayDeque<>();
 
   /**
@@ -105,7 +108,7 @@ final class UnitAttentions {
     hasPending = true;
   }
 
-  /** Fails the command with the pending reset condition, if there is one. */
+  /** Fails the current command with the pending reset condition, if a reset is pending. */
   void reportReset() throws CheckCondition {
     if (hasPending) {
       report(true);

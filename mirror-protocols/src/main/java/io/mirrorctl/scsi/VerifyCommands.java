@@ -66,7 +66,7 @@ final class VerifyCommands {
 
   /**
    * Reads the given number of bytes of the range, and compares them with the initiator's data if
-   * the command requests that.
+   * the command requests a comparison.
    */
   private static void readAndCompare(ScsiTask task, long bytes)
       throws ScsiStatusException, IOException {

@@ -142,8 +142,8 @@ final class VitalProductDataPages {
   }
 
   /**
-   * Writes the third-party copy page. Each descriptor consists of a type, the length of the rest,
-   * and its data.
+   * Writes the third-party copy page. Each descriptor consists of a type, a data length, and the
+   * data.
    */
   private static void thirdPartyCopy(ByteBuffer page, ScsiTask task) {
     // Supported commands and their service actions

@@ -98,7 +98,7 @@ public final class NbdExports {
   }
 
   /**
-   * Waits until the sessions of clients that have just disconnected from the export have ended. A
+   * Waits for the end of each session whose client has just disconnected from the export. A
    * leftover session could cause the server to refuse an operation on the export. This method waits
    * at most one second for a busy session.
    */
@@ -114,7 +114,8 @@ public final class NbdExports {
   }
 
   /**
-   * Returns the host that has an export attached, whether or not the host is currently connected.
+   * Returns the host that has attached the given export, whether or not the host is currently
+   * connected.
    *
    * @throws IOException if the host cannot be determined
    */

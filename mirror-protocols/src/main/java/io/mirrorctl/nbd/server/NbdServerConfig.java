@@ -100,8 +100,8 @@ public record NbdServerConfig(
   }
 
   /**
-   * Returns a copy that accepts only clients from the given address ranges and clients on Unix
-   * sockets.
+   * Returns a copy that accepts TCP clients only from the given address ranges. Clients on Unix
+   * sockets are still accepted.
    */
   public NbdServerConfig withAllowed(List<AddressRange> ranges) {
     return copyWith(draft -> draft.allowed = ranges);
@@ -144,7 +144,9 @@ public record NbdServerConfig(
         draft.drainTimeout);
   }
 
-  /** The values that a copy can change, initialized from this configuration. */
+  /**
+   * A mutable copy of this configuration's values, from which a modified configuration is created.
+   */
   private final class Draft {
     List<AddressRange> allowed = allowed();
     NbdTls tls = tls();

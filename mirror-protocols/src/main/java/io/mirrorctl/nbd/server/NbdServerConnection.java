@@ -23,7 +23,7 @@ final class NbdServerConnection
     implements Runnable, ConnectionWatchdog.Watched, NbdServerHandshake.AdmissionControl {
   private static final System.Logger LOG = System.getLogger(NbdServerConnection.class.getName());
 
-  /** The maximum time that a client may pause between two options. */
+  /** The maximum time that a client may pause between two handshake options. */
   private static final long MAX_PAUSE_NANOS = TimeUnit.MINUTES.toNanos(15);
 
   private final String peer;
@@ -144,8 +144,8 @@ final class NbdServerConnection
   }
 
   /**
-   * Returns how long the client may be kept waiting for admission. The wait may use half of the
-   * time that remains until the handshake deadline, so that the handshake can still finish.
+   * Returns how long the client may be kept waiting for admission. The limit is half of the time
+   * that remains until the handshake deadline, so that the handshake can still finish.
    */
   private long maxWaitNanos() {
     return (deadline - server.env().ticker().read()) / 2;

@@ -47,7 +47,7 @@ final class NbdServerHandshake {
   /** The admission control that decides whether a client may enter the transmission phase. */
   interface AdmissionControl {
     /**
-     * Admits the client. May block.
+     * Admits the client to the transmission phase. This method can block.
      *
      * @return the reason for refusing the client, or null if it is admitted
      */
@@ -89,7 +89,7 @@ final class NbdServerHandshake {
   private DiskClientIdentity client = new DiskClientIdentity.Unknown();
   private Optional<SessionId> session = Optional.empty();
 
-  /** Whether the client's options show that it cannot be a node of an earlier release. */
+  /** Whether the client has sent a handshake option that nodes of earlier releases never send. */
   private boolean sentNonLegacyOption;
 
   NbdServerHandshake(

@@ -152,7 +152,7 @@ final class NbdTransmissionSession
     return client;
   }
 
-  /** Returns whether the client opened this session to replace the other session. */
+  /** Returns whether the client opened this session to replace the given session. */
   boolean replaces(NbdTransmissionSession other) {
     return client.isSameAs(other.client)
         && id.isPresent()
@@ -160,8 +160,8 @@ final class NbdTransmissionSession
   }
 
   /**
-   * Returns whether this session is the session {@code last} or an earlier session of the same
-   * client device.
+   * Returns whether this session has the ID {@code last}, or an earlier ID from the same client
+   * device.
    */
   boolean isUpTo(SessionId last) {
     return id.filter(own -> own.equals(last) || own.isEarlierThan(last)).isPresent();

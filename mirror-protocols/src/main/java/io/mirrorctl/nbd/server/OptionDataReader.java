@@ -12,7 +12,7 @@ import java.util.List;
 import java.util.UUID;
 
 /**
- * A reader for the data of an option, which validates every length.
+ * A reader for the data of an NBD handshake option. The reader validates every length field.
  *
  * <p>Every method throws {@link MalformedOptionException} if the data does not contain the
  * requested value.

@@ -33,8 +33,8 @@ final class ReattachGracePeriod {
   private ExclusiveClientAttachLock.Claim observedClaim = ExclusiveClientAttachLock.Claim.NONE;
 
   /**
-   * The time left in the grace period, in nanoseconds. It applies to the last host known to have
-   * attached the array.
+   * The time left in the grace period, in nanoseconds. The grace period applies to the last host
+   * known to have attached the array.
    */
   @GuardedBy("this")
   private long remainingNanos;

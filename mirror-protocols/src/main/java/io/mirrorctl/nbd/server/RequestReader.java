@@ -14,11 +14,11 @@ import org.jspecify.annotations.Nullable;
 
 /**
  * A reader that decodes requests from a client's stream. If a request is rejected because of its
- * header, the reader allocates no memory for it and skips its payload, so that the stream stays
- * synchronized.
+ * header, the reader allocates no memory for the request. The reader skips the rejected payload, so
+ * that the stream stays synchronized.
  *
- * <p>Threading: used by one thread at a time. The reader blocks as long as the connection or the
- * whole server is at its memory limit for payloads.
+ * <p>Threading: used by one thread at a time. The reader blocks while the connection or the whole
+ * server is at its memory limit for payloads.
  */
 final class RequestReader {
   /**

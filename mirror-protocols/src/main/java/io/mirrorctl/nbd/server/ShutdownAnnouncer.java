@@ -116,7 +116,7 @@ final class ShutdownAnnouncer {
     return Duration.ofNanos(ticker.read() - sinceNanos).compareTo(time) >= 0;
   }
 
-  /** Completes all waiting polls without announcing a shutdown. */
+  /** Answers all pending polls without announcing a shutdown. */
   void close() {
     stopping.countDown();
   }

@@ -35,7 +35,7 @@ public record ScsiResult(
   }
 
   /**
-   * Returns GOOD, with as much of the data as the initiator has room for.
+   * Returns GOOD, with the data truncated to the initiator's allocation length.
    *
    * @param data the data, from position 0 to the limit
    * @param allocation the CDB's allocation length, unsigned

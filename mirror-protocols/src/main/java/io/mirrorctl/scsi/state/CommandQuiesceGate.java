@@ -23,8 +23,8 @@ final class CommandQuiesceGate {
   private final Env env;
 
   /**
-   * The lock behind the {@code opened} and {@code drained} conditions. This lock guards no other
-   * state and is held only briefly.
+   * The lock to which the {@code opened} and {@code drained} conditions belong. This lock guards no
+   * other state and is held only briefly.
    */
   private final ReentrantLock lock = new ReentrantLock();
 

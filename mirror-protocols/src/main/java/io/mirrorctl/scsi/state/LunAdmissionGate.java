@@ -30,14 +30,14 @@ public interface LunAdmissionGate {
   boolean isSingleHead();
 
   /**
-   * Returns whether this head's lease is valid. While it is, the other heads cannot treat this head
-   * as dead and take over. This method is called for each command.
+   * Returns whether this head's lease is valid. While the lease is valid, the other heads cannot
+   * treat this head as dead and take over. This method is called for each command.
    */
   boolean hasLease();
 
   /**
    * Acquires the exclusive right to change the LUN record. Returns false if the deadline passes
-   * while another head still holds it.
+   * while another head still holds that right.
    */
   boolean acquireChangeLock(long deadline) throws IOException, InterruptedException;
 

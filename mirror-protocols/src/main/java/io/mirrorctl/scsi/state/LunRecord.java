@@ -30,7 +30,8 @@ public record LunRecord(
   private static final Change START = new Change(Cause.START, Optional.empty());
 
   /**
-   * The reason for a change of the record, which determines what is reported to other initiators.
+   * The reason for a change of the record. The reason determines what is reported to other
+   * initiators.
    */
   public enum Cause {
     /** The unit, or the head that serves it, has started. */

@@ -33,8 +33,8 @@ public class LunRecordAccessor implements Closeable {
   private static final System.Logger LOG = System.getLogger(LunRecordAccessor.class.getName());
 
   /**
-   * How long a command may wait before its initiator receives BUSY. The time is shorter than the
-   * initiator's own command timeout.
+   * The maximum time that a command waits before its initiator receives BUSY. This timeout is
+   * shorter than the initiator's own command timeout.
    */
   private static final long BUSY_TIMEOUT_NANOS = TimeUnit.SECONDS.toNanos(25);
 
@@ -106,8 +106,8 @@ public class LunRecordAccessor implements Closeable {
   }
 
   /**
-   * Returns whether this head admits commands, either immediately or once a change of the record
-   * has finished. The result says nothing about the other heads.
+   * Returns whether this head admits commands. The result is also true while commands have to wait
+   * for a change of the record to finish. The result says nothing about the other heads.
    */
   public boolean isServed() {
     return replica.isKnown() && !replica.isStopped();
@@ -193,8 +193,8 @@ public class LunRecordAccessor implements Closeable {
   /**
    * Changes the LUN record. When this method returns, the new record is durable. On all heads, the
    * commands that started under an older record have also finished their device I/O. The listeners
-   * for the change run before any later command is admitted, so that later commands see their
-   * effects.
+   * for the change run before any later command is admitted, so that later commands see the
+   * listeners' effects.
    *
    * @param transition computes the next version from the current record; nothing else runs during
    *     the computation. If the result equals the current record, nothing changes, unless the

@@ -41,8 +41,8 @@ public final class LunRecordReplica {
   private final ReentrantLock recordLock = new ReentrantLock(true);
 
   /**
-   * Whether this copy is certain to be the newest, because no other head can have changed the
-   * record.
+   * Whether this copy is certain to be the newest version of the record, because no other head can
+   * have changed the record.
    */
   private boolean isNewest;
 
@@ -125,7 +125,7 @@ public final class LunRecordReplica {
     }
   }
 
-  /** Admits commands again and wakes those that are waiting. */
+  /** Admits commands again and wakes the waiting commands. */
   public void open() {
     commandGate.open();
   }

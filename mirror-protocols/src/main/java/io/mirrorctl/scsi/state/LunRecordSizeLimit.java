@@ -5,12 +5,12 @@ import io.mirrorctl.scsi.protocol.Sense;
 import io.mirrorctl.scsi.state.LunRecord.Cause;
 
 /**
- * A check that limits the size of a LUN record if the underlying store accepts only short texts.
- * Initiators can enlarge the record without bound by registering keys or by preventing medium
- * removal. When the record is nearly full, the check refuses new registrations and new requests to
- * prevent medium removal. The remaining space is kept for items that occur only once, such as the
- * reservation. As a result, the record always has room to reserve, release or sanitize the unit, or
- * to change its master.
+ * A check that limits the size of a LUN record if the underlying store has little space. Initiators
+ * can enlarge the record without bound by registering keys or by preventing medium removal. When
+ * the record is nearly full, the check refuses new registrations and new requests to prevent medium
+ * removal. The remaining space is kept for items that occur only once, such as the reservation. As
+ * a result, the record always has room to reserve, release or sanitize the unit, or to change its
+ * master.
  */
 public final class LunRecordSizeLimit {
   /**
@@ -44,7 +44,8 @@ public final class LunRecordSizeLimit {
   }
 
   /**
-   * Returns the encoded size in bytes, which equals the length because all characters are ASCII.
+   * Returns the encoded size in bytes, which equals the length of the encoded text because all its
+   * characters are ASCII.
    */
   private static int length(LunRecord record) {
     return LunRecordCodec.encode(record).length();

@@ -9,7 +9,8 @@ import java.util.Optional;
 public interface LunRecordStore {
 
   /**
-   * Returns the record that was saved last, or an empty result if none was saved or it is gone.
+   * Returns the record that was saved last, or an empty result if no record was saved or the saved
+   * record no longer exists.
    *
    * @throws IOException if there is a record that cannot be read or parsed
    */

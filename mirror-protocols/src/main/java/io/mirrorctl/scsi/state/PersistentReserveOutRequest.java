@@ -19,7 +19,8 @@ import java.util.Set;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A PERSISTENT RESERVE OUT request, which computes a unit's new reservations from its current ones.
+ * A PERSISTENT RESERVE OUT request, which computes a unit's new reservations from the unit's
+ * current reservations.
  *
  * @param requester the requesting registrant
  * @param otherPortRegistrants the same initiator at the other target ports, if it registers with

@@ -4,8 +4,8 @@ import io.mirrorctl.scsi.protocol.InitiatorPort;
 import io.mirrorctl.scsi.protocol.TargetPort;
 
 /**
- * The identity of a nexus for persistent reservations, which is the same for every login between
- * the same ports.
+ * The identity of a nexus for persistent reservations. The identity is the same for every login
+ * between the same ports.
  *
  * @param initiator the initiator port that owns the key
  * @param port the target port through which it connects

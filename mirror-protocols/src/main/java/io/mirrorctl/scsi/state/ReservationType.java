@@ -29,7 +29,9 @@ public enum ReservationType {
     return code;
   }
 
-  /** Returns whether other initiators are also denied read access. */
+  /**
+   * Returns whether the reservation denies other initiators read access as well as write access.
+   */
   public boolean exclusiveAccess() {
     return exclusiveAccess;
   }

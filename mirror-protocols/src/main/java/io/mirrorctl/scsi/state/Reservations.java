@@ -7,7 +7,7 @@ import java.util.Map;
 import java.util.Optional;
 
 /**
- * The persistent reservation of a unit and its registrants.
+ * A unit's persistent reservation and the initiators that are registered with the unit.
  *
  * @param generation a 32-bit count of the changes to the registrations
  * @param keys the registrants' keys in registration order; no key is 0
@@ -54,7 +54,8 @@ public record Reservations(
   }
 
   /**
-   * Returns the next generation, after a change of the registrations.
+   * Returns the state that follows a change of the registrations. The generation number is
+   * incremented.
    *
    * @param reservation the reservation, which is dropped if no holder remains
    */

@@ -91,8 +91,9 @@ public final class SingleHeadLunAdmissionGate implements LunAdmissionGate {
   public void releaseChangeLock(boolean exclusive) {}
 
   /**
-   * Returns the error to report when a change to the LUN record could not be stored. By then, the
-   * old record is back in the store, and the logical unit continues to use it.
+   * Returns the error to report when a change to the LUN record could not be stored. When this
+   * method is called, the old record is back in the store. The logical unit continues to use the
+   * old record.
    */
   @Override
   public ScsiStatusException onChangeFailed(IOException cause) {

@@ -89,7 +89,7 @@ public final class ChecksumOracle {
   }
 
   /**
-   * Checks that every valid checksum matches its block on all in-sync members (I13). Otherwise,
+   * Checks that every valid checksum matches its block on all in-sync members (I13). On a mismatch,
    * throws an error that names the block and the disk.
    */
   public void check(List<SimDisk> inSync) {
@@ -97,7 +97,7 @@ public final class ChecksumOracle {
   }
 
   /**
-   * Checks the invariant for members that have bad-block logs.
+   * Checks invariant I13 for members that have bad-block logs.
    *
    * @param isBadBlock returns whether a disk's bad-block log marks any part of a block
    */
@@ -230,7 +230,10 @@ public final class ChecksumOracle {
         .max(Comparator.comparingLong(copy -> copy.getLong(NUMBER)));
   }
 
-  /** Returns the valid copies of the block at the given offset from the start of the data. */
+  /**
+   * Returns the members' valid copies of a metadata block. The block's offset is relative to the
+   * start of the data area.
+   */
   private List<ByteBuffer> validCopies(
       List<SimDisk> inSync, long offset, String magic, long index) {
     ByteBuffer uuid = superblock(inSync.getFirst()).slice(SET_UUID, 16);

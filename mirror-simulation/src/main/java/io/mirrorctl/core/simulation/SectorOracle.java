@@ -92,8 +92,8 @@ public final class SectorOracle {
 
   /**
    * Records that all or part of a member's data is lost. An unacknowledged write may disappear with
-   * the lost data, even if a read has already returned it. The guarantee that reads never go back
-   * to older data (I10) does not cover this case.
+   * the lost data, even if a read has already returned the written data. The guarantee that reads
+   * never go back to older data (I10) does not cover this case.
    */
   public void onMemberLost() {
     losses.incrementAndGet();

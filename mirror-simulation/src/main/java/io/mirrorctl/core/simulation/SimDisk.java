@@ -52,7 +52,7 @@ public final class SimDisk implements BlockDevice {
   public interface Hook {
     /**
      * Runs on the thread of each request, with no lock held and before the request has any effect.
-     * The hook may block, or throw an exception to fail the request.
+     * The hook is allowed to block, or to throw an exception to fail the request.
      */
     void before(SimOperation operation) throws IOException;
   }
@@ -208,8 +208,8 @@ public final class SimDisk implements BlockDevice {
   }
 
   /**
-   * Returns the disk's content without counting a read and regardless of injected faults. Also
-   * works after the handle is closed.
+   * Returns the disk's content. This method ignores injected faults and is not counted as a read.
+   * It also works after the handle is closed.
    */
   public byte[] peek(long offset, int length) {
     byte[] content = new byte[length];
@@ -272,7 +272,7 @@ public final class SimDisk implements BlockDevice {
     }
   }
 
-  /** Restores the disk from a snapshot. No handle may be open. */
+  /** Restores the disk from a snapshot. No handle on the disk is allowed to be open. */
   public void restore(Snapshot snapshot) {
     synchronized (shared) {
       checkState(state != State.OPEN, "%s is open", name);
@@ -535,7 +535,7 @@ public final class SimDisk implements BlockDevice {
     return Optional.empty();
   }
 
-  /** Performs the part of a failing write that is outside the bad range. */
+  /** Stores the sectors of a failing write that are outside the bad range. */
   private void writeAround(SectorRange bad, long offset, byte[] data) {
     int unit = sizes.minimum();
     for (int done = 0; done < data.length; done += unit) {

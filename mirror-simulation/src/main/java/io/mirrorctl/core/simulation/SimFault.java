@@ -31,14 +31,14 @@ public final class SimFault {
     this.failure = failure;
   }
 
-  /** Returns a fault that fails reads that overlap the range. */
+  /** Returns a fault that fails every read that overlaps the range. */
   public static SimFault reads(SectorRange range, IoFailure failure) {
     return new SimFault(EnumSet.of(SimOperation.Kind.READ), range, failure);
   }
 
   /**
-   * Returns a fault that fails writes, zeroing and discards that overlap the range. Data outside
-   * the range is still written, as on a disk that fails in the middle of a request.
+   * Returns a fault that fails every write, zeroing or discard request that overlaps the range.
+   * Data outside the range is still written, as on a disk that fails in the middle of a request.
    */
   public static SimFault writes(SectorRange range, IoFailure failure) {
     return new SimFault(

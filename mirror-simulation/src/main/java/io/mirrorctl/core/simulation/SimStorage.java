@@ -137,8 +137,8 @@ final class SimStorage {
 
   /**
    * Simulates a power cut, in which each unflushed sector may revert to an older version. The
-   * probability of reverting is chosen at random for each power cut. It can be 1 or 0, so that all
-   * unflushed sectors revert or none do.
+   * probability of reverting is chosen at random for each power cut. The probability can be 1 (all
+   * unflushed sectors revert) or 0 (no sector reverts).
    */
   void powerCut(RandomGenerator random) {
     double loss =

@@ -13,15 +13,15 @@ import org.jspecify.annotations.Nullable;
  * A simulation scenario that crashes all hosts during or after a membership change, and then
  * restarts one host with a single disk and {@code --run}.
  *
- * <p>A disk that lacks an acknowledged write must be rejected. The array must be able to start from
- * a disk that has the newest superblock. The start must succeed even if ZooKeeper was restored from
- * a backup that lists the disk as stale. The scenario derives the expected results from the
- * contents of the disks, not from the cluster's record in ZooKeeper.
+ * <p>The array must refuse to start from a disk that lacks an acknowledged write. The array must be
+ * able to start from a disk that has the newest superblock. The start must succeed even if
+ * ZooKeeper was restored from a backup that lists that disk as stale. The scenario derives the
+ * expected results from the contents of the disks, not from the cluster's record in ZooKeeper.
  */
 final class AllHostsCrashScenario {
   /**
-   * How long the hosts stay down, which is long enough for all sessions to expire and all pending
-   * requests to reach the disks.
+   * The time for which the hosts stay down. It is long enough for all sessions to expire and all
+   * pending requests to reach the disks.
    */
   private static final Duration DOWNTIME = Duration.ofSeconds(3);
 

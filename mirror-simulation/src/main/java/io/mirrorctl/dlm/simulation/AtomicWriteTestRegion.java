@@ -12,7 +12,7 @@ import io.mirrorctl.core.simulation.SimDisk;
 import java.nio.ByteBuffer;
 
 /**
- * A group of sectors at the end of the array that is used to test atomic writes. Every client
+ * A group of sectors for testing atomic writes, located at the end of the array. Every client
  * writes to these sectors, and always overwrites all of them with one atomic write. A read must see
  * either all or none of a write.
  *

@@ -26,9 +26,10 @@ import java.util.stream.IntStream;
 /**
  * A checker that verifies the data and bitmap invariants (I1 and I2) against the disk contents each
  * time a write takes effect. Each in-sync member must hold all acknowledged writes. If in-sync
- * members differ in a chunk, the chunk's bit must be set on each of them, in at least one bitmap
- * slot. The bit may be missing on a member that has had a failure since it was last brought into
- * sync. The checker assumes that a member has no data for the sectors in its bad-block log.
+ * members differ in a chunk, the chunk's bit must be set in at least one bitmap slot on each
+ * in-sync member. The bit is allowed to be clear on a member that has had a failure since it was
+ * last brought into sync. The checker assumes that a member has no data for the sectors in its
+ * bad-block log.
  */
 final class BitmapInvariantChecker {
   private static final SectorRange SUPERBLOCK = new SectorRange(8, 16);
@@ -61,7 +62,9 @@ final class BitmapInvariantChecker {
   /** The sectors in which in-sync members currently differ. */
   private final BitSet differing = new BitSet();
 
-  /** The superblocks that started a removal which was not completed, by event count. */
+  /**
+   * The superblocks that record the start of an unfinished member removal, keyed by event count.
+   */
   private final Map<Long, Superblock> startedRemovals = new HashMap<>();
 
   private long newestEvents = -1;
@@ -87,7 +90,7 @@ final class BitmapInvariantChecker {
     this.onChange = onChange;
   }
 
-  /** Checks the invariants after the given sectors of a disk may have changed. */
+  /** Checks the invariants after an operation that may have changed the given sectors of a disk. */
   void onSectorsChanged(SimulatedSharedDisk disk, SectorRange range) {
     if (range.overlaps(SUPERBLOCK)) {
       Optional<Superblock> before = superblock(disk);
@@ -239,7 +242,7 @@ final class BitmapInvariantChecker {
   /**
    * Checks that members with the same event count record the same roles (I5). After an interrupted
    * removal, a superblock may mark a disk as leaving although the disk is still in the array. The
-   * check tolerates this.
+   * check tolerates such a superblock.
    */
   private void checkRoles() {
     Map<Long, SimulatedSharedDisk> byEvents = new HashMap<>();
@@ -265,8 +268,9 @@ final class BitmapInvariantChecker {
 
   /**
    * Returns whether two superblocks of the same event count differ only by a removal that was
-   * interrupted and then cancelled. A member that is being rebuilt cannot mark another as leaving,
-   * so it records the roles either before or after the removal.
+   * interrupted and then cancelled. A member that is being rebuilt cannot mark another member as
+   * leaving. Its superblock therefore contains either the roles from before the removal or the
+   * roles that would result from it.
    */
   private boolean isRemovalCancelled(Superblock one, Superblock other) {
     Superblock removal = startedRemovals.get(one.events());
@@ -285,7 +289,7 @@ final class BitmapInvariantChecker {
     }
   }
 
-  /** Determines in which of the given sectors the in-sync members differ. */
+  /** Compares the given sectors across the in-sync members, and records which sectors differ. */
   private void compare(List<SimulatedSharedDisk> inSync, int start, int end) {
     differing.clear(start, end);
     // For each sector, the data of the first member that holds it.

@@ -27,7 +27,7 @@ import java.util.UUID;
  * A checker that verifies the checksum invariants (I13 and I14) when a simulation runs an array
  * with checksums. Each time a write takes effect, every valid checksum must match its data. The
  * checker tests this condition for the in-sync members as a group, and again for each member
- * individually. No node may report correct data as corrupt.
+ * individually. A node must never report correct data as corrupt.
  *
  * <p>The checker injects corruption only into blocks that have valid checksums. Corrupting any
  * other block would test nothing, because the array is allowed to return or copy data that it
@@ -38,7 +38,9 @@ final class ChecksumInvariantChecker {
   static final ChecksumArea AREA =
       new ChecksumArea(SimulatedCluster.ARRAY_SECTORS * 512L, SimulatedCluster.SLOTS, 12);
 
-  /** The space after the array's data, for the checksums and for {@link #grow}. */
+  /**
+   * The number of bytes reserved after the array's data, for the checksums and for {@link #grow}.
+   */
   static final long RESERVED_BYTES = 4 * (AREA.end() - AREA.arrayBytes());
 
   /**
@@ -80,7 +82,7 @@ final class ChecksumInvariantChecker {
     return inSync().stream().map(SimulatedSharedDisk::storage).toList();
   }
 
-  /** Checks the invariants after the given sectors of a disk may have changed. */
+  /** Checks the invariants after an operation that may have changed the given sectors of a disk. */
   void onSectorsChanged(SimulatedSharedDisk disk, SectorRange range) {
     oracle.invalidate(disk.storage(), range);
     oracle.check(members(), this::isBadBlock);
@@ -152,8 +154,8 @@ final class ChecksumInvariantChecker {
   }
 
   /**
-   * Grows the array by a random amount, which may be less or more than the size of the checksum
-   * area. Clients do not use the new blocks.
+   * Grows the array by a random amount, which can be smaller or larger than the size of the
+   * checksum area. Clients do not use the new blocks.
    */
   void grow(ClusterArray array) throws IOException {
     long sectors = array.array().status().sizeSectors() + 8L * (random.nextBoolean() ? 3 : 35);

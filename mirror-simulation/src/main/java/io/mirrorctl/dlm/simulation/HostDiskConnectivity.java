@@ -78,7 +78,8 @@ final class HostDiskConnectivity {
   }
 
   /**
-   * Runs the request immediately, or queues it until the path is restored if the path is blocked.
+   * Runs the request immediately unless the path is blocked. On a blocked path, the request is
+   * queued until the path is restored.
    */
   void deliver(SimulatedSharedDisk disk, Runnable request) {
     List<Runnable> queued = queuedRequests.get(disk.name());

@@ -7,8 +7,8 @@ import java.util.Map;
 import java.util.function.LongConsumer;
 
 /**
- * A tracker of the time at which each session last renewed its lease. It records each renewal as
- * the ZooKeeper servers see it, using the simulation's exact clock.
+ * A tracker of the time at which each session last renewed its lease. The tracker records each
+ * renewal from the point of view of the ZooKeeper servers, using the simulation's exact clock.
  */
 final class LeaseRenewalTracker {
   private static final String LEASES_PATH = "/leases/";
@@ -43,9 +43,9 @@ final class LeaseRenewalTracker {
   }
 
   /**
-   * Returns whether the session's lease has certainly expired, given its length and the maximum
-   * clock drift. If the result is true, the lease has expired according to every correct clock,
-   * even if the node still considers it valid.
+   * Returns whether the session's lease has certainly expired, given the lease's length and the
+   * maximum clock drift. If the result is true, the lease has expired according to every correct
+   * clock, even if the node still considers it valid.
    */
   boolean hasExpired(long session, Duration length) {
     return isRenewalOlderThan(session, length.plus(length.dividedBy(DRIFT_DIVISOR)));

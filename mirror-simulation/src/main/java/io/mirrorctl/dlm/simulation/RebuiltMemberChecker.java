@@ -12,7 +12,7 @@ import java.util.UUID;
  *
  * <p>On an array with checksums, a rebuild can finish while the existing members still differ in a
  * chunk that another node has yet to resync. The rebuilt member takes over some of the reads, so it
- * must hold the copy that has served them.
+ * must hold the same data as the member that has served those reads so far.
  */
 final class RebuiltMemberChecker {
   /** One member's copy of a sector. */

@@ -53,7 +53,7 @@ final class SectorLinearizabilityChecker {
       lastBegin = Math.max(lastBegin, begin);
     }
 
-    /** Returns whether the other version certainly came after this one. */
+    /** Returns whether the given version was certainly written after this version. */
     private boolean isBefore(Version other) {
       return firstEnd < other.lastBegin;
     }
@@ -97,8 +97,8 @@ final class SectorLinearizabilityChecker {
   }
 
   /**
-   * Records that a write was acknowledged. A write that is never acknowledged may have taken
-   * effect, or may still do so.
+   * Records that a write was acknowledged. A write that is never acknowledged might have taken
+   * effect already, or might take effect later.
    *
    * @param durable whether the write was requested to be durable
    */

@@ -9,7 +9,7 @@ import java.util.concurrent.ScheduledExecutorService;
 import java.util.concurrent.TimeUnit;
 
 /**
- * An event loop that runs on the simulated threads of a node, so that its tasks may wait for a
+ * An event loop that runs on the simulated threads of a node, so that its tasks can wait for a
  * lock.
  */
 final class SimulatedBlockingEventLoop implements Loop {

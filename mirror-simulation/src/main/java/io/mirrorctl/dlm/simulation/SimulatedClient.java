@@ -21,9 +21,9 @@ import java.util.concurrent.ExecutionException;
 
 /**
  * A simulated client that accesses the array through any node, and follows the rules for sharing a
- * disk. Sectors are assigned to the clients round-robin, and each client writes only its own. If a
- * node does not complete a write, the client retries the write through another node. The retry
- * waits until all parts of the first attempt have ended.
+ * disk. Sectors are assigned to the clients round-robin, and each client writes only its own
+ * sectors. If a node does not complete a write, the client retries the write through another node.
+ * The retry waits until all parts of the first attempt have ended.
  */
 final class SimulatedClient {
   private static final int SECTOR = 512;

@@ -48,7 +48,10 @@ final class SimulatedCluster {
   private static final long DISK_BYTES = (2 << 20) + (64 << 10);
   static final int ARRAY_SECTORS = (int) ((DISK_BYTES - (1 << 20)) / 512);
 
-  /** The initial size of an array that will grow. Some client writes lie beyond its end. */
+  /**
+   * The initial size of an array that will grow. Some client writes address sectors beyond this
+   * initial size.
+   */
   private static final int SMALL_SECTORS = 2048;
 
   /**
@@ -73,7 +76,10 @@ final class SimulatedCluster {
    */
   static final long LAST_SUPERBLOCK = DISK_BYTES - (8 << 10);
 
-  /** The latency in the final phase, when the members only have to be synchronized. */
+  /**
+   * The latency in the final phase of a run, when the only remaining work is to bring the members
+   * into sync.
+   */
   private static final int FINAL_LATENCY_MICROS = 500;
 
   private static final Duration START_TIMEOUT = Duration.ofSeconds(10);
@@ -104,7 +110,10 @@ final class SimulatedCluster {
    */
   private final List<SectorLinearizabilityChecker> contendedSectors = new ArrayList<>();
 
-  /** The block that all clients write atomically, if the profile has one. */
+  /**
+   * The block that all clients write atomically, or empty if the profile does not test atomic
+   * writes.
+   */
   private Optional<AtomicWriteTestRegion> atomicRegion = Optional.empty();
 
   private Optional<ChecksumInvariantChecker> checksums = Optional.empty();
@@ -183,8 +192,8 @@ final class SimulatedCluster {
   }
 
   /**
-   * Returns whether the simulated operator may force a degraded start. This is allowed in the final
-   * phase if a node died during an operator's command (docs/evidence.md).
+   * Returns whether the simulated operator is allowed to force a degraded start. A forced start is
+   * allowed in the final phase if a node died during an operator's command (docs/evidence.md).
    */
   boolean needsOperator() {
     return finalPhase && commandInterrupted;
@@ -225,7 +234,7 @@ final class SimulatedCluster {
         .forEach(host -> triggers.onReached(host, TriggerPoint.RENEWAL));
   }
 
-  /** Records that a node is copying, starting at the given sector. */
+  /** Records that a node is copying data between members, starting at the given sector. */
   void recordCopy(int sector) {
     copyPosition = sector;
     copiedAt = simulation.nanos();
@@ -281,8 +290,8 @@ final class SimulatedCluster {
 
   /**
    * Notifies the test oracle of sectors whose flush failed on one node but succeeded on other
-   * nodes. The power was cut before that node could warn the others. The sectors are lost as if the
-   * disk had acknowledged a flush without performing it.
+   * nodes. The power was cut before the node whose flush failed could notify the other nodes. The
+   * sectors are lost as if the disk had acknowledged a flush without performing it.
    */
   private void recordLossDespiteFlush(SimulatedSharedDisk disk, List<Long> sectors) {
     for (long sector : sectors) {

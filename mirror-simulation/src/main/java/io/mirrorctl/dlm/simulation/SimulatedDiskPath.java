@@ -50,7 +50,7 @@ final class SimulatedDiskPath implements VolatileCacheDevice {
     /** Called before a request is submitted. Throws if the request is not allowed. */
     void beforeSubmit(String operation, SimulatedSharedDisk disk, long offset, long length);
 
-    /** Returns whether a request that has not yet reached the disk is lost. */
+    /** Decides whether to drop a request that has not yet reached the disk. */
     boolean shouldDropRequest();
 
     /** Returns how many bytes of a write the disk stores. */
@@ -66,7 +66,7 @@ final class SimulatedDiskPath implements VolatileCacheDevice {
     boolean isData(String operation, SimulatedSharedDisk disk, long offset, long length);
 
     /**
-     * Registers a request as in flight. The request may take effect at any time until the returned
+     * Registers a request as in flight. The request can take effect at any time until the returned
      * action is run.
      *
      * @param since the time at which the node began to wait for the response

@@ -15,9 +15,9 @@ import java.util.Set;
 import java.util.UUID;
 
 /**
- * The simulated sessions between a {@link SimulatedDiskPath} and its disk server. A node may send a
- * request before it notices that the path is lost. The request then reaches the disk when the path
- * is restored, unless the server has terminated the session by then.
+ * The simulated sessions between a {@link SimulatedDiskPath} and its disk server. A node can send a
+ * request on a failed path before it notices the failure. The request then reaches the disk when
+ * the path is restored, unless the server has terminated the session by then.
  */
 final class SimulatedDiskServerSessions implements DiskServerSessionRecovery {
   private static final UUID STORAGE = new UUID(0, 0);

@@ -62,8 +62,8 @@ enum SimulatedFaultType {
   /** An operator starts a check, which compares the members. */
   CHECK,
   /**
-   * An operator starts a check that uses the checksums to find and repair corrupt copies. The array
-   * has checksums.
+   * On an array with checksums, an operator starts a check that uses the checksums to find and
+   * repair corrupt copies.
    */
   REPAIRING_CHECK,
   /** A checksum page is corrupted on one disk. */
@@ -73,7 +73,7 @@ enum SimulatedFaultType {
    * blocks.
    */
   CORRUPTION,
-  /** An operator turns checksums off, or on if they are off. */
+  /** An operator disables checksums if they are enabled, or enables them if they are disabled. */
   TOGGLE_CHECKSUMS,
   /** An operator grows an array with checksums. */
   MOVE_CHECKSUMS,
@@ -85,7 +85,7 @@ enum SimulatedFaultType {
   REMOVE,
   /** An operator replaces a member. */
   REPLACE,
-  /** An operator grows the array to use all of its disks. */
+  /** An operator grows the array to its full size. */
   GROW,
   /**
    * All hosts crash at about the time of a membership change, and then one host restarts with only

@@ -67,7 +67,7 @@ final class SimulatedHost {
   private PastIncarnationIoTracker pastIo = new PastIncarnationIoTracker();
   private int processes;
 
-  /** The incarnation that may be using the array. */
+  /** The node incarnation that might currently be using the array. */
   private Optional<Incarnation> incarnation = Optional.empty();
 
   /** The killed incarnations whose requests may still be in flight. */
@@ -79,8 +79,8 @@ final class SimulatedHost {
 
   /**
    * Whether the next attempt to start the array allows a degraded start. Even with all disks
-   * available, a node may refuse a normal start and advise a degraded one. The simulated operator
-   * follows that advice by setting this flag.
+   * available, a node can refuse a normal start and recommend a degraded start. The simulated
+   * operator follows that advice by setting this flag.
    */
   private boolean allowDegradedStart;
 
@@ -126,7 +126,10 @@ final class SimulatedHost {
     return env;
   }
 
-  /** Returns the incarnation that may be using the array, even if it is about to end. */
+  /**
+   * Returns the node incarnation that might currently be using the array, even if that incarnation
+   * is about to end.
+   */
   Optional<Incarnation> incarnation() {
     return incarnation;
   }
@@ -209,8 +212,8 @@ final class SimulatedHost {
   }
 
   /**
-   * Forgets that this host has served clients, so that the simulation can check whether it does so
-   * again.
+   * Clears the record that this host has served clients, so that the simulation can check whether
+   * the host serves clients again.
    */
   void resetServed() {
     served = false;
@@ -250,7 +253,7 @@ final class SimulatedHost {
   /**
    * Checks that a hung disk never causes one node to time out waiting for another. Such a timeout
    * is acceptable if all disks hang. Only profiles with {@link SimulatedFaultType#SILENT_DISK} are
-   * checked; in others, several disks at once may take seconds for a write.
+   * checked. In other profiles, writes can take seconds on several disks at the same time.
    */
   private void checkNoPeerTimeout(String reason) {
     if (cluster.profile().faults().contains(SimulatedFaultType.SILENT_DISK)
@@ -264,7 +267,7 @@ final class SimulatedHost {
     }
   }
 
-  /** Checks that no other node writes this host's bitmap slot while its lease is valid. */
+  /** Checks that no other node writes this host's bitmap slot while this host's lease is valid. */
   private void checkSlotNotLeased(int slot, Incarnation writer) {
     if (incarnation.isPresent()
         && incarnation.get() != writer
@@ -606,9 +609,9 @@ final class SimulatedHost {
     }
 
     /**
-     * Returns how many bytes of a write reach the disk. Only simulations that test atomic writes
-     * cut a write short when the host crashes. An ordinary write may be torn, because only
-     * individual sectors are written atomically.
+     * Returns how many bytes of a write reach the disk. A host crash truncates a write only in
+     * simulations that test atomic writes. An ordinary write may be torn, because only individual
+     * sectors are written atomically.
      */
     @Override
     public int bytesStored(long offset, int bytes) {
@@ -641,8 +644,9 @@ final class SimulatedHost {
     /**
      * Returns whether a request is a probe: a read that looks for another array's superblock or for
      * a redo area's label. A node sends these probes before it joins the array or re-adds a disk.
-     * Other nodes are allowed to change the array's members during a probe. That is harmless,
-     * because the node acts on the result only after such changes have been blocked.
+     * Other nodes are allowed to change the array's members during a probe. Such changes are
+     * harmless, because the node acts on the probe's result only after further changes have been
+     * blocked.
      */
     private boolean isProbe(String operation, SimulatedSharedDisk disk, long offset, long length) {
       return (array.isEmpty() || !cluster.bitmapChecker().isInSync(disk))

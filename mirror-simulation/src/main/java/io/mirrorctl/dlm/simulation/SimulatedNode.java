@@ -10,8 +10,8 @@ import java.util.ArrayList;
 import java.util.List;
 
 /**
- * A simulated process, with its event loop, its clock, its connection, and the faults that can be
- * injected into them.
+ * A simulated process with an event loop, a clock and a connection. Faults can be injected into
+ * each of these.
  *
  * <p>The clock starts at an arbitrary value and may run fast or slow ({@link #drift}). The node's
  * timers use this clock.
@@ -102,8 +102,8 @@ public final class SimulatedNode {
 
   /**
    * Pauses the process, as SIGSTOP does. Time continues to pass, but the node runs no code and the
-   * servers receive nothing from it. Anything that arrives in the meantime is delivered on {@link
-   * #resume}.
+   * ZooKeeper servers receive nothing from it. Anything that arrives in the meantime is delivered
+   * on {@link #resume}.
    */
   public void pause() {
     if (state == ProcessState.RUNNING) {
@@ -147,7 +147,7 @@ public final class SimulatedNode {
     }
   }
 
-  /** Disconnects the node from the servers without notifying it. */
+  /** Disconnects the node from the ZooKeeper servers without notifying the node. */
   public void cut() {
     if (connected) {
       connected = false;

@@ -23,7 +23,7 @@ final class SimulatedRequestBatcher {
   private static final long SHORT_DELAY_NANOS = 50_000;
 
   /**
-   * A long delay in nanoseconds, which simulates a reader thread that is held up by other
+   * A long delay in nanoseconds, which simulates a reader thread that is delayed by other
    * processes.
    */
   private static final long LONG_DELAY_NANOS = 5_000_000;
@@ -129,8 +129,8 @@ final class SimulatedRequestBatcher {
   }
 
   /**
-   * Checks that a client receives the result of a request only while its node has a lease. Without
-   * a lease, the node must hold the result back until it has one again.
+   * Checks that a client receives the result of a request only while its node has a lease. A node
+   * without a lease must withhold the result until it has a lease again.
    */
   private void checkLeaseHeld(Transfer.Outcome outcome) {
     if (outcome.equals(Transfer.Outcome.DONE)

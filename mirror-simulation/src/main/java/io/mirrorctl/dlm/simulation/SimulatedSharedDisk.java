@@ -29,7 +29,7 @@ final class SimulatedSharedDisk {
    */
   private static final int OUTLIER_FACTOR = 12;
 
-  /** How many times longer than normal the disk takes to respond when it reports a bad sector. */
+  /** The factor by which the disk's response time increases when the disk reports a bad sector. */
   private static final int BAD_SECTOR_FACTOR = 10;
 
   /** The maximum delay in nanoseconds, regardless of any injected slowdown. */
@@ -93,7 +93,10 @@ final class SimulatedSharedDisk {
     this.storage = new SimDisk(name, bytes);
   }
 
-  /** Sets the listener that is called after every write with the sectors that may have changed. */
+  /**
+   * Sets the listener that is called after every write. The listener receives the sectors that may
+   * have changed.
+   */
   void onChange(Consumer<SectorRange> next) {
     listener = next;
   }
@@ -274,7 +277,9 @@ final class SimulatedSharedDisk {
     return hung || hangEndedAt > simulation.nanos() - nanos;
   }
 
-  /** Sets the maximum latency, which applies once to the request and once to the response. */
+  /**
+   * Sets the maximum one-way latency, which applies separately to the request and to the response.
+   */
   void setMaxLatency(int maxMicros) {
     maxLatencyNanos = 1000L * maxMicros;
   }

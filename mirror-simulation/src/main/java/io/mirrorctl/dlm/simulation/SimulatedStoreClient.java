@@ -28,8 +28,8 @@ import java.util.function.Consumer;
 import java.util.function.IntFunction;
 
 /**
- * The client side of a session with {@link SimulatedZooKeeper}. The client's own threads stall as
- * long as the node is paused. After the node resumes, the threads may take up to a quarter of a
+ * The client side of a session with {@link SimulatedZooKeeper}. The client's own threads stall
+ * while the node is paused. After the node resumes, the threads may take up to a quarter of a
  * second to detect changes.
  */
 public final class SimulatedStoreClient implements Store {

@@ -112,7 +112,7 @@ final class SimulatedStoreSession {
     });
   }
 
-  /** Applies a commit and breaks the connection before the response. */
+  /** Applies a commit, and then breaks the connection before the client receives the response. */
   void commitAndDropResponse(List<StoreOp> ops) {
     deliverToServer(() -> {
       servers.commit(id, ops);
@@ -166,7 +166,8 @@ final class SimulatedStoreSession {
 
   /**
    * Delivers a request to the server. If the connection breaks, the first few requests in transit
-   * may still reach the server. None of them arrives after the client has reconnected.
+   * may still reach the server. No request from the broken connection arrives after the client has
+   * reconnected.
    */
   private void deliverToServer(Runnable request) {
     int sentOn = connection;

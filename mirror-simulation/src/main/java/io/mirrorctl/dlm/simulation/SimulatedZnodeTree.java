@@ -34,7 +34,7 @@ final class SimulatedZnodeTree {
     return commits.get(commit - 1);
   }
 
-  /** Returns an entry as it was after a commit. */
+  /** Returns an entry as it was after the given commit. */
   Optional<StoreEntry> entry(String path, int commit) {
     List<Version> history = histories.getOrDefault(path, List.of());
     for (int i = history.size() - 1; i >= 0; i--) {
@@ -45,7 +45,7 @@ final class SimulatedZnodeTree {
     return Optional.empty();
   }
 
-  /** Returns the names of an entry's direct children after a commit. */
+  /** Returns the names of an entry's direct children as they were after the given commit. */
   List<String> children(String path, int commit) {
     String prefix = path.equals(StorePath.ROOT) ? path : path + "/";
     var names = new ArrayList<String>();

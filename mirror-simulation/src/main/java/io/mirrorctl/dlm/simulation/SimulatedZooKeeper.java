@@ -80,7 +80,10 @@ public final class SimulatedZooKeeper {
         : simulation.randomBetween(timeout * 2 / 3, timeout * 11 / 10);
   }
 
-  /** Sets the error with which the servers refuse new sessions, or empty to accept them. */
+  /**
+   * Sets the error with which the servers refuse new sessions. An empty argument makes the servers
+   * accept new sessions.
+   */
   public void refuse(Optional<Kind> kind) {
     refusing = kind;
   }
@@ -129,8 +132,8 @@ public final class SimulatedZooKeeper {
   }
 
   /**
-   * Stops the servers, as if none responded or there were no quorum. Sessions do not expire
-   * meanwhile.
+   * Stops the servers, as if no server responded or the servers had no quorum. Sessions do not
+   * expire meanwhile.
    */
   public void stop() {
     stopped = true;
@@ -148,7 +151,7 @@ public final class SimulatedZooKeeper {
     return stopped;
   }
 
-  /** Expires a session immediately, as real servers may at any time. */
+  /** Expires a session immediately. Real servers can also expire a session at any time. */
   public void expire(long sessionId) {
     SimulatedStoreSession session = sessions.get(sessionId);
     if (session != null) {

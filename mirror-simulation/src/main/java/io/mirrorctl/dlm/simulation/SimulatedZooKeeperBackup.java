@@ -38,7 +38,10 @@ final class SimulatedZooKeeperBackup {
     return entries;
   }
 
-  /** Replaces all entries and their versions with the saved ones. No node may be running. */
+  /**
+   * Replaces all entries and their versions with the saved ones. The caller must ensure that no
+   * node is running.
+   */
   void restore() {
     List<StoreOp> ops = new ArrayList<>();
     entriesBelow(StorePath.ROOT)

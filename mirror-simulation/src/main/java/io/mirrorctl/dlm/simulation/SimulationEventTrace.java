@@ -5,8 +5,8 @@ import com.google.errorprone.annotations.FormatString;
 import java.util.function.Consumer;
 
 /**
- * The event log of a simulation run. It always maintains a hash of the events, by which runs can be
- * compared, and also produces text if a consumer is attached.
+ * The event log of a simulation run. The log always maintains a hash of the events, which can be
+ * used to compare runs. If a consumer is attached, the log also produces text.
  */
 final class SimulationEventTrace {
   private final Simulation simulation;

@@ -170,8 +170,9 @@ final class SimulationFaultInjector {
   }
 
   /**
-   * Runs a recovery action after a random delay. The action runs earlier if another node first
-   * reaches one of the profile's fault injection points.
+   * Runs a recovery action after a random delay. This method also picks one of the profile's fault
+   * injection points at random. If that point is an infrequent one, the action runs earlier if any
+   * node reaches the point before the delay ends.
    */
   private void scheduleRecovery(Runnable recovery) {
     afterRandomDelay(recovery);
@@ -260,8 +261,8 @@ final class SimulationFaultInjector {
   }
 
   /**
-   * Expires a node's ZooKeeper session. The node either receives a notification, or keeps running
-   * without one until its lease expires.
+   * Expires a node's ZooKeeper session. The node is either notified of the expiry, or keeps running
+   * unaware of it until its lease expires.
    */
   private void expire(SimulatedHost host) {
     atTriggerPoint(

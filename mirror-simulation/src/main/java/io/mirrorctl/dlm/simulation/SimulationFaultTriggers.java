@@ -61,7 +61,7 @@ final class SimulationFaultTriggers {
   /** The approximate round-trip time of a request, in nanoseconds. */
   private static final long ROUND_TRIP_NANOS = 3_000_000;
 
-  /** A delay so short that no request can reach its disk in that time. */
+  /** A delay that is shorter than the time that any request needs to reach its disk. */
   private static final long IMMEDIATE_NANOS = 50_000;
 
   private final Simulation simulation;

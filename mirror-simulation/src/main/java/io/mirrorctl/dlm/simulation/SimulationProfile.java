@@ -89,8 +89,8 @@ public record SimulationProfile(
      */
     HOME_NODE,
     /**
-     * All clients use the same region. In addition, any client may write a few shared sectors,
-     * because the array keeps concurrent writes coherent.
+     * All clients use the same region. In addition, all clients are allowed to write a few shared
+     * sectors, because the array keeps concurrent writes coherent.
      */
     CONTENDED,
     /** Like {@link #CONTENDED}, but clients write the shared sectors as one atomic block. */
@@ -490,8 +490,8 @@ public record SimulationProfile(
 
   /**
    * Returns whether nodes re-add disks automatically. In profiles without automatic re-add, the
-   * simulated operator re-adds disks almost immediately. That exercises more race conditions than
-   * automatic re-add, which waits first.
+   * simulated operator re-adds disks almost immediately. An immediate re-add exercises more race
+   * conditions than an automatic re-add, which occurs only after a delay.
    */
   boolean reAddsAutomatically() {
     return isUnattended()

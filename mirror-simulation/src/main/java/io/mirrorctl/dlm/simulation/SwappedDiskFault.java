@@ -24,12 +24,12 @@ final class SwappedDiskFault {
   private static final Duration OUTAGE = Duration.ofMillis(300);
 
   /**
-   * How long it takes for a write to show in the members' trace counters, which reveal a disk that
-   * has been rolled back.
+   * The time that the members' trace counters need to advance after a write. Nodes use these
+   * counters to detect a disk that has been rolled back.
    */
   private static final Duration TRACE_UPDATE_DELAY = Duration.ofSeconds(4);
 
-  /** How long the array needs to mark a member as failed and stop using it. */
+  /** The time that the array needs to mark a member as failed and stop using it. */
   private static final Duration EXCLUSION_DELAY = Duration.ofSeconds(2);
 
   private final SimulatedCluster cluster;
@@ -143,7 +143,7 @@ final class SwappedDiskFault {
   /**
    * Called when a node has mistaken another disk for a member, and checks that the array no longer
    * uses that member. Once a member is out of use, its contents do not matter, because the array
-   * rebuilds it when it returns.
+   * rebuilds a member that returns.
    */
   private void checkMemberIsExcluded(SimulatedHost.Incarnation incarnation) {
     boolean isUsed =

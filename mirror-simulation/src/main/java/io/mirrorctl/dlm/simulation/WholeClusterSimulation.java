@@ -8,13 +8,13 @@ import java.util.function.Consumer;
 /**
  * A runner for whole-cluster simulations. A seed determines each run. The nodes run the production
  * code. Nodes, disks, servers and clients all run in one thread and in virtual time, and the runner
- * injects faults at critical points. Several runs may execute concurrently if the nodes do not log;
- * with logging, all runs would share the logger's lock.
+ * injects faults at critical points. Several runs can execute concurrently if the nodes do not log.
+ * With logging, all runs would share the logger's lock.
  *
  * <p>A seed produces the same run in every process. The production code must therefore not depend
  * on the iteration order of {@code Set.of}, {@code Set.copyOf}, or a {@code HashMap} whose keys do
  * not override {@code hashCode}. Every wait in the production code must use {@link
- * io.mirrorctl.core.env.Env} as its time source. No thread may wait while holding a monitor.
+ * io.mirrorctl.core.env.Env} as its time source. A thread must not wait while holding a monitor.
  */
 public final class WholeClusterSimulation {
   private WholeClusterSimulation() {}
