@@ -53,7 +53,7 @@ final class ManPageBuilder {
     line(".fi");
   }
 
-  /** Formats text that the user types literally. */
+  /** Formats text in bold, the style for text that the user types literally. */
   static String bold(String text) {
     return "\\fB" + escaped(text) + "\\fR";
   }

@@ -46,7 +46,10 @@ public final class ManPages {
     }
   }
 
-  /** Returns all commands that are not hidden, each followed by its subcommands. */
+  /**
+   * Returns all commands that are not hidden. In the list, each command is followed by its
+   * subcommands.
+   */
   static List<CommandSpec> visibleSubcommands(CommandLine parent) {
     return parent.getSubcommands().values().stream()
         .filter(command -> !command.getCommandSpec().usageMessage().hidden())

@@ -31,22 +31,22 @@ import java.util.function.Consumer;
 /**
  * A node that runs in this process; it is the Java equivalent of {@code mirrorctl node}. A node
  * reads and writes arrays, either alone or together with the other nodes of its cluster, and
- * exports the arrays over NBD. If the node is ejected from its cluster or its disks stop
- * responding, it restarts its arrays automatically as soon as it can.
+ * exports the arrays over NBD. After an ejection from the cluster or a disk outage, the node
+ * restarts its arrays automatically as soon as it can.
  *
  * <p>A process can run several nodes, which share nothing but threads. If a node has a control
  * socket ({@link NodeConfig#withSocket}), {@code mirrorctl} commands can reach the node, for
  * example to monitor it. If an error message recommends {@code --force}, use the method that has
  * "Force" in its name.
  *
- * <p>Threading: all methods are thread-safe and block. Failure: an {@link IOException} says in one
- * sentence what failed, why, and what to do; nothing has changed in that case, unless the method
- * says otherwise. Run the process with {@code --enable-native-access=ALL-UNNAMED}, because disks
- * are read and written through the C library.
+ * <p>Threading: all methods are thread-safe and block. Failure: the message of an {@link
+ * IOException} says in one sentence what failed, why, and what to do. A method that throws has
+ * changed nothing, unless its documentation says otherwise. Run the process with {@code
+ * --enable-native-access=ALL-UNNAMED}, because disks are read and written through the C library.
  *
- * <p>Nodes log through SLF4J and {@link System.Logger}; the program chooses where the log goes. A
- * program that uses TLS before it starts its first node must call {@link
- * io.mirrorctl.net.TlsKeys#keep} first.
+ * <p>Nodes log through SLF4J and {@link System.Logger}; the program chooses where the log goes. If
+ * a program uses TLS before it starts any node, it must call {@link io.mirrorctl.net.TlsKeys#keep}
+ * before that use of TLS.
  */
 public final class MirrorNode implements Closeable {
   private final NodeDaemon node;
@@ -55,14 +55,14 @@ public final class MirrorNode implements Closeable {
     this.node = node;
   }
 
-  /** Starts a standalone node, which uses its arrays exclusively. */
+  /** Starts a standalone node, which does not share its arrays with other nodes. */
   public static MirrorNode local(String name) throws IOException {
     return start(NodeConfig.of(name));
   }
 
   /**
    * Starts a node and joins a cluster. The first node to join creates the cluster. The node shares
-   * clustered arrays with the other nodes, and uses all other arrays exclusively.
+   * clustered arrays with the other nodes, and has exclusive access to its non-clustered arrays.
    *
    * @throws IOException if the node cannot join, after at most a minute or two
    */
@@ -247,7 +247,8 @@ public final class MirrorNode implements Closeable {
   }
 
   /**
-   * Stops using a member. If a spare is available, it replaces the failed member.
+   * Marks a member as faulty and stops using it. If a spare is available, it replaces the failed
+   * member.
    *
    * @throws IOException if the member cannot be failed, including when no other member is in sync
    */
@@ -289,7 +290,8 @@ public final class MirrorNode implements Closeable {
   }
 
   /**
-   * Exports all current and future arrays of this node over NBD, under their names.
+   * Exports all current and future arrays of this node over NBD. Each array's name is its export
+   * name.
    *
    * @param address {@code host:port}, where port 0 selects a free port, or {@code unix:PATH}
    * @return the address to which clients connect
@@ -310,7 +312,7 @@ public final class MirrorNode implements Closeable {
 
   /**
    * Calls a listener for each future event on this node, in order and on a dedicated thread. A
-   * listener that is too slow loses events and is notified of how many it lost.
+   * listener that is too slow misses events, and is notified of the number of dropped events.
    *
    * @return a handle that unregisters the listener when it is closed; closing the node also
    *     unregisters the listener

@@ -9,9 +9,9 @@ import java.util.concurrent.TimeUnit;
 
 /**
  * A pausable clock for one node. A thread that reads a paused clock blocks until the clock resumes,
- * and then gets a later time. A node reads the time before each access to a shared disk and
- * whenever it checks on the other nodes. Pausing the clock therefore stalls the node like a stopped
- * process.
+ * and then receives the time after the pause. A node reads the time before each access to a shared
+ * disk and whenever it checks on the other nodes. Pausing the clock therefore stalls the node like
+ * a stopped process.
  */
 final class PausableClock {
   private final Env system = Env.system();
@@ -33,8 +33,8 @@ final class PausableClock {
   }
 
   /**
-   * Returns an environment with the system's clock, threads and randomness. Reading its time blocks
-   * while this clock is paused.
+   * Returns an environment with the system's clock, threads and randomness. While this clock is
+   * paused, any call that reads the environment's time blocks.
    */
   Env env() {
     return new Env(

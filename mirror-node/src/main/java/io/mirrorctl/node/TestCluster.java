@@ -23,8 +23,8 @@ import java.util.Set;
 
 /**
  * A complete cluster in this process, for testing programs that use mirrors. The cluster consists
- * of a ZooKeeper server, nodes, and files as disks. Nodes can be killed, paused and disconnected,
- * and the other nodes react as they would in production.
+ * of a ZooKeeper server, the nodes, and files that act as disks. Nodes can be killed, paused and
+ * disconnected, and the other nodes react as they would in production.
  *
  * <p>The default session timeout is 9 s. When a node fails, the other nodes therefore continue
  * after slightly more than 9 s. With a shorter timeout, sessions may expire on a busy machine.
@@ -47,7 +47,7 @@ public final class TestCluster implements AutoCloseable {
   private final Map<String, NodeHandle> handles = new LinkedHashMap<>();
   private final Map<String, List<Path>> arrays = new LinkedHashMap<>();
 
-  /** A node with its connection to ZooKeeper and its clock. */
+  /** A node, together with its clock and its connection to ZooKeeper. */
   private record NodeHandle(MirrorNode node, TcpProxy link, PausableClock clock) {}
 
   private TestCluster(Path directory, Duration sessionTimeout) throws IOException {
@@ -167,7 +167,10 @@ public final class TestCluster implements AutoCloseable {
     handle.link().close();
   }
 
-  /** Restarts a node that was killed or closed, and assembles all created arrays on it. */
+  /**
+   * Restarts a node that was killed or closed, and assembles on it all arrays that this cluster has
+   * created.
+   */
   public void restart(String name) throws IOException {
     kill(name);
     launch(name);
@@ -210,8 +213,8 @@ public final class TestCluster implements AutoCloseable {
   }
 
   /**
-   * Waits until the given nodes are fully up. Each node must be running all created arrays, and
-   * must report exactly the given nodes as up.
+   * Waits until the given nodes are fully up. Each node must be running all arrays that this
+   * cluster has created, and must report exactly the given nodes as up.
    *
    * @throws IOException if the nodes are not up after a minute
    */
@@ -251,7 +254,7 @@ public final class TestCluster implements AutoCloseable {
 
   /**
    * Returns the name and incarnation number of each node that is up. The name alone would not
-   * distinguish a running node from an earlier incarnation of it.
+   * distinguish a node's current incarnation from an earlier one.
    */
   private static Set<String> upIncarnations(ClusterMembers members) {
     return members.nodes().stream()

@@ -13,8 +13,8 @@ import org.apache.zookeeper.data.ACL;
 import org.apache.zookeeper.data.Stat;
 
 /**
- * The znode below which a store keeps its entries. The znode's data marks it as the root of a
- * mirrorctl store.
+ * The root znode of a store, which keeps all its entries below this znode. The root's data
+ * identifies it as a mirrorctl store.
  */
 record RootZnode(String path) {
   private static final String MAGIC = "mirrorctl store";
@@ -65,7 +65,7 @@ record RootZnode(String path) {
 
   /**
    * Creates a znode and any missing ancestors. This method never accesses an existing ancestor,
-   * because the ZooKeeper user may lack permission to do so.
+   * because the ZooKeeper user might not have permission to access it.
    */
   private static void createWithParents(
       CuratorFramework curator, String znode, Function<String, List<ACL>> aclProvider, byte[] data)

@@ -25,10 +25,10 @@ import org.apache.zookeeper.ZooKeeper;
 import org.apache.zookeeper.client.ZKClientConfig;
 
 /**
- * A Curator client that is bound to one session. Curator receives exactly one ZooKeeper handle, so
- * that no request can be sent on a later session (CURATOR-604). Curator manages connections and
- * authentication, and expires the session if the servers have been silent for too long. The end of
- * the session is reported only to this class, not to Curator.
+ * A Curator client that is bound to one session. This class gives Curator only one ZooKeeper
+ * handle, so that no request can be sent on a later session (CURATOR-604). Curator manages
+ * connections and authentication, and expires the session if the servers have been silent for too
+ * long. The end of the session is reported only to this class, not to Curator.
  */
 final class SingleSessionCurator implements ZooKeeperSessionHandle {
   private static final int RETRY_DELAY_MILLIS = 200;
@@ -165,8 +165,8 @@ final class SingleSessionCurator implements ZooKeeperSessionHandle {
   }
 
   /**
-   * Sets the listener for session events. The listener is also notified if the session has already
-   * ended.
+   * Sets the listener for session events. If the session has already ended, the listener
+   * immediately receives an expiry event.
    */
   @Override
   public void setEventListener(Consumer<WatchedEvent> events) {

@@ -16,7 +16,7 @@ import org.apache.zookeeper.proto.RequestHeader;
 
 /**
  * A ZooKeeper client that is bound to a single session. Commits use this client instead of Curator,
- * because Curator's current session may be newer than the store's session.
+ * because Curator could send them on a newer session than the store's own.
  */
 @SuppressWarnings("try") // ZooKeeper declares that close() may throw InterruptedException.
 final class SingleSessionZooKeeper extends ZooKeeper {

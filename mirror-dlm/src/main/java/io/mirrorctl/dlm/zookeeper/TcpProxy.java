@@ -15,8 +15,8 @@ import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.atomic.AtomicInteger;
 
 /**
- * A TCP proxy between a client and a ZooKeeper server that can inject network faults. Tests use it
- * to cut a node off from ZooKeeper.
+ * A TCP proxy that injects network faults between a client and a ZooKeeper server. Tests use it to
+ * cut a node off from ZooKeeper.
  *
  * <p>Threading: safe to call from any thread.
  */
@@ -47,8 +47,9 @@ public final class TcpProxy implements AutoCloseable {
   }
 
   /**
-   * Creates a proxy that listens on a free port and forwards to the same port on another address of
-   * this host. Use this method for clients that resolve the server's host name themselves.
+   * Creates a proxy that listens on a free loopback port. The proxy forwards to the same port
+   * number at {@code host}, which is another address of this machine. Use this method for clients
+   * that resolve the server's host name themselves.
    */
   public static TcpProxy toSamePortOn(String host) {
     return new TcpProxy(host, 0);

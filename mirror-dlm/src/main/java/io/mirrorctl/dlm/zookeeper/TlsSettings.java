@@ -19,13 +19,13 @@ import org.apache.zookeeper.common.KeyStoreFileType;
 import org.apache.zookeeper.common.X509Util;
 
 /**
- * The TLS configuration of the ZooKeeper client. Each file is validated here, because the client's
- * own errors do not say which file is wrong or how to fix it.
+ * The TLS configuration of the ZooKeeper client. This class validates each key and certificate
+ * file, because the client's own errors do not say which file is wrong or how to fix it.
  */
 final class TlsSettings {
   /**
-   * The enabled TLS protocol versions. By default, ZooKeeper servers up to 3.8 accept only TLS 1.2,
-   * and the client offers only TLS 1.3.
+   * The enabled TLS protocol versions. Both versions are needed because the defaults do not
+   * overlap: ZooKeeper servers up to 3.8 accept only TLS 1.2, and the client offers only TLS 1.3.
    */
   private static final String PROTOCOLS = "TLSv1.3,TLSv1.2";
 
@@ -140,8 +140,8 @@ final class TlsSettings {
   }
 
   /**
-   * Returns the type of a key store file. PEM files are recognized by their content, because they
-   * have many extensions: .crt, .cer, .key.
+   * Returns the type of a key store file. PEM files are recognized by their content, because their
+   * extensions vary (.crt, .cer or .key, for example).
    */
   private static String type(Path file, String text) throws StoreException {
     if (text.contains("-----BEGIN ")) {

@@ -103,7 +103,10 @@ final class ZooKeeperConnector {
     }
   }
 
-  /** Completes the result. Runs on the event loop. */
+  /**
+   * Completes the connection attempt's future with the store or with the failure. Runs on the event
+   * loop.
+   */
   private void complete(ZooKeeperStore store, Throwable cause) {
     if (cause != null) {
       result.completeExceptionally(cause);
@@ -147,8 +150,9 @@ final class ZooKeeperConnector {
   }
 
   /**
-   * Verifies that the servers support persistent watches. Without this check, a node would join the
-   * cluster and fail later, because old servers accept all other kinds of request.
+   * Verifies that the servers support persistent watches. Old servers reject these watches but
+   * accept all other kinds of request. Without this check, a node would therefore join the cluster
+   * and fail only later.
    */
   private static void checkPersistentWatchSupport(SingleSessionCurator connection, RootZnode root)
       throws Exception {

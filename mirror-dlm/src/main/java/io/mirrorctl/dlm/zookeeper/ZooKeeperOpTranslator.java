@@ -14,7 +14,8 @@ import org.apache.zookeeper.OpResult;
 import org.apache.zookeeper.data.ACL;
 
 /**
- * The translation between the operations of a store commit and ZooKeeper's operations and results.
+ * A translator that converts a store commit into ZooKeeper operations, and converts ZooKeeper's
+ * results back.
  */
 final class ZooKeeperOpTranslator {
   private static final int ANY_VERSION = -1;
@@ -28,8 +29,8 @@ final class ZooKeeperOpTranslator {
    * operations keep their indices.
    *
    * <p>Some ZooKeeper servers skip version -1 themselves (ZOOKEEPER-4743). On those servers,
-   * writing twice leaves the znode at version 1 instead of 0. To the writer, the extra version
-   * looks as if another client had stored the same data again.
+   * writing twice leaves the znode at version 1 instead of 0. The writer sees the same effect as if
+   * another client had written the same data once more.
    */
   static List<org.apache.zookeeper.Op> toZooKeeper(
       List<StoreOp> ops, RootZnode root, Function<String, List<ACL>> aclProvider) {
@@ -75,8 +76,9 @@ final class ZooKeeperOpTranslator {
   }
 
   /**
-   * Translates the results of a failed transaction into a refusal. Returns an empty result if the
-   * error has no equivalent in the store's API.
+   * Translates the results of a failed transaction into a {@link CommitResult.Refused}, which
+   * identifies the failed operation and the reason. Returns an empty result if the error has no
+   * equivalent in the store's API.
    */
   static Optional<CommitResult> refusal(List<OpResult> results) {
     for (int i = 0; i < results.size(); i++) {

@@ -8,8 +8,8 @@ import java.util.regex.Pattern;
 
 /**
  * The location of a store in ZooKeeper and the settings for connecting to it. A node normally has
- * one connection, but has two when it is rejoining the cluster. The servers' {@code maxClientCnxns}
- * setting must allow two connections per node.
+ * one connection, but needs a second one while it is rejoining the cluster. The servers' {@code
+ * maxClientCnxns} setting must allow two connections per node.
  *
  * @param connectString the servers of one ensemble, as a comma-separated list of {@code host:port}
  * @param root the path of the znode below which all data is stored; it is created if it is missing
@@ -34,12 +34,13 @@ public record ZooKeeperOptions(
     boolean sasl) {
 
   /**
-   * The files that contain the TLS key material. The format is PEM, JKS or PKCS12. PEM is
-   * recognized by its content; otherwise, the suffix decides ({@code .pem}, {@code .jks}, {@code
-   * .p12}). The host names of the servers are verified against their certificates.
+   * The files that contain the TLS key material. The format is PEM, JKS or PKCS12. A PEM file is
+   * recognized by its content. For any other content, the file extension determines the format
+   * ({@code .pem}, {@code .jks}, {@code .p12}). The host names of the servers are verified against
+   * their certificates.
    *
-   * <p>TLS uses Netty, which causes the JVM to warn about {@code sun.misc.Unsafe} unless it runs
-   * with {@code -Dio.netty.noUnsafe=true}.
+   * <p>TLS uses Netty, which causes the JVM to warn about {@code sun.misc.Unsafe} unless the JVM is
+   * started with {@code -Dio.netty.noUnsafe=true}.
    *
    * @param trustStore the certificates of the trusted certificate authorities
    * @param trustStorePassword a file that contains the password of the trust store

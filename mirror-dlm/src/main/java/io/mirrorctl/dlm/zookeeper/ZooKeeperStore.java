@@ -44,10 +44,10 @@ import org.apache.zookeeper.data.Stat;
  *
  * <p>Reads are retried after a lost connection; commits never are. After a lost connection, the
  * store first sends a barrier, which is a commit that changes nothing. {@link
- * SessionEvent#RECONNECTED} is reported when the barrier's response arrives. A read after the
- * barrier sees all earlier commits of all sessions. Once the barrier completes, each earlier
- * request of this session has either been applied or never will be. ZooKeeper's {@code sync} cannot
- * replace the barrier, because {@code sync} may miss commits during a leader change.
+ * SessionEvent#RECONNECTED} is reported when the barrier's response arrives. From then on, a read
+ * sees all earlier commits of all sessions. The outcome of this session's earlier requests is also
+ * final: a request that has not been applied by then never will be. ZooKeeper's {@code sync} cannot
+ * replace the barrier, because a read after {@code sync} can miss commits during a leader change.
  *
  * <p>The guarantees of {@link Store} rest on the following properties of ZooKeeper.
  *
@@ -58,7 +58,8 @@ import org.apache.zookeeper.data.Stat;
  *   <li>A server refuses a session that has already seen newer data than the server has. A session
  *       therefore never sees the znode tree return to an older state.
  *   <li>The leader refuses requests from sessions that have ended. After a session has moved to
- *       another server, the leader also refuses its requests from the old server.
+ *       another server, the leader also refuses any of the session's requests that arrive through
+ *       the old server.
  *   <li>After reconnecting, the client registers its watches again before it sends anything else.
  * </ul>
  *
@@ -75,8 +76,8 @@ public final class ZooKeeperStore implements Store {
   }
 
   /**
-   * The session timeout is divided by this value to obtain the delay before a throttled request is
-   * retried.
+   * The number of retries of a throttled request per session timeout. The delay before each retry
+   * is the session timeout divided by this value.
    */
   private static final int RETRIES_PER_SESSION_TIMEOUT = 20;
 
@@ -127,7 +128,8 @@ public final class ZooKeeperStore implements Store {
   }
 
   /**
-   * Returns a future that completes on the loop once the servers have responded to a first commit.
+   * Returns a future that completes on the event loop once the servers have responded to the
+   * store's initial commit.
    */
   CompletableFuture<ZooKeeperStore> open() {
     connection.setEventListener(event -> loop.execute(() -> onEvent(event)));
@@ -339,7 +341,10 @@ public final class ZooKeeperStore implements Store {
       });
     }
 
-    /** Handles a missing response or an error response. */
+    /**
+     * Handles a ZooKeeper error code, which means that the request either failed or received no
+     * response.
+     */
     void onError(int code) {
       loop.execute(() -> {
         switch (Code.get(code)) {

@@ -15,10 +15,10 @@ import org.apache.zookeeper.WatchedEvent;
 import org.apache.zookeeper.Watcher;
 
 /**
- * The table of a session's watches. The ZooKeeper servers keep one watch for each path and depth,
- * regardless of the number of listeners. All listeners with the same path and depth must therefore
- * share one watcher. If each listener had its own watcher, the servers would keep sending events
- * after that watcher was removed.
+ * The table of a session's watches. The ZooKeeper servers keep one watch for each combination of
+ * path and depth (recursive or non-recursive), regardless of the number of listeners. All listeners
+ * with the same path and depth must therefore share one watcher. If each listener had its own
+ * watcher, the servers would keep sending events after a listener's watcher was removed.
  *
  * <p>Threading: the table is confined to the event loop.
  */
@@ -29,7 +29,7 @@ final class ZooKeeperWatchRegistry {
   private final class SharedWatcher implements Watcher {
     private final List<Consumer<StoreChangeEvent>> listeners = new ArrayList<>();
 
-    /** Forwards an event to the loop. Called on ZooKeeper's event thread. */
+    /** Forwards a watch event to the store's event loop. Called on ZooKeeper's event thread. */
     @Override
     public void process(WatchedEvent event) {
       toChangeEvent(event).ifPresent(change -> loop.execute(() -> notifyListeners(change)));
@@ -73,9 +73,9 @@ final class ZooKeeperWatchRegistry {
   }
 
   /**
-   * Removes a listener. Removing the last listener of a path removes the path's watches from the
-   * servers. They are removed together, because ZooKeeper before 3.9 cannot remove a path's
-   * recursive and non-recursive watches separately.
+   * Removes a listener. A path's watches stay on the servers until the path has no listeners left.
+   * Its recursive and non-recursive watches are then removed together, because ZooKeeper before 3.9
+   * cannot remove them separately.
    */
   void remove(String path, WatchDepth depth, Consumer<StoreChangeEvent> listener) {
     var key = new Key(path, depth);

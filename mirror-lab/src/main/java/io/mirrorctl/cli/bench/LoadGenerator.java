@@ -18,9 +18,9 @@ import java.util.function.Consumer;
 import java.util.random.RandomGenerator;
 
 /**
- * A load generator that runs one workload against a device. It submits requests in the same way as
- * a node does for its clients. Requests that can start without blocking are submitted together, and
- * the others run on threads.
+ * A load generator that runs one workload against a device. It submits requests in the same way
+ * that a node submits its clients' requests. Requests that can start without blocking are submitted
+ * as a batch, and the others run on separate threads.
  *
  * <p>Threading: one thread calls {@link #run}, once.
  */
@@ -46,7 +46,10 @@ final class LoadGenerator {
    */
   private static final long COMPLETION_WAIT_NANOS = TimeUnit.MILLISECONDS.toNanos(20);
 
-  /** Whether this thread still has to collect the completions of submitted requests. */
+  /**
+   * Whether the thread that called {@link #run} still has to collect the completions of submitted
+   * requests.
+   */
   private boolean hasPendingCompletions;
 
   /**

@@ -20,9 +20,9 @@ import java.util.random.RandomGenerator;
 import java.util.random.RandomGenerator.SplittableGenerator;
 
 /**
- * A benchmark that compares a mirror of two files with a plain file in the same directory. The
- * mirror and the plain file receive the same workloads alternately, in this process and with direct
- * I/O. Other activity on the host therefore slows down both measurements.
+ * A benchmark that compares a mirror of two files with a plain file in the same directory. Both are
+ * accessed from this process with direct I/O. Each workload alternates between the mirror and the
+ * plain file, so that other activity on the host affects both measurements.
  */
 public final class MirrorBenchmark {
   private static final int ROUNDS = 5;
@@ -142,8 +142,8 @@ public final class MirrorBenchmark {
   }
 
   /**
-   * Measures how many requests per second a device completes. The workload covers only the given
-   * number of bytes.
+   * Measures how many requests per second a device completes. The workload accesses only the first
+   * {@code bytes} bytes of the device.
    */
   public double measureRate(
       BlockDevice device, long bytes, Workload load, Duration duration, SplittableGenerator random)

@@ -120,8 +120,8 @@ record ChecksumScenario(DemoInputFile input, DemoSteps steps) {
   }
 
   /**
-   * Returns the number of corrupt blocks found on the corrupted disk. The other disk must have
-   * none.
+   * Returns the number of corrupt blocks that the node has found on the disk that the demo
+   * corrupted. The demo fails if the node reports any on the intact disk.
    */
   private static long corruptBlocks(DemoNode node) throws IOException, InterruptedException {
     List<ArrayDetail.Member> disks = node.client().call(new NodeRequest.Detail(ARRAY)).members();

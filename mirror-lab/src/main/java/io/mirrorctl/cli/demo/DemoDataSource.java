@@ -39,7 +39,7 @@ interface DemoDataSource {
     };
   }
 
-  /** A consumer of the pieces of the data. */
+  /** A consumer that receives the data one buffer at a time. */
   @FunctionalInterface
   interface PieceConsumer {
     /**
@@ -51,8 +51,8 @@ interface DemoDataSource {
   }
 
   /**
-   * Passes the first {@code length} bytes to the consumer, piece by piece and in order. Reads are
-   * rounded up to a multiple of {@link #UNIT_BYTES}.
+   * Passes the first {@code length} bytes to the consumer, in order and one buffer at a time. Reads
+   * are rounded up to a multiple of {@link #UNIT_BYTES}.
    */
   default void forEachPiece(long length, PieceConsumer consumer) throws IOException {
     ByteBuffer block = ByteBuffer.allocateDirect(PIECE_BYTES);

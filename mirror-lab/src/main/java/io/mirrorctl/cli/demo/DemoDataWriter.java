@@ -69,8 +69,8 @@ final class DemoDataWriter {
   }
 
   /**
-   * Writes through a node until {@code killer} kills that node, and returns when the writes fail as
-   * a result.
+   * Writes through a node until {@code killer} kills that node, and returns normally when the kill
+   * causes the writes to fail.
    */
   void writeUntilKilled(Sink mirror, long killAt, Runnable killer) throws IOException {
     AtomicBoolean killed = new AtomicBoolean();

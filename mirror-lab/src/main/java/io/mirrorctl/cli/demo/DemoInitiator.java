@@ -12,7 +12,8 @@ import java.nio.ByteBuffer;
 import java.time.Duration;
 
 /**
- * A minimal iSCSI initiator: one session with LUN 0 of a target, without CHAP or digests.
+ * A minimal iSCSI initiator. It opens one session to access LUN 0 of a target, and supports neither
+ * CHAP nor digests.
  *
  * <p>Threading: may be used by one thread at a time. After an {@link IOException} the session is
  * unusable.
@@ -195,8 +196,8 @@ final class DemoInitiator implements Closeable {
   }
 
   /**
-   * Sends the data that was not sent with the command. The target requests all remaining data with
-   * a single R2T.
+   * Sends the part of a write that was not sent as immediate data. The target requests all
+   * remaining data with a single R2T.
    */
   private void sendRest(ByteBuffer ready, ByteBuffer out) throws IOException {
     int offset = ready.getInt(40);

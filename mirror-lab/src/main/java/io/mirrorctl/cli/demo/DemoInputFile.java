@@ -11,7 +11,7 @@ import java.nio.file.Path;
 import java.nio.file.StandardOpenOption;
 
 /**
- * The input file, whose first bytes are written to the mirror.
+ * The demo's input file. The demo writes the beginning of this file to the mirror.
  *
  * <p>Threading: safe to call from any thread.
  */
@@ -26,7 +26,7 @@ final class DemoInputFile implements DemoDataSource, Closeable {
     this.bytes = bytes;
   }
 
-  /** Opens a file, of which at most the given number of bytes is used. */
+  /** Opens the input file. The demo uses at most the first {@code maxBytes} bytes. */
   static DemoInputFile open(Path path, long maxBytes) throws IOException {
     if (!Files.isRegularFile(path)) {
       throw new CommandException(ExitCode.FAILED, path + ": the input must be a readable file");

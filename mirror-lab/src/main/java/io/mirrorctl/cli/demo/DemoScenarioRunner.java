@@ -23,7 +23,7 @@ import java.util.Optional;
 import java.util.concurrent.CountDownLatch;
 
 /**
- * The runner that provides a demo scenario with its disks and nodes, and removes them afterwards. A
+ * A runner that sets up the disks and nodes for a demo scenario, and removes them afterwards. A
  * failed check in the scenario causes an exception.
  *
  * @param keep the directory in which the disks and the nodes' logs are kept; if empty, they are

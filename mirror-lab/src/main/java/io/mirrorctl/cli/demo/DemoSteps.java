@@ -34,8 +34,8 @@ import java.util.concurrent.ExecutionException;
 import java.util.concurrent.FutureTask;
 
 /**
- * The steps that the demo scenarios share. The steps set up a mirror and its nodes. A scenario may
- * kill the first node, but the last one keeps running.
+ * The steps that the demo scenarios share. The steps set up a mirror and its nodes. Some scenarios
+ * kill the first node; the last node always keeps running.
  */
 final class DemoSteps {
   static final List<String> NODES = List.of("n1", "n2");
@@ -222,7 +222,10 @@ final class DemoSteps {
         inspection.differing());
   }
 
-  /** Stops the last node, verifies the disks, and ends the scenario. */
+  /**
+   * Ends the scenario by stopping the last node and verifying that the disks are identical and
+   * their bitmaps are clean.
+   */
   void stopAndVerify() throws IOException, InterruptedException {
     int status = last().process().terminate(STOP_TIMEOUT).orElse(-1);
     require(status == 0, "node %s exited with status %d", last().name(), status);
@@ -254,8 +257,8 @@ final class DemoSteps {
   }
 
   /**
-   * Prints a line of the narration: to standard output if the output is human-readable, and to
-   * standard error otherwise.
+   * Prints a line of the demo's commentary. The line goes to standard output if the output format
+   * is human-readable, and to standard error otherwise.
    */
   static void print(Console console, String line) {
     PrintWriter out = console.isHumanReadable() ? console.out() : console.err();

@@ -6,9 +6,9 @@ import java.security.MessageDigest;
 import java.util.HexFormat;
 
 /**
- * The result of verifying a mirror after a node died while overwriting its data. Acknowledged
- * writes must read back as new data, and ranges that were never sent must still hold the old data.
- * Each 4 KiB block that was in flight must be entirely old or entirely new.
+ * The result of verifying a mirror after a node died while overwriting the mirror's data.
+ * Acknowledged writes must read back as new data, and ranges that were never sent must still hold
+ * the old data. Each 4 KiB block that was in flight must be entirely old or entirely new.
  *
  * @param sha256 the hash of all data that was read
  * @param firstBadOffset the offset of the first unit that violates these rules, or -1

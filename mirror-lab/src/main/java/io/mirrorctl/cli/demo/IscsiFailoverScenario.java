@@ -69,7 +69,7 @@ final class IscsiFailoverScenario {
   /**
    * Returns a free port at a random loopback address. The node does not open the port until an
    * iSCSI target exists. The random address makes it unlikely that another process takes the port
-   * before the node opens it.
+   * in the meantime.
    */
   private String allocatePortal() throws IOException {
     byte[] address = {127, randomOctet(), randomOctet(), randomOctet()};

@@ -20,7 +20,10 @@ import java.util.OptionalLong;
  * its result.
  */
 final class NodeFailureScenario {
-  /** The target duration of the resync, so that a viewer can watch it. */
+  /**
+   * The intended duration of the resync. The demo slows the resync down so that the user can watch
+   * it.
+   */
   private static final int RESYNC_SECONDS = 2;
 
   /**

@@ -10,8 +10,8 @@ import java.util.concurrent.Executors;
 import java.util.concurrent.TimeUnit;
 
 /**
- * A runner for the simulations of a range of seeds. The runner uses all processors and stops at the
- * first run that finds a violation.
+ * A runner that executes one simulation for each seed in a range. The runner uses all processors
+ * and stops at the first run that finds a violation.
  */
 final class SeedRangeRunner {
   private final Optional<SimulationProfile> profile;

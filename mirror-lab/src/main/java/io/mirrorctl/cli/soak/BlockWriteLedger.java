@@ -6,14 +6,14 @@ import java.util.HexFormat;
 import java.util.concurrent.atomic.AtomicLongArray;
 
 /**
- * A record of what one client wrote to each block, and of what a read may return. Every write of a
- * block carries a higher sequence number than the previous write, and only one write of a block is
- * in flight at a time. A read through any node must return the last acknowledged sequence number or
- * a newer number that was sent. A read must never return an older number than an earlier read
- * returned.
+ * A record of what one client wrote to each block, and of which results are valid for a read. Every
+ * write of a block carries a higher sequence number than the previous write, and only one write of
+ * a block is in flight at a time. A read through any node must return the last acknowledged
+ * sequence number or a newer number that was sent. A read must never return an older number than an
+ * earlier read returned.
  *
- * <p>The blocks are striped across the array, so that each chunk of the bitmap contains blocks of
- * several clients.
+ * <p>The blocks of different clients are interleaved across the array, so that each chunk of the
+ * bitmap contains blocks of several clients.
  *
  * <p>Threading: any thread.
  */
@@ -98,10 +98,7 @@ public final class BlockWriteLedger {
     }
   }
 
-  /**
-   * Returns, for each sector, the oldest write (by sequence number) that a read may return if it
-   * starts now.
-   */
+  /** Returns the lowest valid sequence number of each sector for a read that starts now. */
   public Floor floor(int first, int count) {
     long[] sequences = new long[count * SECTORS];
     for (int i = 0; i < sequences.length; i++) {
@@ -110,7 +107,7 @@ public final class BlockWriteLedger {
     return new Floor(first, ImmutableLongArray.copyOf(sequences));
   }
 
-  /** The oldest sequence number that each sector may hold. */
+  /** The lowest sequence number that a read is allowed to return for each sector. */
   public record Floor(int first, ImmutableLongArray sequences) {}
 
   /**

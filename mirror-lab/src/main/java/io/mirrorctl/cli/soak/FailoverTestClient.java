@@ -10,9 +10,9 @@ import java.util.concurrent.CompletionException;
 import java.util.random.RandomGenerator.SplittableGenerator;
 
 /**
- * A test client that moves from node to node. When its requests to a node fail, it switches to
- * another node. First, it waits until the cluster reports that the failed node has left. Until the
- * failed node has left, it may still execute the client's last requests.
+ * A test client that switches to another node when its requests fail. Before switching, the client
+ * waits until the cluster reports that the failed node has left. Until then, the failed node could
+ * still execute the client's last requests.
  */
 public abstract class FailoverTestClient implements AutoCloseable {
   private static final Duration POLL_INTERVAL = Duration.ofMillis(100);
@@ -164,14 +164,17 @@ public abstract class FailoverTestClient implements AutoCloseable {
     }
   }
 
-  /** Returns how often the client lost a node. Must be called only after the client has stopped. */
+  /**
+   * Returns the number of times that the node serving this client failed. Must be called only after
+   * the client has stopped.
+   */
   public final int nodeLosses() {
     return nodeLosses;
   }
 
   /**
-   * Returns how often all acknowledged data was verified through another node. Must be called only
-   * after the client has stopped.
+   * Returns the number of times that the client verified all acknowledged data through another
+   * node. Must be called only after the client has stopped.
    */
   public final int checks() {
     return checks;
@@ -182,7 +185,7 @@ public abstract class FailoverTestClient implements AutoCloseable {
     return stopped;
   }
 
-  /** Throws the client's failure, if it has failed. */
+  /** Rethrows the exception that stopped the client, if there is one. */
   public final void rethrowFailure() {
     if (completion.isCompletedExceptionally()) {
       rethrow(completion);

@@ -90,7 +90,7 @@ public final class LocalTestServers implements AutoCloseable {
     return directory.resolve(node + ".nbd");
   }
 
-  /** Starts a node, which may not be serving yet when this method returns. */
+  /** Starts a node, without waiting until it is serving. */
   public ChildServerProcess startNode(String name, Iterable<String> options, Path log)
       throws IOException {
     return start(

@@ -55,7 +55,7 @@ public final class MemberFilePair {
         .make(array, BitmapKind.CLUSTERED, cluster, nodes, env);
   }
 
-  /** Creates the files, and an array with checksums for a single node. */
+  /** Creates the files, and then creates a non-clustered array with checksums on them. */
   public void createWithChecksums(String array, long arrayBytes) throws IOException {
     for (Path path : files) {
       try (var file = new RandomAccessFile(path.toFile(), "rw")) {
@@ -107,8 +107,9 @@ public final class MemberFilePair {
   }
 
   /**
-   * Reads the bitmaps of all nodes and then compares the disks. In the opposite order, a concurrent
-   * resync could clear a differing chunk's bit between the two steps and cause a false alarm.
+   * Reads the bitmaps of all nodes and then compares the disks. The order matters. If the disks
+   * were compared first, a concurrent resync could clear a differing chunk's bit before the bitmaps
+   * were read, and cause a false alarm.
    */
   public Inspection inspect() throws IOException {
     try (BlockDevice a = FileDevice.open(files.get(0), new DeviceAccess.ReadOnly());

@@ -18,8 +18,8 @@ import java.util.function.Consumer;
 import java.util.random.RandomGenerator;
 
 /**
- * The fault injector of the soak test, which applies realistic faults to a cluster, one at a time
- * and in random order.
+ * The fault injector of the soak test. It applies realistic faults to a cluster, one at a time and
+ * in random order.
  */
 final class SoakFaultInjector {
   private static final int SESSION_MILLIS = (int) LocalTestServers.SESSION_TIMEOUT.toMillis();
@@ -116,7 +116,10 @@ final class SoakFaultInjector {
     cluster.env().sleep(Duration.ofMillis(millis));
   }
 
-  /** Kills nodes and restarts them, either before or after their sessions have expired. */
+  /**
+   * Kills nodes and restarts them after {@code millis}. The delay determines whether their
+   * ZooKeeper sessions expire before the restart.
+   */
   private void kill(int millis, int... victims) throws IOException, InterruptedException {
     for (int victim : victims) {
       cluster.node(victim).kill();
@@ -200,8 +203,8 @@ final class SoakFaultInjector {
   }
 
   /**
-   * Sends a command that may be refused because of the injected faults. The command's effects are
-   * verified later.
+   * Sends a command, and tolerates a refusal, which the injected faults can cause. The command's
+   * effects are verified later.
    */
   private <T> Optional<T> trySend(int node, NodeRequest<T> request) throws InterruptedException {
     try {

@@ -20,8 +20,9 @@ import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 
 /**
- * The test nodes {@code n1}, {@code n2} and so on that share an array. This class accesses the
- * nodes through their sockets, as clients do. Nodes are numbered from 0 in this class.
+ * The connections to a set of test nodes that share an array. This class accesses the nodes through
+ * their sockets, as clients do. The nodes are named {@code n1}, {@code n2} and so on, but the
+ * methods identify them by an index that starts at 0.
  *
  * <p>Threading: queries may come from any thread.
  */
@@ -141,8 +142,8 @@ public abstract class SoakNodeConnections implements AutoCloseable {
   }
 
   /**
-   * Returns whether the given node incarnation has stopped accessing the array, according to any
-   * other node. A node stops accessing the array when it leaves the cluster or abandons the array.
+   * Returns whether any other node reports that the given incarnation has stopped accessing the
+   * array. A node stops accessing the array when it leaves the cluster or abandons the array.
    */
   public final boolean hasLeft(Incarnation incarnation) throws InterruptedException {
     for (int other = 0; other < count(); other++) {

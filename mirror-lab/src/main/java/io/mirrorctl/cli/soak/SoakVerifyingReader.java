@@ -57,7 +57,7 @@ public final class SoakVerifyingReader {
     }
   }
 
-  /** Throws the reader's failure, if it has failed. */
+  /** Rethrows the exception that stopped the reader, if there is one. */
   public void rethrowFailure() {
     if (completion.isCompletedExceptionally()) {
       FailoverTestClient.rethrow(completion);

@@ -60,8 +60,8 @@ public final class SoakWriteClient extends FailoverTestClient {
     private final long deadlineMillis;
 
     /**
-     * The pause between two requests, in milliseconds. One in four connections, chosen at random,
-     * does not pause.
+     * The pause between two requests, in milliseconds. The pause is zero for a randomly chosen
+     * quarter of the connections.
      */
     private final int pauseMillis;
 
@@ -126,8 +126,8 @@ public final class SoakWriteClient extends FailoverTestClient {
     }
 
     /**
-     * Stops writing, but keeps the connection open until the node has resumed or died. A node that
-     * resumes must not execute the requests that are still queued in the socket.
+     * Stops writing, but keeps the connection open until the unresponsive node has resumed or died.
+     * If the node resumes, it must not execute the requests that are still queued in the socket.
      */
     @Override
     public void abandon() {

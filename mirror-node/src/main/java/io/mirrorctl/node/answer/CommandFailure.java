@@ -11,9 +11,9 @@ import java.nio.file.FileSystemException;
 import java.nio.file.NoSuchFileException;
 
 /**
- * The exit status and error message that the user sees when a command fails with an exception. This
- * is the only class that converts exceptions to text and exit statuses, both for commands and for a
- * node's responses.
+ * The exit status and error message that the user sees when a command fails with an exception. No
+ * other class converts exceptions to messages and exit statuses. Commands use this class, and so
+ * does a node when it responds to a request.
  *
  * @param text one line without control characters, in the form {@code WHAT: WHY; what to do}
  */
@@ -57,8 +57,8 @@ public record CommandFailure(ExitCode code, String text) {
   }
 
   /**
-   * Adds advice to a message that has none. By convention, the advice in an error message is the
-   * part after a semicolon.
+   * Returns the exception's message, and appends advice if the message does not already contain
+   * any. By convention, the advice in an error message is the part after a semicolon.
    */
   private static String withAdvice(DeviceException e) {
     String message = e.getMessage();

@@ -1,6 +1,9 @@
 package io.mirrorctl.node.answer;
 
-/** The exit status of a command, for use by scripts. The numbers are part of the contract. */
+/**
+ * The exit status of a command, for use by scripts. The numeric values are part of the public
+ * interface.
+ */
 public enum ExitCode {
   DONE(0, "success; a check or comparison found no differences", ""),
   FAILED(

@@ -34,8 +34,8 @@ public final class ClusterAdminOperations {
   }
 
   /**
-   * Ejects a node, unless it has already died. Whether the node was alive or dead, the cluster no
-   * longer waits for it to return.
+   * Ejects a node, and records that the cluster no longer expects it to return. If the node is
+   * already down, this method only makes that record.
    *
    * @param nameOrNumber the name or number of the node
    * @param fenced whether the operator asserts that the node can no longer write

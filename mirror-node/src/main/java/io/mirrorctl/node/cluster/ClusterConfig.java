@@ -98,8 +98,8 @@ public record ClusterConfig(
   }
 
   /**
-   * Returns a copy in which the disks fence dead nodes with persistent reservations. All nodes must
-   * use this setting, and the disks must be SCSI or NVMe disks that support reservations.
+   * Returns a copy that uses persistent reservations on the disks to fence dead nodes. All nodes
+   * must use this setting, and the disks must be SCSI or NVMe disks that support reservations.
    */
   public ClusterConfig withReservations() {
     return copyWith(draft -> draft.reservations = true);
@@ -137,7 +137,7 @@ public record ClusterConfig(
     return name;
   }
 
-  /** Returns the heartbeat settings that approximate the configured session timeout. */
+  /** Returns heartbeat settings whose timeout is close to the configured session timeout. */
   Heartbeat heartbeat() {
     return heartbeat(sessionTimeout);
   }
@@ -172,8 +172,8 @@ public record ClusterConfig(
   }
 
   /**
-   * A mutable copy of some of this configuration's settings, from which a modified configuration is
-   * built.
+   * A mutable copy of some of this configuration's settings. It is used to build a modified
+   * configuration.
    */
   private final class Draft {
     Optional<Duration> sessionTimeout = sessionTimeout();

@@ -31,7 +31,9 @@ record ClusterJoiner(
   private static final System.Logger LOG = System.getLogger(ClusterJoiner.class.getName());
   private static final int POLL_MILLIS = 100;
 
-  /** Looks up this node's number by its name, or assigns one. */
+  /**
+   * Looks up the number that belongs to this node's name, or assigns a number if the name is new.
+   */
   NodeNumberAssignment.Claimed claimNumber(BooleanSupplier cancelled) throws IOException {
     return await(
         () ->
@@ -43,8 +45,8 @@ record ClusterJoiner(
   }
 
   /**
-   * Reads the names of all nodes. This method is for use when this node has no ZooKeeper session,
-   * and it blocks.
+   * Reads the names of all nodes. This blocking method opens a temporary ZooKeeper session, so it
+   * works while the node has no session of its own.
    */
   NodeNumberMap readNames() throws IOException {
     return query(NodeNameCache::read);
@@ -133,7 +135,7 @@ record ClusterJoiner(
         .map(command -> new ShellCommandArbiter(config.node(), command, names, env.io()));
   }
 
-  /** Asks the arbiter whether this node, which has lost an arbitration, may join again. */
+  /** Asks the arbiter whether this node is allowed to rejoin after losing an arbitration. */
   void checkMayRejoin(BooleanSupplier cancelled) throws IOException {
     Optional<ShellCommandArbiter> arbiter = arbiter(Integer::toString);
     if (arbiter.isPresent()) {

@@ -85,7 +85,7 @@ public record ClusterMembers(
         nodes);
   }
 
-  /** Returns the result for a node that is not a member of the cluster. */
+  /** Returns the report that a node gives while it is not a member of the cluster. */
   static ClusterMembers forNonMember(ClusterConfig config, String reason) {
     return new ClusterMembers(
         config.cluster(), 0, config.node(), "out: " + reason, ZooKeeperUse.NONE, List.of());

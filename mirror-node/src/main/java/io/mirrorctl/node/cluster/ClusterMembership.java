@@ -123,7 +123,7 @@ public final class ClusterMembership implements Closeable {
     }
   }
 
-  /** Creates the state that all successive incarnations of a node share within this process. */
+  /** Creates the node state that this process keeps from one incarnation to the next. */
   public static ClusterNode.NodeContext newSelf(ClusterConfig config) {
     return new ClusterNode.NodeContext(
         config.cluster(), config.node(), new LateWriteRegistry(), new PastIncarnationIoTracker());
@@ -186,9 +186,9 @@ public final class ClusterMembership implements Closeable {
   }
 
   /**
-   * Returns why this node was expelled after it first joined the cluster, or empty if it was not. A
-   * node is expelled when its session expires or the other nodes continue without it. Must be
-   * called before {@link #startAutoRejoin}.
+   * Returns the reason why this node's first incarnation was expelled from the cluster, or empty if
+   * it was not expelled. A node is expelled when its session expires or the other nodes continue
+   * without it. Must be called before {@link #startAutoRejoin}.
    */
   public Optional<String> expulsionReason() {
     return state instanceof MembershipState.In(var _, MembershipEventForwarder forwarder)
@@ -253,7 +253,7 @@ public final class ClusterMembership implements Closeable {
     halted.close();
   }
 
-  /** Rejoins the cluster. Returns false if this membership is closed first. */
+  /** Rejoins the cluster. Returns false if this object is closed before the node has rejoined. */
   private boolean rejoin(List<MembershipListener> listeners, boolean lostArbitration) {
     Optional<NodeIncarnationStarter.Joined> next = incarnations.rejoin(lostArbitration, closing);
     if (next.isEmpty() || !install(next.get())) {
@@ -293,7 +293,7 @@ public final class ClusterMembership implements Closeable {
     return config.cluster();
   }
 
-  /** Returns whether the disks fence dead nodes with persistent reservations. */
+  /** Returns whether dead nodes are fenced with persistent reservations on the disks. */
   public boolean hasReservations() {
     return config.reservations();
   }
@@ -306,8 +306,8 @@ public final class ClusterMembership implements Closeable {
   }
 
   /**
-   * Returns a map from each ZooKeeper server's {@code host:port} to whether that server is serving
-   * clients. This method blocks.
+   * Checks whether each ZooKeeper server is serving clients, and returns the results by {@code
+   * host:port}. This method blocks.
    */
   public Map<String, Boolean> probeZooKeeper() throws IOException {
     return EnsembleProbe.serving(servers);
@@ -449,8 +449,9 @@ public final class ClusterMembership implements Closeable {
   }
 
   /**
-   * Prepares the node to leave the cluster, and disables automatic rejoining. If the remaining
-   * steps take too long or ZooKeeper is unreachable, the node stops without leaving cleanly.
+   * Prepares the node to leave the cluster, and disables automatic rejoining. This method also
+   * starts a watchdog. If leaving takes too long or ZooKeeper is unreachable, the watchdog stops
+   * the node without a clean departure.
    */
   public void prepareToLeave() {
     lock.lock();
@@ -477,7 +478,7 @@ public final class ClusterMembership implements Closeable {
 
   /**
    * Works like {@link #leave} for a host that is about to shut down. The other nodes list this node
-   * as stopping until it is closed.
+   * as stopping until this object is closed.
    *
    * @throws IOException if something was not stopped cleanly
    */

@@ -31,8 +31,8 @@ public record ClusterSnapshot(
     List<Peer> peers,
     Optional<View> view) {
   /**
-   * The time allowed for disk servers to fence a dead node before it is reported as unfenced. The
-   * value applies to clusters without a fence command.
+   * The time that disk servers have to fence a dead node. After this time, the node is reported as
+   * unfenced. The value applies to clusters without a fence command.
    */
   private static final long DISK_FENCING_MILLIS = 30_000;
 

@@ -43,8 +43,8 @@ public record FencingReport(boolean required, List<String> nodes, List<String> u
   }
 
   /**
-   * Returns a warning if fencing is required but some nodes run the first mirrorctl release and
-   * might not wait for it.
+   * Returns a warning if fencing is required but some nodes run the first mirrorctl release. Those
+   * nodes might take over without waiting for the fence command.
    */
   Optional<String> warning() {
     return required && !unknown.isEmpty()

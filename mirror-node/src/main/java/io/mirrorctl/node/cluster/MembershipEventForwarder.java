@@ -16,8 +16,8 @@ import java.util.function.Consumer;
 import java.util.function.IntFunction;
 
 /**
- * A listener that forwards the cluster events of one incarnation (period of membership) of this
- * node, in the order in which they occurred.
+ * A listener that forwards cluster events in the order in which they occurred. Each instance serves
+ * one incarnation (period of membership) of this node.
  */
 final class MembershipEventForwarder implements ClusterNode.Listener {
   private static final Set<HaltCode> EXPULSION_CODES =
@@ -71,8 +71,8 @@ final class MembershipEventForwarder implements ClusterNode.Listener {
   }
 
   /**
-   * Returns a future that completes with the reason when the incarnation ends without leaving the
-   * cluster cleanly.
+   * Returns a future that completes if the incarnation ends without leaving the cluster cleanly.
+   * The future's value is the reason why the incarnation ended.
    */
   CompletableFuture<String> halted() {
     return halted;

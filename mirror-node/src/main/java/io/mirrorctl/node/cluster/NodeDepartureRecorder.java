@@ -23,9 +23,9 @@ import java.util.function.UnaryOperator;
 
 /**
  * A recorder that stores when each node left the cluster and whether it died. Operators need the
- * departure times and causes. The record also keeps the node's number reserved, because the node
- * may just be restarting. The methods block. A failure to record a departure is harmless. Without a
- * record, the node's number is merely reassigned sooner, and the node is not reported as missing.
+ * departure times and causes. A departure record also keeps the departed node's number reserved, in
+ * case that node is only restarting. A failure to record a departure is harmless: the node's number
+ * can merely be reassigned sooner, and the node is not reported as missing. All methods block.
  *
  * @param ownNumber the number of this node
  */
@@ -86,8 +86,8 @@ record NodeDepartureRecorder(Store store, int ownNumber, InstantSource clock) {
   }
 
   /**
-   * Stops expecting a dead node to return. Returns false if it was not expected back in the first
-   * place.
+   * Records that a dead node is no longer expected to return. Returns false if the cluster was not
+   * expecting the node.
    */
   boolean clearLost(int number) throws IOException {
     boolean lost = readLastSeen(store).isLost(number);

@@ -22,9 +22,9 @@ import java.util.function.BooleanSupplier;
 import java.util.function.Consumer;
 
 /**
- * The component that joins and rejoins the cluster; each join starts a new incarnation of this
- * node. It also keeps the node's number and the names of all nodes from one incarnation to the
- * next. The caller that obtains an incarnation is responsible for ending it.
+ * The component that joins and rejoins the cluster. Each join starts a new incarnation of this
+ * node. This class also keeps the node's number and the names of all nodes from one incarnation to
+ * the next. The caller that obtains an incarnation is responsible for ending it.
  *
  * <p>Threading: {@link #joinOnce} and {@link #rejoin} block and must be called by one thread at a
  * time; the other methods are thread-safe.
@@ -96,7 +96,7 @@ final class NodeIncarnationStarter {
 
   /**
    * Retries until the node has rejoined the cluster. Returns empty if {@code closing} completes
-   * first.
+   * before the node has rejoined.
    *
    * @param lostArbitration whether this node lost an arbitration, so that the arbiter must be asked
    *     first
@@ -207,9 +207,9 @@ final class NodeIncarnationStarter {
   }
 
   /**
-   * Leaves the cluster cleanly, so that this node is not declared dead. To fence a dead node, the
-   * other nodes look up its name by its node number. If this node's number has been reassigned,
-   * that lookup would make them fence the wrong node.
+   * Leaves the cluster cleanly, so that this node is not declared dead. Being declared dead is
+   * dangerous if this node's number has been reassigned. The other nodes identify a dead node by
+   * its number, so they would fence the number's new owner.
    */
   private void leaveImmediately(ClusterNode node) {
     try (var _ = ClusterLeaveTimeoutWatchdog.start(node, config.node(), env)) {

@@ -9,8 +9,8 @@ import java.time.Duration;
 import java.util.Optional;
 
 /**
- * A cache of the node names. A number may be reassigned while its node is absent, so the names are
- * read again when a node joins.
+ * A cache of the node names. A node's number can be reassigned to another name while the node is
+ * offline, so the names are read again when a node joins.
  *
  * <p>Threading: thread-safe.
  */
@@ -88,7 +88,7 @@ final class NodeNameCache {
     }
   }
 
-  /** Returns the number of the node with the given name, as far as this node knows. */
+  /** Returns the cached number of the node with the given name. */
   Optional<Integer> numberOf(String name) {
     return known.numberOf(name);
   }

@@ -14,10 +14,10 @@ import java.util.TreeMap;
 
 /**
  * The policy that decides which node number may be reassigned to a new name when all numbers are
- * taken. A number is eligible if its node is offline and has left no slot for another node to take
- * over. The node that has been offline longest is chosen first. The new node has a higher
- * incarnation number than the old node, so a fence against the old node does not block the new
- * node.
+ * taken. A number is eligible if its node is offline and none of that node's bitmap slots is
+ * waiting for a takeover. The node that has been offline longest is chosen first. The number's new
+ * owner has a higher incarnation number than the previous owner, so fencing the previous owner does
+ * not block the new one.
  *
  * @param roster the nodes in the cluster; a node remains listed until it is confirmed dead and
  *     fenced
@@ -87,8 +87,8 @@ record NodeNumberReusePolicy(
   }
 
   /**
-   * Returns a summary of why no node number can be reassigned. The summary gives a count for each
-   * reason, as in {@code 63 are ..., 1 is ...}.
+   * Returns a summary of why no node number can be reassigned. The summary counts the nodes to
+   * which each reason applies, as in {@code 63 are in the cluster}.
    */
   String describeObstacles() {
     return known.names().keySet().stream()

@@ -19,13 +19,14 @@ import java.util.function.IntFunction;
  * node's name. Exit status 0 means that this node wins the arbitration, and any other outcome means
  * that this node loses.
  *
- * <p>When other nodes are lost, the command decides whether this node keeps running. In that case,
- * {@code MIRRORCTL_QUESTION} is set to "stay". Three more variables then describe the state of the
- * cluster. {@code MIRRORCTL_DEAD} lists the nodes that died. {@code MIRRORCTL_ACCUSED} lists the
- * nodes that others cannot reach. {@code MIRRORCTL_NODES} lists the remaining nodes. The node names
- * in each list are separated by spaces. {@code MIRRORCTL_EPOCH} is the same on all nodes that are
- * asked about the same incident. When this node has lost an arbitration and wants to rejoin, {@code
- * MIRRORCTL_QUESTION} is set to "return".
+ * <p>When other nodes die or become unreachable, the command decides whether this node keeps
+ * running. In that case, {@code MIRRORCTL_QUESTION} is set to "stay". Three more variables then
+ * describe the state of the cluster. {@code MIRRORCTL_DEAD} lists the nodes that died. {@code
+ * MIRRORCTL_ACCUSED} lists the nodes that another node has reported as unreachable. {@code
+ * MIRRORCTL_NODES} lists the remaining nodes. The node names in each list are separated by spaces.
+ * {@code MIRRORCTL_EPOCH} is the same on all nodes that are asked about the same incident. When
+ * this node has lost an arbitration and wants to rejoin, {@code MIRRORCTL_QUESTION} is set to
+ * "return".
  */
 final class ShellCommandArbiter implements Arbiter {
   private static final System.Logger LOG = System.getLogger(ShellCommandArbiter.class.getName());
@@ -86,8 +87,8 @@ final class ShellCommandArbiter implements Arbiter {
   }
 
   /**
-   * Returns the reason why this node may not rejoin yet after losing an arbitration. Returns empty
-   * if the node may rejoin. This method blocks.
+   * Returns the reason why this node is not yet allowed to rejoin after losing an arbitration.
+   * Returns empty if the arbiter allows the rejoin. This method blocks.
    */
   Optional<String> rejoinRefusal() {
     return predicate.run(Map.of("MIRRORCTL_BY", node, "MIRRORCTL_QUESTION", "return"));

@@ -86,7 +86,10 @@ record ShellCommandPredicate(String name, String command, Duration timeout, Exec
         .forEach(ProcessHandle::destroyForcibly);
   }
 
-  /** Returns the start of the last line that is not blank. The stream may be of any length. */
+  /**
+   * Returns the last non-blank line of the stream, truncated to {@link #MAX_REASON_LENGTH}
+   * characters. The stream can be of any length.
+   */
   private static String lastLine(InputStream stream) {
     var line = new StringBuilder();
     boolean lineEnded = true;

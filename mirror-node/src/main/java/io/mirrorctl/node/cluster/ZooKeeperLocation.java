@@ -8,8 +8,8 @@ import java.util.Optional;
 
 /**
  * The location of clusters in ZooKeeper. The text form is a comma-separated list of {@code
- * host:port}, followed by the root path unless it is the default, as in {@code
- * a:2181,b:2181/mirrors}.
+ * host:port}, followed by the root path, as in {@code a:2181,b:2181/mirrors}. The default root path
+ * is omitted.
  *
  * @param servers a comma-separated list of {@code host:port}
  * @param root the path of the znode below which each cluster has a znode with its name
@@ -46,7 +46,7 @@ public record ZooKeeperLocation(String servers, String root) {
     return new ZooKeeperLocation(address.substring(0, slash), path);
   }
 
-  /** Returns the location of the cluster that is reached with the given options. */
+  /** Returns the location that the given connection options refer to. */
   static ZooKeeperLocation of(ZooKeeperOptions cluster) {
     return new ZooKeeperLocation(cluster.connectString(), StorePath.parent(cluster.root()));
   }

@@ -4,8 +4,8 @@ import java.util.regex.Pattern;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A validator for the names under which a node knows arrays. These names are also used as NBD
- * export names and as command-line arguments.
+ * A validator for the names that identify arrays on a node. These names are also used as NBD export
+ * names and as command-line arguments.
  */
 public final class ArrayNameValidator {
   private static final Pattern NAME = Pattern.compile("[A-Za-z0-9][A-Za-z0-9._:-]{0,63}");

@@ -37,8 +37,8 @@ public record ArraySummary(
       ImmutableSet.of("failed", "halted", "path-lost");
 
   /**
-   * Returns the summary of a configured array that has not started yet, so that only its name is
-   * known.
+   * Returns the summary of a configured array that has not started yet. Only the name of such an
+   * array is known.
    */
   public static ArraySummary waiting(String name) {
     return new ArraySummary(

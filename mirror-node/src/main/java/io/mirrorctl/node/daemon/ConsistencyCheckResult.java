@@ -1,7 +1,7 @@
 package io.mirrorctl.node.daemon;
 
 /**
- * The outcome of a check that compares an array's members and can resume after an interruption.
+ * The outcome of a check, which compares an array's members. An interrupted check can be resumed.
  *
  * @param found the findings of this run
  * @param resumedAtBytes the offset up to which an earlier run had checked the array

@@ -43,7 +43,7 @@ public record DiskScanResult(int disks, List<Entry> arrays, List<String> unreada
   public record Entry(
       String name, Optional<String> uuid, Outcome outcome, Optional<String> reason) {}
 
-  /** Returns whether every array that should be running is running. */
+  /** Returns whether all arrays that this node is meant to run are now running. */
   public boolean complete() {
     return arrays.stream().noneMatch(array -> array.outcome() == Outcome.FAILED);
   }

@@ -21,7 +21,10 @@ public record Health(String node, List<Problem> problems, List<String> stale) {
     stale = List.copyOf(stale);
   }
 
-  /** Returns the highest severity, which is {@link Severity#INFO} if nothing needs attention. */
+  /**
+   * Returns the highest severity among the problems, or {@link Severity#INFO} if nothing needs
+   * attention.
+   */
   public Severity severity() {
     return problems.isEmpty() ? Severity.INFO : problems.getFirst().severity();
   }

@@ -95,7 +95,10 @@ public record NodeConfig(
         true);
   }
 
-  /** Creates a configuration with an empty {@code settings} map, which is used only in reports. */
+  /**
+   * Creates a configuration with an empty {@code settings} map. That map only supplies information
+   * for reports.
+   */
   public NodeConfig(
       String name,
       Optional<Path> socket,
@@ -199,8 +202,8 @@ public record NodeConfig(
   }
 
   /**
-   * Returns a copy with another disk timeout, which is how long a disk may be unresponsive before
-   * an array continues without it. Zero disables the timeout.
+   * Returns a copy with the given disk timeout. If a disk is unresponsive for longer than this
+   * timeout, its array continues without it. Zero disables the timeout.
    */
   public NodeConfig withDiskTimeout(Duration value) {
     return copyWith(draft -> draft.diskTimeout = value);

@@ -33,7 +33,7 @@ public record NodeEvent(
     Optional<String> node,
     String message,
     @JsonInclude(JsonInclude.Include.NON_DEFAULT) boolean state) {
-  /** Creates an event that is occurring now. */
+  /** Creates an event that reports a new occurrence rather than an existing condition. */
   public NodeEvent(
       String time,
       String array,
@@ -68,7 +68,7 @@ public record NodeEvent(
   }
 
   /**
-   * Returns the severity of the event. The severity is the same whichever software release the
+   * Returns the severity of the event. The severity does not depend on the release that the
    * reporting node runs.
    */
   public Severity severity() {

@@ -38,8 +38,8 @@ import java.util.Set;
 public sealed interface NodeRequest<A> {
 
   /**
-   * A request that changes nothing. The output of {@code mirrorctl why} omits queries from its list
-   * of running commands, even if they are waiting.
+   * A request that changes nothing. {@code mirrorctl why} never lists a query among the running
+   * commands, even if the query is waiting.
    */
   sealed interface Query<A> extends NodeRequest<A> {}
 
@@ -98,15 +98,15 @@ public sealed interface NodeRequest<A> {
   }
 
   /**
-   * Assembles the configured arrays. If none are configured, the node assembles those that it finds
-   * by scanning disks.
+   * Assembles the configured arrays. If no array is configured, the node assembles the arrays that
+   * it finds by scanning disks.
    */
   @JsonTypeName("scan")
   record Scan() implements NodeRequest<DiskScanResult> {}
 
   /**
-   * Records a running array so that it starts automatically. A recorded shared array starts on all
-   * nodes.
+   * Records a running array so that it starts automatically. If the array is shared, it starts on
+   * all nodes.
    */
   @JsonTypeName("remember")
   record Remember(String array) implements NodeRequest<Nothing> {
@@ -115,7 +115,10 @@ public sealed interface NodeRequest<A> {
     }
   }
 
-  /** Stops an array and reverses {@link Remember}. */
+  /**
+   * Stops an array and deletes the record that {@link Remember} created, so that the array no
+   * longer starts automatically.
+   */
   @JsonTypeName("forget")
   record Forget(String array) implements NodeRequest<Nothing> {
     public Forget {
@@ -348,7 +351,10 @@ public sealed interface NodeRequest<A> {
       return new Scrub(array, false, Optional.empty(), false);
     }
 
-    /** Returns a request that makes the members equal, optionally from a named member. */
+    /**
+     * Returns a request that makes the members identical. The request can name the member to copy
+     * from.
+     */
     public static Scrub repairing(String array, Optional<String> from) {
       return new Scrub(array, true, from, false);
     }
@@ -487,18 +493,18 @@ public sealed interface NodeRequest<A> {
   @JsonTypeName("ok-to-stop")
   record OkToStop() implements Query<HostShutdownReadiness> {}
 
-  /** Reports how dead nodes are fenced. Nodes of the first release do not know this request. */
+  /** Reports how dead nodes are fenced. Nodes of the first release do not support this request. */
   @JsonTypeName("fencing")
   record Fencing() implements Query<FencingReport> {}
 
   /**
    * Reports the quorum owner, the arbiters and the latest membership change. Nodes of the first
-   * release do not know this request.
+   * release do not support this request.
    */
   @JsonTypeName("quorum")
   record Quorum() implements Query<QuorumReport> {}
 
-  /** Lists the locks of one shared array, or of all. */
+  /** Lists the locks of one shared array, or of all shared arrays. */
   @JsonTypeName("locks")
   record Locks(Optional<String> array) implements Query<List<ArrayLockReport>> {
     public Locks {
@@ -641,11 +647,11 @@ public sealed interface NodeRequest<A> {
   @JsonTypeName("heads")
   record Heads() implements Query<IscsiHeadsStatus> {}
 
-  /** Makes other nodes the masters of this node's LUNs. */
+  /** Transfers the master role to other nodes for all LUNs that have this node as their master. */
   @JsonTypeName("failover")
   record Failover() implements NodeRequest<Outcome> {}
 
-  /** Makes the preferred node of each LUN its master. */
+  /** Returns the master role for each LUN to that LUN's preferred node. */
   @JsonTypeName("failback")
   record Failback() implements NodeRequest<Outcome> {}
 
@@ -672,8 +678,8 @@ public sealed interface NodeRequest<A> {
   }
 
   /**
-   * Forgets a node that used to serve iSCSI targets and no longer exists. The node is identified by
-   * its name or number.
+   * Removes a node that no longer exists from the list of iSCSI heads (the nodes that serve
+   * targets). The node is identified by its name or number.
    */
   @JsonTypeName("forget-head")
   record ForgetHead(String node) implements NodeRequest<Outcome> {

@@ -41,7 +41,7 @@ public record Problem(
     nodes = List.copyOf(nodes);
   }
 
-  /** Returns the advice, followed by its command if it has one. */
+  /** Returns the advice, followed by the suggested command if there is one. */
   public String remedy() {
     return advice + command.map(" "::concat).orElse("");
   }

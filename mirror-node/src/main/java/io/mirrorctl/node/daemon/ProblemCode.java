@@ -256,8 +256,7 @@ public enum ProblemCode {
   }
 
   /**
-   * Returns the code of a problem, or empty if the code comes from a later release and is unknown
-   * here.
+   * Returns the code of a problem, or empty if the code was added in a later release than this one.
    */
   public static Optional<ProblemCode> of(Problem problem) {
     return Arrays.stream(values()).filter(code -> code.matches(problem)).findFirst();
@@ -278,7 +277,7 @@ public enum ProblemCode {
     return scope;
   }
 
-  /** Returns the kind of event that reports this particular problem, if it has its own kind. */
+  /** Returns the event kind that is dedicated to this problem code, if there is one. */
   public Optional<EventKind> event() {
     return Optional.ofNullable(event);
   }

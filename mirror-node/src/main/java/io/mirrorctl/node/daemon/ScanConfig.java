@@ -31,7 +31,7 @@ public record ScanConfig(List<String> disks, List<WantedArray> arrays, Optional<
     this(disks, arrays, Optional.empty());
   }
 
-  /** Returns a copy that records the disks of the arrays in the given file. */
+  /** Returns a copy that uses the given file to record which disks each array has. */
   public ScanConfig withLast(Path file) {
     return new ScanConfig(disks, arrays, Optional.of(file));
   }

@@ -23,7 +23,10 @@ public record SyncState(
 
   private static final String BY = " by ";
 
-  /** Returns the other node that performs the work, or empty if the queried node performs it. */
+  /**
+   * Returns the name of the node that performs the work, or empty if the queried node performs the
+   * work itself.
+   */
   public Optional<String> node() {
     int by = action.indexOf(BY);
     return by < 0 ? Optional.empty() : Optional.of(action.substring(by + BY.length()));

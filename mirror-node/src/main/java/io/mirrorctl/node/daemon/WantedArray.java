@@ -29,8 +29,8 @@ public record WantedArray(
     boolean requiresAllDisks) {
 
   /**
-   * Creates an entry that does not insist on all disks. The array may start degraded if the cluster
-   * can prove that the available disks are up to date.
+   * Creates an entry that does not require all disks to be present. The array is allowed to start
+   * degraded if the cluster can prove that the available disks are up to date.
    */
   public WantedArray(
       String name,

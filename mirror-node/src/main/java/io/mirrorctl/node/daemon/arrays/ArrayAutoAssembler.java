@@ -36,9 +36,10 @@ import java.util.function.BooleanSupplier;
 import java.util.stream.Stream;
 
 /**
- * Scans the disks and assembles the configured arrays, when the node starts and on request. If the
- * disks of an array are missing at startup, it retries until they appear. The first retry follows
- * after 1 s, and the delay then grows to 4 s, and later to 10 s.
+ * The component that scans the disks and assembles the configured arrays. It runs when the node
+ * starts, and on request. If the disks of an array are missing at startup, the assembler retries
+ * until they appear. The first retry follows after 1 s, and the delay then grows to 4 s, and later
+ * to 10 s.
  *
  * <p>Disks can come up later than the node. The node therefore waits 30 s for missing disks, even
  * if an array is allowed to start without them. See also {@link DegradedStartPolicy}.
@@ -49,7 +50,7 @@ public final class ArrayAutoAssembler {
   private static final System.Logger LOG = System.getLogger(ArrayAutoAssembler.class.getName());
   private static final Backoff BACKOFF = new Backoff(Duration.ofSeconds(1), Duration.ofSeconds(10));
 
-  /** How long a newly started node expects more disks to appear. */
+  /** The time after the node's start during which the node waits for missing disks to appear. */
   private static final long GRACE_PERIOD_MILLIS = DegradedStartPolicy.GRACE_PERIOD.toMillis();
 
   private static final Backoff STARTUP_BACKOFF =
@@ -64,7 +65,7 @@ public final class ArrayAutoAssembler {
   private final long startMillis;
   private final ReentrantLock scanLock = new ReentrantLock();
 
-  /** The configured arrays that have not been in use since the node started. */
+  /** The configured arrays that have not run since the node started. */
   private final ConcurrentSkipListMap<String, PendingArray> pendingArrays =
       new ConcurrentSkipListMap<>();
 
@@ -76,7 +77,7 @@ public final class ArrayAutoAssembler {
 
   /**
    * The arrays that failed to assemble and need an operator, because starting them degraded would
-   * not help. Guarded by {@link #scanLock} for writing.
+   * not help. A thread must hold {@link #scanLock} to modify this set.
    */
   private final Set<String> needOperator = ConcurrentHashMap.newKeySet();
 
@@ -85,8 +86,8 @@ public final class ArrayAutoAssembler {
     private volatile String reason;
 
     /**
-     * Whether the array is no longer wanted. The thread that stops the array sets this flag, even
-     * while the array is being assembled.
+     * Whether the automatic start of the array has been cancelled. The thread that stops the array
+     * sets this flag, even while the array is being assembled.
      */
     private volatile boolean cancelled;
 
@@ -245,8 +246,8 @@ public final class ArrayAutoAssembler {
   }
 
   /**
-   * Scans the disks and assembles the configured arrays. If none is configured, it assembles the
-   * arrays that it finds.
+   * Scans the disks and assembles the configured arrays. If no array is configured, this method
+   * assembles the arrays that it finds.
    */
   public DiskScanResult scan() throws IOException, InterruptedException {
     if (!catalog.scanner().hasPatterns() && config.arrays().isEmpty()) {
@@ -262,7 +263,7 @@ public final class ArrayAutoAssembler {
   }
 
   /**
-   * Scans the disks and assembles the wanted arrays. If {@code wanted} is empty, this method
+   * Scans the disks and assembles the given arrays. If {@code wanted} is empty, this method
    * assembles every array that it finds.
    */
   private DiskScanResult scan(Collection<WantedArray> wanted, BooleanSupplier cancelled)
@@ -369,7 +370,7 @@ public final class ArrayAutoAssembler {
         name, uuid.map(MdUuid::format), outcome, Optional.ofNullable(reason));
   }
 
-  /** Returns the configured arrays that are not in use yet. */
+  /** Returns the configured arrays that have not started yet. */
   public List<NotRunningArray> neverStartedArrays() {
     return pendingArrays.keySet().stream()
         .flatMap(name ->
@@ -392,7 +393,7 @@ public final class ArrayAutoAssembler {
         .toList();
   }
 
-  /** Returns why a configured array is not in use yet. */
+  /** Returns the reason why a configured array has not started yet. */
   public Optional<String> notStartedReason(String array) {
     return Optional.ofNullable(pendingArrays.get(array))
         .filter(_ -> !arrays.isRunning(array)) // An operator may have assembled the array manually.
@@ -400,8 +401,8 @@ public final class ArrayAutoAssembler {
   }
 
   /**
-   * Stops retrying an array. Returns false if the node was not waiting for the array, or if the
-   * array is already running.
+   * Cancels further attempts to assemble an array. Returns false if the node was not waiting for
+   * the array, or if the array is already running.
    */
   public boolean cancelRetries(String array) {
     PendingArray pending = pendingArrays.remove(array);

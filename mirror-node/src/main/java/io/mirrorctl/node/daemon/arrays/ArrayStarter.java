@@ -122,7 +122,10 @@ public final class ArrayStarter {
     }
   }
 
-  /** Returns the disks that are excluded from the start of an array, each with the reason. */
+  /**
+   * Returns the disks that were excluded when an array was assembled, and the reason for each
+   * exclusion.
+   */
   private static List<String> excludedDisks(List<String> notices) {
     return notices.stream()
         .filter(notice -> notice.startsWith(AssemblyDiskSelector.EXCLUDED_PREFIX))
@@ -232,7 +235,8 @@ public final class ArrayStarter {
   }
 
   /**
-   * Refuses to share the array with other nodes if they might not see the same data.
+   * Refuses to share the array with other nodes if the nodes might not all see the same data on its
+   * disks.
    *
    * @param force whether the operator confirms that all nodes see the same data
    */
@@ -265,7 +269,7 @@ public final class ArrayStarter {
     return disk;
   }
 
-  /** Returns an open member by the name under which its array knows it. */
+  /** Returns the open member that has the given name in its array. */
   Optional<MeteredDisk> disk(String name) {
     return Optional.ofNullable(open.get(name));
   }

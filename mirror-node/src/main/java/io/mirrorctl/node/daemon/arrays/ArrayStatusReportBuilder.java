@@ -40,7 +40,7 @@ public final class ArrayStatusReportBuilder {
     return detail(array, slots, slots.syncState(array), configNotice);
   }
 
-  /** Describes an array whose sync state the caller has already queried. */
+  /** Returns the details of an array, using a sync state that the caller has already queried. */
   public static ArrayDetail detail(
       RunningArray array,
       SlotOwnerLookup slots,

@@ -23,7 +23,7 @@ import java.util.function.Function;
 import java.util.stream.Stream;
 
 /**
- * Detects members that still work but would be lost at a restart, such as a file that was deleted
+ * Detects members that still work but would not survive a restart, such as a file that was deleted
  * while open. The monitor reports members at risk but never marks them as failed, because they may
  * hold the only copy of the data.
  *
@@ -71,8 +71,8 @@ public final class AtRiskMemberMonitor {
   }
 
   /**
-   * A member that still works but would be lost at a restart, such as a deleted file. The {@code
-   * fault} text is worded to follow the disk's name.
+   * A member that still works but would not survive a restart, such as a deleted file. The {@code
+   * fault} text continues a sentence that starts with the disk's name.
    */
   public record Risk(String disk, String fault, String advice) {}
 
@@ -86,8 +86,8 @@ public final class AtRiskMemberMonitor {
   }
 
   /**
-   * Returns a description of the fault and some advice for each member at risk. Each text is worded
-   * to be printed after the disk's name.
+   * Returns a description of the fault and some advice for each member at risk. Each text continues
+   * a sentence that starts with the disk's name.
    */
   public Map<String, String> messagesByDisk() {
     Map<String, String> risks = new TreeMap<>();

@@ -22,8 +22,8 @@ import java.util.concurrent.ConcurrentHashMap;
 import java.util.stream.Stream;
 
 /**
- * Starts the automatic re-add of failed members for each array of a node, and gives it access to
- * the node's disks and failure records.
+ * The component that starts the automatic re-add of failed members for each array of a node. It
+ * gives the re-add task access to the node's disks and failure records.
  */
 public final class AutomaticReAddStarter {
   /**
@@ -91,8 +91,8 @@ public final class AutomaticReAddStarter {
     }
 
     /**
-     * Looks for a disk that the operator deliberately left out when starting the array. A disk that
-     * was requested but unavailable at that time does not count.
+     * Looks for a disk that the operator deliberately left out when starting the array. The result
+     * is empty for a disk that was requested then but was unavailable.
      */
     @Override
     public Optional<DiskId> findExcluded(DiskId disk) {
@@ -101,8 +101,8 @@ public final class AutomaticReAddStarter {
 
     /**
      * Searches for a disk under other names, unless the last search was too recent. This lets the
-     * node find a disk whose device name has changed. A matching regular file is ignored as a
-     * probable copy, unless the configuration names it.
+     * node find a disk whose device name has changed. If the match is a regular file, it is
+     * probably a copy of the disk, so it is ignored unless the configuration names it.
      */
     private Optional<DiskId> searchIfDue(DiskId disk) {
       Long last = searchedAt.get(disk.uuid());

@@ -28,8 +28,8 @@ import java.util.function.Function;
 
 /**
  * The lock that determines which client has attached a clustered array. The lock is named {@code
- * attached} in the array's lockspace. While a client has the array attached, the node that serves
- * it holds the lock in protected write (PW) mode. Before switching to PW mode, a node acquires the
+ * attached} in the array's lockspace. While a client has the array attached, the client's node
+ * holds the lock in protected write (PW) mode. Before switching to PW mode, a node acquires the
  * lock in exclusive (EX) mode. EX mode is granted only when the previous client's node has released
  * the lock or can no longer write. The lock's value block records the last client: its ID (16
  * bytes), its name, and the sequence number of its claim on the array (8 bytes). If a node dies
@@ -51,8 +51,8 @@ final class ClusterWideAttachmentLock implements ExclusiveClientAttachLock {
   private Claim ownClaim = Claim.NONE;
 
   /**
-   * The result of the most recent request for the cluster lock. The lock accepts only one request
-   * at a time.
+   * The result of the most recent request for the cluster lock. Only one such request can be in
+   * progress at a time.
    */
   @GuardedBy("this")
   private CompletableFuture<LockOutcome> lastRequest =
@@ -134,9 +134,9 @@ final class ClusterWideAttachmentLock implements ExclusiveClientAttachLock {
   }
 
   /**
-   * Notifies the client that holds the lock that another node is waiting. The lock manager sends
-   * only one such notification per grant, so this method then requests the lock again to receive
-   * the next one.
+   * Notifies the attached client that another node is waiting for the lock. The lock manager
+   * reports a waiting node only once per grant. This method therefore requests the lock again, so
+   * that the next waiting node is reported too.
    */
   private void onBlockingRequest() {
     Optional<Runnable> holder;

@@ -1,6 +1,6 @@
 package io.mirrorctl.node.daemon.arrays;
 
-/** The rule that determines whether an array may start while members are missing. */
+/** The rule that determines whether an array is allowed to start while members are missing. */
 enum DegradedStartMode {
   /**
    * The options in the assemble request determine whether the array may start degraded. This mode

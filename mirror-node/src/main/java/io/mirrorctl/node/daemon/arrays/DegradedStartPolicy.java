@@ -66,8 +66,8 @@ public final class DegradedStartPolicy {
   }
 
   /**
-   * Returns the reason why an array failed to start, followed by the reason why a degraded start
-   * was refused.
+   * Returns a message that explains why an array failed to start normally, and why a degraded start
+   * was then refused.
    */
   static String explain(String reason, IOException refusal) {
     return "%s. It does not start degraded automatically: %s"

@@ -17,7 +17,8 @@ import org.jspecify.annotations.Nullable;
  * directory.
  *
  * <p>If the file cannot be written, for example on a full file system, the record is kept in memory
- * and the outdated file is deleted. An outdated file could permit a re-add that has been cancelled.
+ * and the outdated file is deleted. If the outdated file were kept, it could allow a re-add that
+ * has since been cancelled.
  */
 final class DiskFailureFileStore implements DiskFailureRecordStore {
   private static final System.Logger LOG = System.getLogger(DiskFailureFileStore.class.getName());

@@ -10,9 +10,9 @@ import java.util.OptionalLong;
 public record NotRunningArray(String array, String reason, Cause cause, OptionalLong millis) {
   /** The reason why the array is not running. */
   public enum Cause {
-    /** The node must rejoin its cluster. */
+    /** The node has halted, and the array is waiting for it to rejoin the cluster. */
     HALTED("halted"),
-    /** The array's disks must become reachable from this node. */
+    /** This node cannot reach the array's disks. */
     PATH_LOST("path-lost"),
     /** The array has yet to be assembled, because its disks were missing when the node started. */
     NEVER_IN_USE("waiting");

@@ -19,9 +19,9 @@ import java.util.stream.Stream;
 
 /**
  * An archive of the data that is overwritten during the recovery of an array. When members differ,
- * the data to be overwritten is saved first, unless it is proven to be wrong. Each file is named
- * {@code FIRST-LAST.DEVICE_UUID} after its sector range and its member disk. The files contain
- * client data, so only the user that runs the node can access the directory.
+ * the recovery saves each copy before overwriting it, unless that copy is proven to be wrong. Each
+ * file is named {@code FIRST-LAST.DEVICE_UUID} after its sector range and its member disk. The
+ * files contain client data, so only the user that runs the node can access the directory.
  *
  * <p>When the archive is full, it deletes its oldest files, but never those saved since the array
  * was last assembled. The archive saves only a limited amount of data each time the array is
@@ -41,7 +41,7 @@ public final class OverwrittenCopyFileStore implements OverwrittenCopyArchiver.A
     this.directory = directory;
   }
 
-  /** Returns an array's directory, or empty if the node has no state directory. */
+  /** Returns the archive directory of an array, or empty if the node has no state directory. */
   public static Optional<Path> directory(NodeConfig config, RunningArray array) {
     return config
         .scan()

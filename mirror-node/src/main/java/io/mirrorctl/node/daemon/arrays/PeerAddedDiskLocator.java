@@ -26,8 +26,8 @@ import java.util.UUID;
 import java.util.function.Supplier;
 
 /**
- * Finds this node's path to a disk that another node is adding to an array. The other node
- * announces the disk first. The locator tries three places: the location that the operator
+ * Finds this node's path to a disk that another node is adding to an array. The search starts when
+ * the other node announces the disk. The locator tries three places: the location that the operator
  * specified, the name that the other node uses for the disk, and this node's scan paths. A disk is
  * identified by its device UUID. The other node repeats its announcement for as long as it tries to
  * add the disk. Once the announcements stop, the locator forgets the disk.
@@ -137,8 +137,8 @@ public final class PeerAddedDiskLocator {
   }
 
   /**
-   * Returns the state of an announcement, and publishes an event if it is new. The caller must hold
-   * the lock.
+   * Returns the state of an announcement, and publishes an event if the announcement is new. The
+   * caller must hold this locator's lock.
    */
   private AnnouncedDisk trackAnnouncement(PeerAddedDiskFinder.Announcement announcement) {
     removeExpired();
@@ -162,8 +162,8 @@ public final class PeerAddedDiskLocator {
 
   /**
    * Searches all block devices of the host for a new disk. The search by UUID is safe for a new
-   * disk, because its UUID was generated moments ago and cannot have been cloned yet. A disk that
-   * was a member before is rejected, because clones with the same UUID may exist.
+   * disk, because its UUID was generated moments ago and cannot have been cloned yet. The search
+   * ignores a disk that has already been a member, because clones with the same UUID might exist.
    */
   private Optional<String> findAmongHostDevices(PeerAddedDiskFinder.Announcement announcement) {
     if (!announcement.disk().startsWith("/dev/")) {

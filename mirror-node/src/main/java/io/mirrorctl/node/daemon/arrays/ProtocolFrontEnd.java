@@ -31,7 +31,10 @@ public interface ProtocolFrontEnd extends Closeable {
    */
   void serve(BooleanSupplier cancelled) throws IOException;
 
-  /** Returns the addresses at which clients connect, with the ports that the system chose. */
+  /**
+   * Returns the addresses at which clients connect. Where the operating system chose a port, the
+   * address contains the actual port.
+   */
   List<Endpoint> addresses();
 
   /**
@@ -58,13 +61,16 @@ public interface ProtocolFrontEnd extends Closeable {
   default void onArraysChanged() {}
 
   /**
-   * Checks that a command may stop an array.
+   * Checks that a command is allowed to stop an array.
    *
    * @throws IOException if clients are using the array; the message says how to disconnect them
    */
   void checkUnused(RunningArray array) throws IOException;
 
-  /** Returns the host that has an array attached, even if that host is currently disconnected. */
+  /**
+   * Returns the host that has attached the given array, even if that host is currently
+   * disconnected.
+   */
   default Optional<String> attachedBy(String array) throws IOException {
     return Optional.empty();
   }

@@ -21,9 +21,9 @@ import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 
 /**
- * Saves the state that the node needs to find the current disks of its arrays after a restart. It
- * stores the disks' names, and reports disks that the configuration does not cover. It also stores
- * which host has attached each array.
+ * Saves the state that the node needs to find the current disks of its arrays after a restart. The
+ * recorder stores the disks' names, and reports disks that the configuration alone would not find.
+ * It also stores which host has attached each array.
  *
  * <p>Threading: thread-safe. Files are read and written on background threads that {@code Env}
  * provides.
@@ -66,7 +66,9 @@ public final class RestartStateRecorder {
     });
   }
 
-  /** Waits until all pending records have been written. The node exits afterwards. */
+  /**
+   * Waits until all pending records have been written. The node calls this method before it exits.
+   */
   void awaitWritten() {
     try {
       var _ =
@@ -101,8 +103,8 @@ public final class RestartStateRecorder {
 
   /**
    * Returns the lock that lets only one host attach an array. The lock remembers which host last
-   * attached the array, even across a restart of the node. For a shared array, the cluster
-   * remembers the host instead, so this method invalidates the node's local record.
+   * attached the array, even across a restart of the node. For a shared array, the cluster stores
+   * that information, so this method invalidates the node's local record of the host.
    */
   public ExclusiveClientAttachLock attachLock(RunningArray array) {
     if (array.shared().isPresent()) {

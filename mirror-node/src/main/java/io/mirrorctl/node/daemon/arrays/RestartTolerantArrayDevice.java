@@ -20,7 +20,7 @@ import java.util.Set;
  * offline. The device serves clients that keep running while the array is stopped.
  *
  * <p>Failure: requests fail if the array is offline. If the array stopped with unflushed writes,
- * those writes may not be on stable storage. In that case, the first {@link #flush} on the
+ * those writes might not have reached stable storage. In that case, the first {@link #flush} on the
  * restarted array fails with {@link IoFailure#VOLATILE_LOSS}.
  */
 public abstract class RestartTolerantArrayDevice implements BlockDevice {

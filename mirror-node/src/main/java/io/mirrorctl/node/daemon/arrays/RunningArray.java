@@ -56,7 +56,9 @@ public final class RunningArray {
 
   private volatile boolean stopped;
 
-  /** Whether this node has lost access to the disks of a clustered array and must stop it. */
+  /**
+   * Whether this node has lost access to the disks of a clustered array and must stop the array.
+   */
   private volatile boolean lost;
 
   private final AtomicReference<Optional<String>> nameConflictNotice =
@@ -106,7 +108,7 @@ public final class RunningArray {
 
   /**
    * Returns how many times the array may have lost unflushed client writes. The result is 0 if this
-   * node has lost access to the disks, because other nodes continue to use them.
+   * node can no longer reach the disks, because the disks keep working for the other nodes.
    */
   long losses() {
     return lost ? 0 : clientDevice.losses();
@@ -121,8 +123,8 @@ public final class RunningArray {
   }
 
   /**
-   * Returns whether the given disk was considered when the array was assembled, because the request
-   * listed it or the disk scan covered it.
+   * Returns whether the given disk was a candidate when the array was assembled. A disk was a
+   * candidate if the request listed it or the disk scan covered it.
    */
   boolean wasAssemblyCandidate(String disk, MemberDiskScanner scanner) {
     return DiskSearchPatterns.isAmong(disk, request.disks())
@@ -177,7 +179,7 @@ public final class RunningArray {
         .toList();
   }
 
-  /** Returns the members that would not survive a restart. */
+  /** Returns the monitor that detects members that would not survive a restart. */
   public AtRiskMemberMonitor risks() {
     return risks;
   }
@@ -266,7 +268,7 @@ public final class RunningArray {
 
   /**
    * Announces that the array is about to stop. Call this method before waiting for client requests,
-   * because an unresponsive disk may stall them.
+   * because an unresponsive disk can stall those requests.
    */
   void prepareToStop() {
     mirror.array().aboutToClose();

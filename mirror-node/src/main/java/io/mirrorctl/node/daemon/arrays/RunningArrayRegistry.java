@@ -102,7 +102,7 @@ public final class RunningArrayRegistry implements ClusterMembership.MembershipL
   }
 
   /**
-   * Returns all usable instances of the array with the given UUID, which may be running under
+   * Returns all usable instances of the array with the given UUID. One array can be running under
    * several names. Writable instances come first.
    */
   public Stream<RunningArray> find(UUID uuid) {
@@ -121,7 +121,7 @@ public final class RunningArrayRegistry implements ClusterMembership.MembershipL
     return List.copyOf(frontEnds);
   }
 
-  /** Returns the host that has an array of this node attached, if any. */
+  /** Returns the host that has attached the named array, if any. */
   public Optional<String> attachedBy(String name) throws IOException {
     for (ProtocolFrontEnd frontEnd : frontEnds) {
       Optional<String> host = frontEnd.attachedBy(name);
@@ -327,7 +327,10 @@ public final class RunningArrayRegistry implements ClusterMembership.MembershipL
     return array;
   }
 
-  /** Makes a started array available to operators and NBD clients, or stops it if that fails. */
+  /**
+   * Makes a started array available to operators and NBD clients. If this step fails, the array is
+   * stopped.
+   */
   private RunningArray offer(
       NodeRequest.Assemble originalRequest,
       boolean foundByUuid,
@@ -352,9 +355,9 @@ public final class RunningArrayRegistry implements ClusterMembership.MembershipL
   }
 
   /**
-   * Loads the record of damaged sectors if the array's checksums are off. Writes must still remove
-   * sectors from that record. Otherwise, overwritten sectors would be listed as damaged when
-   * checksums are turned on again.
+   * Loads the record of damaged sectors if the array's checksums are off. Even without checksums, a
+   * write must remove the sectors that it overwrites from the record. Otherwise, those sectors
+   * would still be listed as damaged when checksums are turned on again.
    */
   private static void loadDamage(RunningArray array) {
     if (array.mirror().checksums().status().isEmpty()) {
@@ -382,8 +385,8 @@ public final class RunningArrayRegistry implements ClusterMembership.MembershipL
   }
 
   /**
-   * Takes an array offline after this node has lost access to its disks. The export is removed
-   * until they respond again.
+   * Takes an array offline after this node has lost access to its disks. The array is not exported
+   * until the disks respond again.
    */
   private void onPathLost(RunningArray array, DiskPathLossReason why) {
     Optional<String> node =
@@ -667,7 +670,7 @@ public final class RunningArrayRegistry implements ClusterMembership.MembershipL
     return offline.reassembly();
   }
 
-  /** Reassembles the clustered arrays that the node had in use. */
+  /** Reassembles the clustered arrays that the node was running before it halted. */
   @Override
   public void onRejoined(ClusterNode node) {
     BooleanSupplier incarnationEnded = () -> node.endReason().isPresent();

@@ -34,8 +34,8 @@ public record SlotOwnerLookup(String self, Optional<ClusterMembership> membershi
   private static final System.Logger LOG = System.getLogger(SlotOwnerLookup.class.getName());
 
   /**
-   * The timeout for querying the activity of other nodes. After the timeout, the status is reported
-   * without that activity.
+   * The timeout for querying the activity of other nodes. If the query times out, the status report
+   * omits their activity.
    */
   private static final Duration QUERY_TIMEOUT = Duration.ofSeconds(1);
 

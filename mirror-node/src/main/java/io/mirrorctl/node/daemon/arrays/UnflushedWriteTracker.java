@@ -20,8 +20,8 @@ final class UnflushedWriteTracker<T> {
   private long reportedLosses;
 
   /**
-   * The device whose count of write losses was read most recently, or null if there is none. The
-   * count is stored in {@link #sampledLosses}.
+   * The device from which the tracker last read the write-loss counter, or null if the tracker has
+   * not read one yet. {@link #sampledLosses} holds the value that was read.
    */
   private T sampledDevice;
 
@@ -86,8 +86,8 @@ final class UnflushedWriteTracker<T> {
   }
 
   /**
-   * Returns how often writes may have been lost, either within a device or because a device was
-   * replaced.
+   * Returns the number of times that writes might have been lost, either within a device or because
+   * a device was replaced.
    */
   synchronized long losses(T device) {
     detectLoss(device);

@@ -158,8 +158,8 @@ final class ArrayManagementCommands {
   }
 
   /**
-   * Refuses to shrink the array if that would cut off a recognized file system or partition, even
-   * with {@code --force}.
+   * Refuses to shrink the array if that would truncate a recognized file system or partition.
+   * {@code --force} does not override this check.
    */
   private void checkContentsFit(RunningArray array, long sectors) throws IOException {
     if (sectors >= array.status().sizeSectors()) {
@@ -216,8 +216,8 @@ final class ArrayManagementCommands {
   }
 
   /**
-   * Tells this node where to find a disk that another node is adding, or that the disk is missing
-   * here.
+   * Records this node's path to a disk that another node is adding, or records that this node has
+   * no access to the disk.
    */
   RunningArray confirm(NodeRequest.Confirm request) throws IOException {
     RunningArray array = findWritable(request.array());
@@ -320,23 +320,26 @@ final class ArrayManagementCommands {
     }
   }
 
-  /** A callback that takes ownership of a disk, unless it throws an exception. */
+  /**
+   * A callback that takes ownership of a disk. If the callback throws an exception, the caller
+   * still owns the disk.
+   */
   private interface DiskConsumer {
     void accept(BlockDevice disk) throws IOException;
   }
 
   /**
-   * A callback that hands a disk to a clustered array. It takes ownership of the disk unless it
-   * throws an exception.
+   * A callback that hands a disk to a clustered array. The callback takes ownership of the disk,
+   * except when it throws an exception.
    */
   private interface SharedDiskConsumer {
     void accept(ClusterArray array, BlockDevice disk) throws IOException;
   }
 
   /**
-   * Opens a disk and hands it to the array. Adding a disk to a clustered array may take a long
-   * time, so it does not block other commands. If another command makes a conflicting change in the
-   * meantime, the array itself refuses that change.
+   * Opens a disk and hands it to the array. Adding a disk to a clustered array can take a long
+   * time, so other commands are allowed to run concurrently. If another command makes a conflicting
+   * change in the meantime, the array itself refuses that change.
    */
   private RunningArray addDisk(
       RunningArray array,
@@ -363,7 +366,8 @@ final class ArrayManagementCommands {
   }
 
   /**
-   * Opens a disk and hands it to the action. The disk is closed if the array does not accept it.
+   * Opens a disk and passes it to {@code consumer}. The disk is closed if the array does not accept
+   * it.
    */
   private void addDisk(RunningArray array, String disk, boolean force, DiskConsumer consumer)
       throws IOException {

@@ -14,8 +14,8 @@ import java.util.function.Predicate;
  * An analysis of which disks and servers would remain if this host stopped.
  *
  * <p>A server counts as local if it uses one of this host's addresses. A container or address
- * translation can make a local server look remote. So if no server looks local, the analysis
- * assumes the worst case: losing the host that runs the largest number of working servers.
+ * translation can make a local server look remote. If no server looks local, the analysis therefore
+ * assumes the worst case: that the stopping host is the one with the most working servers.
  *
  * @param isLocal whether a host name or address belongs to this host
  */

@@ -93,9 +93,7 @@ final class MonitorEventStreamer {
     }
   }
 
-  /**
-   * Notifies monitors of a planned stop, so that they do not mistake the stop for the node's death.
-   */
+  /** Notifies monitors of a planned stop, so that they do not mistake the stop for a crash. */
   void announceStop(String node) {
     var all = CompletableFuture.allOf(monitors.values().toArray(CompletableFuture<?>[]::new));
     events.publish(NodeEventFactory.nodeStopping(events.now(), node));

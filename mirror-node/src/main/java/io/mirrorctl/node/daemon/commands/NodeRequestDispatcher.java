@@ -215,7 +215,10 @@ public final class NodeRequestDispatcher {
     return ArrayStatusReportBuilder.detail(array, slots, arrays.configurationGap(array));
   }
 
-  /** Returns the details of an array after a change that adds no disk. */
+  /**
+   * Returns the details of an array, without the notice about disks that are missing from the
+   * configuration. Used after a change that adds no disk.
+   */
   private ArrayDetail detailWithoutConfigNotice(RunningArray array) {
     return ArrayStatusReportBuilder.detail(array, slots, Optional.empty());
   }
@@ -269,7 +272,7 @@ public final class NodeRequestDispatcher {
 
   /**
    * Returns the node incarnations that the cluster has yet to declare dead. Each map value
-   * describes what must happen first.
+   * describes what must happen before that incarnation can be declared dead.
    */
   private Map<Long, String> pendingDeaths() throws IOException {
     Map<Long, String> pending = new HashMap<>();

@@ -123,9 +123,9 @@ record SyncWaitRequestHandler(
   }
 
   /**
-   * Returns whether the array has reached the requested state and stays in that state. A shared
-   * array is checked a second time after a pause, because a resync does not start immediately when
-   * a node dies.
+   * Returns whether the array has reached the requested state and stays in that state. If other
+   * nodes are using the array, the state is checked a second time after a pause. The second check
+   * is needed because the resync after a node's death does not start immediately.
    */
   private boolean hasReachedStably(RunningArray array, NodeRequest.Wait.Until until)
       throws IOException, InterruptedException {

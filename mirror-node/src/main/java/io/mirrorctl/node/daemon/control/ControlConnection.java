@@ -18,7 +18,7 @@ import java.util.concurrent.TimeUnit;
 import tools.jackson.core.JacksonException;
 
 /**
- * A connection from one client of the control socket, which carries one request and its replies.
+ * A client's connection to the control socket. Each connection carries one request and its replies.
  */
 final class ControlConnection implements Runnable, ControlServer.Listener {
   /**

@@ -11,7 +11,7 @@ import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 
 /**
- * The server for the control socket, which handles each connection on its own thread. A client that
+ * The server for the control socket. It handles each connection on its own thread. A client that
  * misbehaves or stalls does not affect other clients.
  */
 public final class ControlServer implements Closeable {
@@ -19,8 +19,8 @@ public final class ControlServer implements Closeable {
   private static final int MAX_CLIENTS = 128;
 
   /**
-   * How many connections beyond {@link #MAX_CLIENTS} are accepted only to be sent an error. Any
-   * further clients are disconnected without a reply.
+   * The number of connections that the server accepts beyond {@link #MAX_CLIENTS}. These clients
+   * only receive an error reply. Any further clients are disconnected without a reply.
    */
   private static final int MAX_REJECTED_CLIENTS = 16;
 

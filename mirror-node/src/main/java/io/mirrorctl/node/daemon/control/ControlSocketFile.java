@@ -36,7 +36,7 @@ import jdk.net.ExtendedSocketOptions;
 public final class ControlSocketFile implements Closeable {
   private static final int BACKLOG = 64;
 
-  /** The socket of the node that systemd runs. */
+  /** The control socket of a node that runs as a systemd service. */
   public static final Path SERVICE_PATH = Path.of("/run/mirrorctl/node.sock");
 
   /** The maximum length in bytes that the kernel accepts for the path of a Unix domain socket. */
@@ -203,7 +203,8 @@ public final class ControlSocketFile implements Closeable {
 
   /**
    * Returns whether the client runs as the owner of the socket or as root. The socket's file mode
-   * enforces the same rule, but the mode is set only after the socket has been created.
+   * enforces the same rule, but a client could connect between the creation of the socket and the
+   * setting of its mode.
    */
   boolean isAuthorized(SocketChannel client) throws IOException {
     UserPrincipal user = client.getOption(ExtendedSocketOptions.SO_PEERCRED).user();

@@ -124,8 +124,8 @@ public final class NodeClient {
   }
 
   /**
-   * Throws an exception if the control socket does not exist. This lets a command fail before it
-   * encodes the request, a step that takes a third of the command's run time.
+   * Throws an exception if the control socket does not exist. The check lets a command fail early,
+   * without encoding the request. Encoding takes a third of a command's run time.
    */
   private void checkExists() throws CommandException {
     ControlSocketFile.checkLength(socket);

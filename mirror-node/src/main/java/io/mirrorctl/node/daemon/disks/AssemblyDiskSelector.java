@@ -19,11 +19,11 @@ import java.util.UUID;
 import java.util.function.Predicate;
 
 /**
- * Chooses the disks from which an array is started, and performs every check that can reject them.
- * Disk names only tell the selector where to search. Names are unreliable, because they can change
- * from boot to boot and the configuration may not list replacement disks. The superblocks and the
- * node's own records determine which disks are chosen. The selector neither opens nor changes any
- * disk, and gets all its information from one {@link DiskCatalog.Survey}.
+ * Chooses the disks from which an array is started, and performs every check that can reject those
+ * disks. Disk names only tell the selector where to search. Names are unreliable, because they can
+ * change from boot to boot and the configuration may not list replacement disks. The superblocks
+ * and the node's own records determine which disks are chosen. The selector neither opens nor
+ * changes any disk, and gets all its information from one {@link DiskCatalog.Survey}.
  *
  * <p>The role and state of each selected disk are determined later, during assembly. The assembly
  * rereads the disks at a point when no other node can change them.
@@ -36,7 +36,10 @@ public final class AssemblyDiskSelector {
   private final String name;
   private final DiskCatalog.Survey survey;
 
-  /** The requested disks that are members of any array. */
+  /**
+   * The disks in the request that belong to an array, whether to the requested array or to another
+   * one.
+   */
   private final ScannedDiskSet named;
 
   private final List<String> notices = new ArrayList<>();
@@ -81,13 +84,13 @@ public final class AssemblyDiskSelector {
     return disks;
   }
 
-  /** Returns the request with the selected disks. */
+  /** Returns a copy of the request that lists the selected disks. */
   public NodeRequest.Assemble request() {
     return new NodeRequest.Assemble(
         name, disks, request.run(), request.readOnly(), request.force(), request.coherent());
   }
 
-  /** Returns notices about the selection for the operator. */
+  /** Returns the notices that inform the operator about the selection. */
   public List<String> notices() {
     return List.copyOf(notices);
   }
@@ -107,8 +110,8 @@ public final class AssemblyDiskSelector {
    * name in its superblocks, or that last ran on this node under that name. If no array matches,
    * this method uses whichever array is on the specified disks, because an array may be assembled
    * under any name. The specified disks are not trusted if there is evidence that their device
-   * names now refer to other disks. The result is empty if the disks contain no array. The result
-   * is also empty if the disks contain several arrays and none has the requested name.
+   * names now refer to other disks. The result is empty if no array is found, or if the specified
+   * disks contain several arrays and the name does not identify exactly one array.
    */
   private Optional<UUID> findArray() throws ArrayException {
     List<UUID> sameName = named.arraysNamed(name);
@@ -150,9 +153,10 @@ public final class AssemblyDiskSelector {
   }
 
   /**
-   * Detects whether the disks of the requested array have been renamed. It looks up the array that
-   * last ran on this node under the requested name. That array must have used one of the disk names
-   * in the request. If that array's disks now have other names, the result is the array's UUID.
+   * Detects whether the disks of the requested array have been renamed. This method considers the
+   * array that last ran on this node under the requested name, provided that the array used one of
+   * the disk names in the request. It returns that array's UUID if the array's disks now have other
+   * names, or if {@link #isStillIntended} is true.
    */
   private Optional<UUID> findMovedArray() throws ArrayException {
     Optional<LastKnownDisks.ArrayDisks> last =
@@ -190,8 +194,10 @@ public final class AssemblyDiskSelector {
   }
 
   /**
-   * Returns whether the array's disks are still where they were last seen, and no newer array has
-   * taken the array's name.
+   * Returns whether the request still refers to the given array, although none of the disks in the
+   * request belongs to that array. This is the case if all members of the array are visible
+   * elsewhere. If only some members are visible, it is the case unless a disk in the request
+   * belongs to another array with the requested name.
    */
   private boolean isStillIntended(UUID array) {
     ScannedDiskSet visible = visibleMembers(array);
@@ -214,8 +220,8 @@ public final class AssemblyDiskSelector {
   }
 
   /**
-   * Checks whether the array on the given disk may run under the requested name. Returns the reason
-   * if it may not, and otherwise empty.
+   * Checks whether the array on the given disk is allowed to run under the requested name. Returns
+   * the reason for a refusal, or empty if the name is acceptable.
    */
   private Optional<String> nameConflict(FoundMember candidate) {
     boolean isNewName = survey.startup().of(name).isEmpty() && survey.last(name).isEmpty();
@@ -258,10 +264,10 @@ public final class AssemblyDiskSelector {
   /**
    * Refuses the start if the requested name belongs to another array on the disks that this node
    * can see. If two arrays compete for one name, their disk names have probably been swapped. The
-   * start is still allowed if the operator has deliberately put this array in the other array's
-   * place. This method assumes that the operator did so if two conditions hold. First, the node has
-   * a record of an array with the requested name. Second, the node has never run this array under
-   * the name in its superblocks.
+   * start is still allowed if the operator has deliberately replaced the other array with the
+   * candidate array. The replacement counts as deliberate if two conditions hold. First, the node
+   * has a record of an array with the requested name. Second, the node has no record of running the
+   * candidate under the name in the candidate's superblocks.
    */
   private void refuseIfRequestedNameExists(FoundMember candidate) throws ArrayException {
     if (survey.last(name).isPresent()
@@ -369,10 +375,10 @@ public final class AssemblyDiskSelector {
   }
 
   /**
-   * Excludes disks that are copies of members. If the original cannot be told from its copies, all
-   * of them stay selected, and the assembly later refuses them. An outdated copy of a member is
-   * excluded too, because assembly would overwrite it. To use an outdated disk anyway, the operator
-   * must name it explicitly.
+   * Excludes disks that are copies of members. If the original is indistinguishable from its
+   * copies, all these disks stay selected, and the assembly later refuses them. An outdated copy of
+   * a member is excluded too, because the assembly would overwrite that copy. To use an outdated
+   * disk anyway, the operator must name it explicitly.
    */
   private void excludeCopies(List<String> recordedDisks) {
     ScannedDiskSet all = members;
@@ -442,9 +448,9 @@ public final class AssemblyDiskSelector {
   /**
    * Refuses to start the array if all selected disks had been marked as failed on this node. A
    * failed disk's own superblock does not show the failure, because nothing is written to a failed
-   * disk. Such a disk is still up to date if only this node lost it, and other nodes kept the array
-   * running on it alone. In that case, its superblock shows it as the only member and lists no
-   * other disk as missing.
+   * disk. A failed disk can still be up to date in one case: only this node lost access to the
+   * disk, and the other nodes kept the array running on that disk alone. The disk's superblock then
+   * lists no other members, so this check is skipped.
    */
   private void refuseFailedMembers(UUID array) throws ArrayException {
     Optional<LastKnownDisks.ArrayDisks> last =
@@ -464,8 +470,8 @@ public final class AssemblyDiskSelector {
   }
 
   /**
-   * Refuses to start the array if all selected disks are stale. A disk is stale if another visible
-   * disk shows that the array continued without it.
+   * Refuses to start the array if all selected disks are stale. A disk is stale if the superblock
+   * of another visible disk shows that the array kept running without the first disk.
    */
   private void refuseStaleMembers(UUID array) throws ArrayException {
     ScannedDiskSet all =

@@ -34,13 +34,13 @@ public record AutoAssemblyDecision(String name, Optional<UUID> uuid, Verdict ver
     /** The array should be assembled, although the assembly may still be refused. */
     record Start(NodeRequest.Assemble request) implements Verdict {}
 
-    /** The node already has the array in use. */
+    /** The array is already running on this node. */
     record Running() implements Verdict {}
 
-    /** The array is wanted but cannot be assembled. */
+    /** The node should run the array but cannot assemble it. */
     record Missing(String reason) implements Verdict {}
 
-    /** This node may assemble the array only on explicit request. */
+    /** This node must not assemble the array without an explicit request. */
     record Foreign(String reason) implements Verdict {}
   }
 
@@ -53,7 +53,7 @@ public record AutoAssemblyDecision(String name, Optional<UUID> uuid, Verdict ver
    */
   public record ScanningNode(Optional<String> cluster, String host) {}
 
-  /** Returns the decisions for the configured arrays, in their order. */
+  /** Returns the decisions for the configured arrays, in configuration order. */
   public static List<AutoAssemblyDecision> forConfiguredArrays(
       Collection<WantedArray> wanted, MemberDiskScanner.Result scan, Map<String, UUID> running) {
     List<AutoAssemblyDecision> decisions = new ArrayList<>();
@@ -208,8 +208,8 @@ public record AutoAssemblyDecision(String name, Optional<UUID> uuid, Verdict ver
   }
 
   /**
-   * Rejects an array that was created on another host. If another host shares the disks, it may be
-   * using the array without leaving any sign on them.
+   * Rejects an array that was created on another host. A host that shares the disks could be using
+   * the array, and nothing on the disks would show this.
    */
   private static Optional<Verdict> rejectIfOtherHost(
       MemberDiskScanner.FoundMember member, List<String> disks, ScanningNode node) {

@@ -17,8 +17,8 @@ import java.util.function.Supplier;
 import java.util.stream.Stream;
 
 /**
- * Tells a node where to search for the disks of its arrays, and which disks they used before. The
- * catalog never writes.
+ * A catalog of the places where a node searches for member disks, and of the disks that each array
+ * used before. The catalog never writes.
  *
  * <p>Threading: any thread. Blocks as {@link MemberDiskScanner} does.
  *
@@ -31,7 +31,7 @@ public record DiskCatalog(
     Supplier<List<String>> hostDevices) {
 
   /**
-   * Probes the disks and selects those from which an array is started.
+   * Probes the candidate disks and selects the ones to use for starting an array.
    *
    * @param expectedUuid the UUID of the array, if it is known
    * @param renamed the arrays that the node runs under a name that differs from the one in their
@@ -53,8 +53,8 @@ public record DiskCatalog(
   }
 
   /**
-   * Scans the configured disks. If a wanted array is not on the configured disks, also scans the
-   * host's block devices.
+   * Scans the configured disks. If one of the given arrays is not found there, this method also
+   * scans the host's block devices.
    */
   public MemberDiskScanner.Result scan(List<UUID> wanted) {
     MemberDiskScanner.Result configured = scanner.probe();
@@ -75,10 +75,10 @@ public record DiskCatalog(
   }
 
   /**
-   * The probe results from which the disks for one assemble request are selected. The disks named
-   * in the request are read immediately. Other sets of disks are read only when the selection first
-   * needs them, and at most once. An array that has all its disks therefore does not wait for an
-   * unresponsive disk of another array.
+   * The disk probe results for one assemble request. {@link AssemblyDiskSelector} uses them to
+   * select the disks. The disks named in the request are read immediately. Other sets of disks are
+   * read only when the selection first needs them, and at most once. An array that has all its
+   * disks therefore does not wait for an unresponsive disk of another array.
    */
   final class Survey {
     private final List<String> names;
@@ -124,8 +124,8 @@ public record DiskCatalog(
 
     /**
      * Returns the reasons why the array's candidate disks cannot be used. This method first checks
-     * the disks that the array had when it last ran on this node. If that yields no reason, it
-     * checks the disks that the node is configured to scan.
+     * the disks that the array had when it last ran on this node. If that check finds no problem,
+     * the method checks the disks that the node is configured to scan.
      */
     List<String> exclusionReasons(UUID array) {
       List<String> reasons =

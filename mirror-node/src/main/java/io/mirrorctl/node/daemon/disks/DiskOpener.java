@@ -88,9 +88,9 @@ public final class DiskOpener {
   }
 
   /**
-   * Opens a disk. The access mode limits what other processes may do with the disk. It is enforced
-   * for files, block devices and the exports of mirrorctl disk servers. Third-party NBD servers let
-   * any client write.
+   * Opens a disk. The access mode limits what other processes may do with the disk. The mode is
+   * enforced for files, block devices and the exports of mirrorctl disk servers. Third-party NBD
+   * servers let any client write.
    *
    * @param disk the name as {@link #canonicalName} returns it
    */

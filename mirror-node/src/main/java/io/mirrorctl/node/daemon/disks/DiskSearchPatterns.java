@@ -88,8 +88,8 @@ public final class DiskSearchPatterns {
   }
 
   /**
-   * Returns whether the pattern contains a wildcard character. A pattern with a wildcard may match
-   * several disks, and must be escaped if it is meant literally.
+   * Returns whether the pattern contains a wildcard character. A pattern with a wildcard can match
+   * several disks. To match a wildcard character literally, escape it.
    */
   public static boolean hasWildcard(String pattern) {
     return WILDCARD.matcher(pattern).find();

@@ -22,8 +22,8 @@ import java.util.concurrent.TimeUnit;
 
 /**
  * Stores this node's copies of the cluster's in-sync records, which list the up-to-date members of
- * each array. It keeps one file per array, next to the node's other state. A full or hung file
- * system does not stop the array.
+ * each array. The store keeps one file per array, next to the node's other state files. A full or
+ * hung file system does not stop the array.
  */
 public final class FileInSyncRecordStore implements LocalInSyncRecordStore {
   private static final System.Logger LOG = System.getLogger(FileInSyncRecordStore.class.getName());

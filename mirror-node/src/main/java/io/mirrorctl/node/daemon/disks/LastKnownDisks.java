@@ -23,9 +23,9 @@ import tools.jackson.core.JacksonException;
 /**
  * A file-backed record of the disks that the node's arrays had when they were last in use. The node
  * uses the record to find replacement disks that the configuration does not list yet, and to detect
- * swapped device names. The record is always verified against the superblocks, so it is harmless if
- * the file is outdated, belongs to another node, or is missing. The file also records which host
- * last attached each array.
+ * swapped device names. The record is always verified against the superblocks. A file that is
+ * outdated, is missing or belongs to another node therefore does no harm. The file also records
+ * which host last attached each array.
  *
  * <p>Threading: safe to call from any thread. A failure to save is logged and is otherwise
  * harmless, because the record is only a hint.
@@ -46,7 +46,7 @@ public final class LastKnownDisks {
   /** The arrays by name, with the most recently changed array last. */
   private final Map<String, ArrayDisks> arrays = new LinkedHashMap<>();
 
-  /** The hosts that last had the arrays attached, by array UUID. */
+  /** The host that last attached each array, by array UUID. */
   private final Map<UUID, ExclusiveClientAttachLock.Claim> claims = new ConcurrentHashMap<>();
 
   /**
@@ -58,7 +58,7 @@ public final class LastKnownDisks {
    *     wrote the entry
    */
   public record ArrayDisks(UUID array, ImmutableList<String> disks, ImmutableList<UUID> holders) {
-    /** Returns the disks for display, under names that survive a reboot if there are any. */
+    /** Returns the disk names to display. Names that survive a reboot are preferred. */
     List<String> displayNames() {
       return PersistentDeviceNameResolver.HOST.persistent(disks);
     }
@@ -116,7 +116,7 @@ public final class LastKnownDisks {
     }
   }
 
-  /** Returns the array that had the given name. */
+  /** Returns the record of the array that last ran under the given name. */
   public synchronized Optional<ArrayDisks> of(String name) {
     return Optional.ofNullable(arrays.get(name));
   }
@@ -126,7 +126,10 @@ public final class LastKnownDisks {
     return arrays.values().stream().flatMap(last -> last.disks().stream()).distinct().toList();
   }
 
-  /** Returns the disks that an array had, under any array name. */
+  /**
+   * Returns the recorded disks of the array with the given UUID, regardless of the name under which
+   * the array ran.
+   */
   synchronized List<String> disksOf(UUID array) {
     return arrays.values().stream()
         .filter(last -> last.array().equals(array))
@@ -151,22 +154,22 @@ public final class LastKnownDisks {
     save();
   }
 
-  /** Returns the host that last had an array attached, as far as is known. */
+  /** Returns the record of which host last attached the given array. */
   public ExclusiveClientAttachLock.Claim claim(UUID array) {
     return claims.getOrDefault(array, ExclusiveClientAttachLock.Claim.NONE);
   }
 
   /**
-   * Replaces the in-memory record of which host has an array attached. Call this method when the
-   * old record is no longer valid. The caller must {@linkplain #save save} the change.
+   * Replaces the in-memory record of which host has attached the given array. Call this method when
+   * the old record is no longer valid. The caller must {@linkplain #save save} the change.
    */
   public void setClaim(UUID array, ExclusiveClientAttachLock.Claim current) {
     claims.put(array, current);
   }
 
   /**
-   * Records which host has an array attached now. This method blocks, and returns false if the file
-   * cannot be written.
+   * Records which host has now attached the given array, and saves the file. This method blocks,
+   * and returns false if the file cannot be written.
    */
   public synchronized boolean persistClaim(UUID array, ExclusiveClientAttachLock.Claim current) {
     ExclusiveClientAttachLock.Claim before = claim(array);

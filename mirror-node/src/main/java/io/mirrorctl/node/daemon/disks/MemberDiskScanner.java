@@ -36,8 +36,8 @@ import java.util.stream.Stream;
  * superblocks. The scanner never writes, does not disturb other users of a disk, and opens only
  * regular files and block devices.
  *
- * <p>Threading: any thread. A scan blocks until the slowest disk responds, which takes about 10 s
- * for an unresponsive NBD server and at most 30 s.
+ * <p>Threading: any thread. A scan blocks until every disk has responded or timed out. An
+ * unresponsive NBD server delays the scan by about 10 s, and no disk delays it by more than 30 s.
  */
 public final class MemberDiskScanner {
   private static final System.Logger LOG = System.getLogger(MemberDiskScanner.class.getName());
@@ -52,7 +52,8 @@ public final class MemberDiskScanner {
   private volatile List<String> remembered = List.of();
 
   /**
-   * The disks whose probe has timed out. Each of these disks occupies a thread until it responds.
+   * The disks whose probe has timed out. Each of these disks occupies a thread until the disk
+   * responds.
    */
   private final Set<String> unresponsive = ConcurrentHashMap.newKeySet();
 
@@ -105,12 +106,15 @@ public final class MemberDiskScanner {
       return superblock.deviceUuid();
     }
 
-    /** Returns the array name in the superblock, without the host. */
+    /** Returns the array name in the superblock, without the host or cluster prefix. */
     String arrayName() {
       return superblock.arrayName();
     }
 
-    /** Returns whether another disk may have this disk's name after the next boot. */
+    /**
+     * Returns whether the kernel assigned this disk's name, in which case the name might refer to
+     * another disk after a reboot.
+     */
     boolean hasKernelAssignedName() {
       return PersistentDeviceNameResolver.HOST.isKernelAssigned(disk);
     }
@@ -128,9 +132,9 @@ public final class MemberDiskScanner {
     }
 
     /**
-     * Returns whether this disk has missed writes that the other disk has received. It compares
-     * only the write counters (traces) in the bitmap slots. Event counts are not compared, because
-     * a crash can leave an up-to-date disk without the latest superblock update.
+     * Returns whether this disk has missed writes that the other disk has received. This method
+     * compares only the write counters (traces) in the bitmap slots. Event counts are not compared,
+     * because a crash can leave an up-to-date disk without the latest superblock update.
      */
     boolean lacksWritesOf(FoundMember other) {
       return IntStream.range(0, Math.min(traces.size(), other.traces.size()))
@@ -281,8 +285,8 @@ public final class MemberDiskScanner {
   }
 
   /**
-   * Probes disks that were explicitly named as members. Unlike a scan, this does not exclude a disk
-   * that appears to have been reused for other data.
+   * Probes disks that were explicitly named as members. Unlike a scan, this method does not exclude
+   * a disk that appears to have been reused for other data.
    */
   ImmutableList<ProbeResult> probeNamed(List<String> names) {
     return probe(names, false);

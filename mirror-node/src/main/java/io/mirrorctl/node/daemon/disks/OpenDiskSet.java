@@ -51,8 +51,8 @@ public record OpenDiskSet(ImmutableList<BlockDevice> devices) implements Closeab
   }
 
   /**
-   * Opens disks that are to be overwritten, for exclusive use. A disk that is in use is refused to
-   * protect its data.
+   * Opens disks exclusively so that they can be overwritten. To protect existing data, this method
+   * refuses a disk that is in use.
    */
   public static OpenDiskSet openForOverwrite(DiskOpener opener, List<String> disks)
       throws IOException {

@@ -33,7 +33,7 @@ public record PersistentDeviceNameResolver(Path dev, Path sys) {
 
   /**
    * Matches names that udev derives from the contents of a disk. These names are not unique,
-   * because a clone of the disk has the same ones.
+   * because udev derives the same names for a clone of the disk.
    */
   private static final Pattern CONTENT_DERIVED =
       Pattern.compile("(lvm-pv-uuid|md-uuid|md-name)-.*");
@@ -46,8 +46,8 @@ public record PersistentDeviceNameResolver(Path dev, Path sys) {
   private static final Pattern NUMBERED = Pattern.compile("([a-z]+)[-\\d].*");
 
   /**
-   * Returns whether the kernel assigned this name, so that another disk may have it after the next
-   * boot.
+   * Returns whether the kernel assigned this name. Such a name might refer to another disk after a
+   * reboot.
    */
   public boolean isKernelAssigned(String disk) {
     if (NbdUri.hasNbdScheme(disk)) {
@@ -96,8 +96,8 @@ public record PersistentDeviceNameResolver(Path dev, Path sys) {
   }
 
   /**
-   * Returns the block devices of this host, except empty devices and devices on which others are
-   * stacked.
+   * Returns the block devices of this host. The list omits empty devices, and devices that have
+   * another device stacked on them.
    */
   public List<String> blockDevices() {
     return list(sys).stream()

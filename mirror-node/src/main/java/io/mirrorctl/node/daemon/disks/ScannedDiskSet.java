@@ -81,7 +81,7 @@ record ScannedDiskSet(ImmutableList<FoundMember> list) {
     return filter(found -> found.array().equals(array));
   }
 
-  /** Returns the arrays of these disks, in the order of the disks. */
+  /** Returns the UUIDs of the arrays to which these disks belong, in the order of the disks. */
   List<UUID> arrays() {
     return stream().map(FoundMember::array).distinct().toList();
   }
@@ -222,9 +222,10 @@ record ScannedDiskSet(ImmutableList<FoundMember> list) {
   }
 
   /**
-   * Picks the original from several disks that have the same device UUID. If the original cannot be
-   * told from its copies, the result contains several disks. The newest superblock does not
-   * identify the original, because a copy looks newer once it has been used, for example in a test.
+   * Picks the original from several disks that have the same device UUID. If the original is
+   * indistinguishable from its copies, the result contains several disks. The newest superblock
+   * does not identify the original, because a copy looks newer once it has been used, for example
+   * in a test.
    *
    * @param recordedDisks the names of the array's disks when it was last in use on this node
    */
@@ -265,10 +266,10 @@ record ScannedDiskSet(ImmutableList<FoundMember> list) {
 
   /**
    * Returns members of the array that the request did not name, for example because a reboot
-   * renamed the block devices. No operator has confirmed these disks, so each needs evidence that
-   * it is the original and not a clone. A clone that was mistaken for the member would be
-   * overwritten, or served as if it were up to date. Clones go undetected if all original disks are
-   * missing and each has a clone on this host.
+   * renamed the block devices. No operator has confirmed these disks, so a disk is returned only if
+   * there is evidence that it is the original and not a clone. A clone that was mistaken for the
+   * member would be overwritten, or served as if it were up to date. Clones go undetected if all
+   * original disks are missing and each has a clone on this host.
    *
    * @param host the array's disks among the block devices of the host
    * @param recordedDisks see {@link #originals}
@@ -291,9 +292,10 @@ record ScannedDiskSet(ImmutableList<FoundMember> list) {
   }
 
   /**
-   * Returns whether the scan found more local disks than the array had when it last ran. If so, the
-   * extra disk presumably belongs to a disk server on this host that has not started yet. If the
-   * node opened that disk directly, the disk server could no longer open it.
+   * Returns whether this set appears to contain the backing disk of a disk server. The evidence is
+   * that the array used a disk server when it last ran, and had fewer local disks than the scan has
+   * now found. The extra local disk presumably belongs to a disk server on this host that has not
+   * started yet. If the node opened that disk directly, the disk server could no longer open it.
    */
   private boolean includesServedDisk(List<String> recordedDisks) {
     long served = recordedDisks.stream().filter(NbdUri::hasNbdScheme).count();

@@ -11,14 +11,14 @@ import java.util.List;
  * A check of whether several nodes can use a disk concurrently. Concurrent use requires that each
  * node can read what the other nodes have written. An NBD server that advertises {@code
  * NBD_FLAG_CAN_MULTI_CONN} guarantees consistent reads across connections. A server without {@code
- * NBD_FLAG_CAN_MULTI_CONN} may keep a separate cache for each connection.
+ * NBD_FLAG_CAN_MULTI_CONN} might keep a separate cache for each connection.
  */
 public final class SharedDiskCheck {
   private SharedDiskCheck() {}
 
   /**
-   * Returns whether all nodes see the same data on the disk. For an NBD disk, the server must
-   * guarantee this, or the operator must declare it in the URL.
+   * Returns whether all nodes see the same data on the disk. For an NBD disk, either the server
+   * must guarantee this consistency, or the operator must assert it in the disk's URL.
    */
   public static boolean isConsistent(BlockDevice disk) {
     return !NbdUri.hasNbdScheme(disk.name())

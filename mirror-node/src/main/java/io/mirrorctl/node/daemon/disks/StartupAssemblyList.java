@@ -109,7 +109,7 @@ public final class StartupAssemblyList {
                     .collect(joining(",")));
   }
 
-  /** Formats a list as YAML, of which JSON is a subset. */
+  /** Formats a list for a YAML file. The result uses JSON syntax, which is valid YAML. */
   private static String yaml(Collection<String> disks) {
     return ControlSocketJsonSettings.MAPPER.writeValueAsString(disks).replace("\",\"", "\", \"");
   }

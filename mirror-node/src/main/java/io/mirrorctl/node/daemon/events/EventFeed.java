@@ -21,7 +21,7 @@ import java.util.function.Consumer;
 
 /**
  * The feed that delivers a node's events to all listeners. Publishing never blocks. A listener that
- * is too slow loses events, and is notified of how many it has lost.
+ * is too slow misses events, and is notified of the number of dropped events.
  */
 public final class EventFeed implements AutoCloseable {
   private static final System.Logger LOG = System.getLogger(EventFeed.class.getName());
@@ -57,7 +57,10 @@ public final class EventFeed implements AutoCloseable {
     subscriptions.forEach(subscription -> subscription.offer(event));
   }
 
-  /** Publishes an event, and also writes it to the log of the component that reports it. */
+  /**
+   * Publishes an event and logs it. An INFO event that belongs in the incident log is written
+   * there, and any other event is written to {@code log}.
+   */
   public void publish(NodeEvent event, System.Logger log, Level level) {
     System.Logger target = level == Level.INFO && belongsInIncidentLog(event) ? INCIDENTS : log;
     target.log(level, "{0}: {1}", event.event(), event.sentence());
@@ -65,8 +68,8 @@ public final class EventFeed implements AutoCloseable {
   }
 
   /**
-   * Returns whether an event belongs in the incident log. Pauses of I/O are excluded, because every
-   * membership change pauses I/O briefly, and a long pause is logged as a problem.
+   * Returns whether an event belongs in the incident log. I/O pauses are excluded, because every
+   * membership change pauses I/O briefly. A long pause is still logged, but as a problem.
    */
   private static boolean belongsInIncidentLog(NodeEvent event) {
     return event.severity() != Severity.DEBUG
@@ -104,13 +107,13 @@ public final class EventFeed implements AutoCloseable {
     return subscription;
   }
 
-  /** Closes all subscriptions, which end once they have delivered their queued events. */
+  /** Closes all subscriptions. Each subscription delivers its queued events before it ends. */
   @Override
   public void close() {
     subscriptions.forEach(Subscription::close);
   }
 
-  /** A subscription, which receives the events from its creation until it is closed. */
+  /** A subscription to the feed. It receives every event that is published while it is open. */
   public final class Subscription implements Closeable {
     private final BlockingQueue<NodeEvent> queue = new ArrayBlockingQueue<>(MAX_QUEUED);
     private final AtomicLong droppedCount = new AtomicLong();

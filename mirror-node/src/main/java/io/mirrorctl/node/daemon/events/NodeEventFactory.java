@@ -199,7 +199,7 @@ public final class NodeEventFactory {
         .node(EventKind.INTERLINK_UP, node, "is connected over the interlink again");
   }
 
-  /** Returns the event for the start of a problem. */
+  /** Returns the event that reports a new problem. */
   public static NodeEvent problem(Instant time, Problem problem) {
     return new EventContext(time, problem.array())
         .plain(

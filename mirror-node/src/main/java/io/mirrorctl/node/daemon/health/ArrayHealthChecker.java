@@ -14,13 +14,13 @@ import java.util.function.Consumer;
 import java.util.stream.Stream;
 
 /**
- * Finds the problems of one running array: its redundancy, and the errors and stalls that its
+ * Finds the problems of one running array: reduced redundancy, and the errors and stalls that its
  * clients experience.
  *
  * <p>Threading: one thread at a time calls {@link #findProblems}, which never blocks.
  */
 final class ArrayHealthChecker {
-  /** A request that has waited this long counts as stalled. */
+  /** The time after which a waiting request counts as stalled. */
   static final long STALL_THRESHOLD_MILLIS = 5_000;
 
   private final RunningArray array;

@@ -13,8 +13,8 @@ import java.util.concurrent.Future;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The latest result of a query that can block. The query runs in the background and occupies at
- * most one thread.
+ * A cache that holds the latest result of a blocking query. The query runs in the background and
+ * occupies at most one thread.
  *
  * <p>Threading: any thread.
  */
@@ -48,8 +48,8 @@ final class AsyncProbeResultCache<T> {
   }
 
   /**
-   * Starts the query if it is due and not running. Returns a future that completes when the latest
-   * run has finished.
+   * Starts the query if it is due and is not already running. Returns a future that completes when
+   * the latest run has finished.
    */
   @CanIgnoreReturnValue
   synchronized Future<?> refresh() {

@@ -12,7 +12,8 @@ import java.util.function.Consumer;
 import java.util.stream.Stream;
 
 /**
- * Finds the problems of the cluster: this node's membership, ZooKeeper and the other nodes.
+ * A health check that finds problems with this node's cluster membership, with ZooKeeper and with
+ * the other nodes.
  *
  * @param self the name of this node
  * @param offlineNodes the nodes that are not members now
@@ -21,10 +22,11 @@ import java.util.stream.Stream;
 record ClusterHealthCheck(
     String self, ClusterSnapshot cluster, List<OfflineNode> offlineNodes, boolean hasSharedArrays) {
   /**
-   * Adds the nodes that are being removed from the cluster to the new snapshot. A dead node leaves
-   * the node list when the membership change starts, but is recorded as lost only when the change
-   * ends. In between, it would be missing from reports. While the change pauses I/O, this method
-   * therefore carries over the unresponsive nodes from the previous snapshot.
+   * Returns the new snapshot, extended with the nodes whose removal from the cluster is still in
+   * progress. A dead node leaves the node list when the membership change starts, but is recorded
+   * as lost only when the change ends. In between, the node would not appear in any report. This
+   * method therefore copies the unresponsive nodes from the previous snapshot for as long as the
+   * membership change pauses I/O.
    */
   static ClusterSnapshot withDepartingPeers(ClusterSnapshot now, Optional<ClusterSnapshot> before) {
     if (now.hold().filter(hold -> hold.cause() == HoldCause.REGROUP).isEmpty()) {
@@ -99,7 +101,7 @@ record ClusterHealthCheck(
         .isPresent();
   }
 
-  /** Returns why the cluster may be delaying I/O to shared arrays. */
+  /** Returns a cluster condition that could be delaying I/O to shared arrays, if there is one. */
   Optional<String> ioDelayReason() {
     if (!isConnected()) {
       return Optional.of("ZooKeeper has not renewed the lease of node " + self);
@@ -131,8 +133,8 @@ record ClusterHealthCheck(
 
   /**
    * Returns the peers that have been silent for too long or whose takeover is in progress. While
-   * this node's own lease renewals are overdue, it reports no peer as silent. A node that cannot
-   * renew its lease cannot see the renewals of its peers either.
+   * this node's own lease renewals are overdue, no peer is reported as silent, because a node that
+   * cannot renew its lease cannot see its peers' renewals either.
    */
   private Stream<ClusterSnapshot.Peer> unresponsivePeers() {
     boolean leaseIsFresh =

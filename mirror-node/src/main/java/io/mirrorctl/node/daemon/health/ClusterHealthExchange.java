@@ -30,8 +30,8 @@ import tools.jackson.databind.json.JsonMapper;
 /**
  * Exchanges health reports between the nodes of a cluster. Each node keeps its own problems in an
  * ephemeral ZooKeeper entry (docs/reference/formats.md). Entries are written and read only after a
- * change, so a quiet cluster sends no requests. The entries are informational: no decision depends
- * on them.
+ * change, so no ZooKeeper requests are sent while the problems stay the same. The entries are
+ * informational: no decision depends on them.
  *
  * <p>Threading: one thread at a time. {@link #exchange} blocks while ZooKeeper does not respond.
  */
@@ -53,7 +53,7 @@ final class ClusterHealthExchange {
 
     /**
      * Encodes the report. If the report is too large, problems are dropped from the end of the
-     * list, where the least severe problems are.
+     * list, so the least severe ones are dropped first.
      */
     Bytes encode() {
       Bytes data = Bytes.utf8(JsonMapper.shared().writeValueAsString(this));
@@ -108,8 +108,8 @@ final class ClusterHealthExchange {
     }
 
     /**
-     * Returns the key by which equal problems are merged. Local arrays of different nodes get
-     * different keys, even if they have the same name.
+     * Returns a key that is equal for problems that should be merged. Problems of unshared arrays
+     * on different nodes get different keys, even if the arrays have the same name.
      */
     private static List<String> mergeKey(Problem problem, NodeReport report) {
       boolean common = problem.array().isEmpty() || report.shared().contains(problem.array());

@@ -96,7 +96,7 @@ public final class DiskServerHealthMonitor implements AutoCloseable {
     return pathCheck.fault();
   }
 
-  /** Returns the report that this server sends to nodes. */
+  /** Returns the encoded {@link HostResourceStatus} that this server sends to nodes. */
   public String hostReport() {
     return resources.latest().encode();
   }

@@ -15,7 +15,7 @@ import java.util.Optional;
  * over time and reports them as problems. A finding is modified only by the check that created it.
  */
 final class HealthFinding {
-  /** The key by which a problem is recognized from one health check to the next. */
+  /** The key that identifies a problem across successive health checks. */
   record Key(ProblemCode code, String array, String subject) {}
 
   private final Key key;
@@ -40,7 +40,10 @@ final class HealthFinding {
     return this;
   }
 
-  /** Sets the command that follows the advice. Each argument is quoted for the shell. */
+  /**
+   * Sets the suggested command, which is printed after the advice. Each argument is quoted for the
+   * shell.
+   */
   @CanIgnoreReturnValue
   HealthFinding command(String template, String... arguments) {
     command =
@@ -54,7 +57,10 @@ final class HealthFinding {
     return this;
   }
 
-  /** Marks the finding as a result of planned work, which raises no alarm during a grace period. */
+  /**
+   * Marks the finding as a result of planned work, such as a reboot. Such a finding raises no alarm
+   * until a grace period has passed.
+   */
   @CanIgnoreReturnValue
   HealthFinding planned(boolean value) {
     planned = value;

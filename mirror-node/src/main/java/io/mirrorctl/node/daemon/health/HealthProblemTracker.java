@@ -21,12 +21,12 @@ import java.util.function.Supplier;
 import org.jspecify.annotations.Nullable;
 
 /**
- * Tracks each problem from its start to its end. It records start times, and raises an alarm if
- * planned work, such as a reboot, takes too long. It also logs the start and end of each problem,
- * and publishes both as events.
+ * Tracks each problem from its start to its end. The tracker records when each problem began. It
+ * raises an alarm if planned work, such as a reboot, takes too long. It also logs the start and end
+ * of each problem, and publishes both as events.
  *
  * <p>Threading: any thread. Writing to the log can block, so {@link #flushAnnouncements} logs
- * without holding the lock.
+ * without holding this tracker's lock.
  */
 final class HealthProblemTracker {
   /**
@@ -144,7 +144,8 @@ final class HealthProblemTracker {
   }
 
   /**
-   * Writes the log lines and publishes the events that are due. One thread at a time may call this.
+   * Writes the log lines and publishes the events that are due. Calls to this method must not
+   * overlap.
    */
   void flushAnnouncements() {
     List<Runnable> due;

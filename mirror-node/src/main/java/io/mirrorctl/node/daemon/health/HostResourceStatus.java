@@ -25,7 +25,8 @@ import tools.jackson.databind.json.JsonMapper;
 
 /**
  * The resources of a host that can run out: free space and the validity of certificates. Disk
- * servers send this record to nodes as JSON (docs/reference/formats.md), so keys may only be added.
+ * servers send this record to nodes as JSON (docs/reference/formats.md), so new keys can be added
+ * but existing keys must not change.
  *
  * @param member the space of the disk, if it is a writable file
  * @param state the state directory with the least free space
@@ -54,7 +55,10 @@ record HostResourceStatus(
         : measure(Optional.of(disk), List.of(), List.of());
   }
 
-  /** Measures the directories and certificates that a node is configured with. */
+  /**
+   * Measures the free space in a node's configured directories, and reads the expiry dates of its
+   * certificates.
+   */
   static HostResourceStatus measure(NodeConfig node) throws IOException {
     Optional<LinkConfig> link = node.targets().interlink();
     Optional<ZooKeeperOptions.Tls> zookeeper =

@@ -84,8 +84,8 @@ final class MemberDiskHealthCheck {
   }
 
   /**
-   * Returns what is known about the host of each disk, as of the last call to {@link
-   * #findProblems}.
+   * Returns the resource status (free space and certificates) of each disk's host, as of the last
+   * call to {@link #findProblems}.
    */
   Stream<DiskSpaceAndCertExpiryCheck.Source> resources() {
     return probes.entrySet().stream()

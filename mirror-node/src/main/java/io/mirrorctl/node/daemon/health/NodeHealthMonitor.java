@@ -31,7 +31,7 @@ import java.util.concurrent.Future;
 import java.util.stream.Stream;
 
 /**
- * Computes the list of a node's problems, which all status displays share.
+ * Computes the list of a node's problems. All status displays use this list.
  *
  * <p>Each query reads the state of the arrays from memory, so the effect of a command is visible
  * immediately. Checks that need a disk, a file system or ZooKeeper run in the background, in an
@@ -40,7 +40,7 @@ import java.util.stream.Stream;
  * <p>Threading: any thread.
  */
 public final class NodeHealthMonitor implements AutoCloseable {
-  /** How long planned work, such as a reboot, may last before it raises an alarm. */
+  /** How long planned work, such as a reboot, can last before it raises an alarm. */
   public static final Duration PLANNED_WORK_LIMIT = Duration.ofMinutes(15);
 
   private static final Duration INTERVAL = Duration.ofSeconds(1);
@@ -149,7 +149,8 @@ public final class NodeHealthMonitor implements AutoCloseable {
   }
 
   /**
-   * Sets the query that finds problems with this host's attached devices. It runs once a second.
+   * Sets the query that finds problems with this host's attached devices. The query runs once a
+   * second.
    */
   public void watchAttachments(Await.Task<List<Problem>> query) {
     attachmentQuery = query;
@@ -194,7 +195,7 @@ public final class NodeHealthMonitor implements AutoCloseable {
             .orElse(List.of()));
   }
 
-  /** Returns the nodes that are not members of the cluster, as far as is known. */
+  /** Returns the most recently known list of the cluster's offline nodes. */
   public List<OfflineNode> offlineNodes() {
     return peerReports.latest().away();
   }

@@ -15,8 +15,8 @@ import java.util.Optional;
 import java.util.function.Consumer;
 
 /**
- * A health check that compares an array's in-sync copies with the configured number, and explains
- * why any are missing.
+ * A health check that compares the number of an array's in-sync copies with the configured number.
+ * If copies are missing, the check explains why.
  */
 final class RedundancyHealthCheck {
   private RedundancyHealthCheck() {}

@@ -51,8 +51,8 @@ final class ZooKeeperHealthCheck {
   }
 
   /**
-   * Returns the finding for a ZooKeeper server that is down. The server may only be rebooting, so
-   * the outage always counts as planned work and raises no alarm at first.
+   * Returns the finding for a ZooKeeper server that is down. The server might just be rebooting, so
+   * the outage always counts as planned work and raises no alarm during the grace period.
    */
   private static HealthFinding down(String server) {
     return new HealthFinding(

@@ -50,7 +50,7 @@ record RememberedArrayRecord(
   /**
    * Returns a copy that includes the array's current members. Once the array is no longer degraded,
    * the copy omits the URLs of former members, because an unreachable server would delay every disk
-   * scan. Local paths are never dropped, because each host may use a different path for the same
+   * scan. Local paths are never dropped, because each host might use a different path for the same
    * disk.
    */
   RememberedArrayRecord withDisksOf(RunningArray array) {

@@ -123,7 +123,10 @@ public final class RememberedArrays implements Closeable {
     return new NodeRequest.Autostart.Names(configured, Set.copyOf(recordsByName.keySet()));
   }
 
-  /** Returns the names of the arrays that this node shares, or will share, with other nodes. */
+  /**
+   * Returns the names of the arrays that this node shares with other nodes, or will share once they
+   * have started.
+   */
   public Set<String> sharedNames() {
     Set<String> names =
         new TreeSet<>(

@@ -15,7 +15,7 @@ import java.util.TreeMap;
 import java.util.concurrent.Future;
 import org.jspecify.annotations.Nullable;
 
-/** A record store in ZooKeeper, whose records all nodes of a cluster share. */
+/** A record store in ZooKeeper. All nodes of a cluster share its records. */
 final class ZooKeeperRecordStore implements NamedTextRecordStore {
   private static final Duration TIMEOUT = Duration.ofSeconds(15);
 
@@ -29,9 +29,9 @@ final class ZooKeeperRecordStore implements NamedTextRecordStore {
   }
 
   /**
-   * Registers a change listener with the node's current ZooKeeper session, unless that has already
-   * been done. For each new session, the listener is also called once, because changes may have
-   * been missed.
+   * Registers a change listener with the node's current ZooKeeper session, unless that session
+   * already has the listener. The listener is also called once for each new session, because
+   * changes might have been missed between sessions.
    */
   synchronized void watch(Runnable listener) throws IOException {
     Incarnation self = membership.node().self();

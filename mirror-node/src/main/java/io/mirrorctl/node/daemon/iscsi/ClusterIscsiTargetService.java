@@ -39,11 +39,11 @@ import org.jspecify.annotations.Nullable;
 
 /**
  * The component that serves the cluster's iSCSI targets on this node. A multi-head target has a
- * multipath mode, and the nodes serve it jointly. A failover target has none, and one node serves
- * it while the others stand by. The node that serves the failover targets holds the cluster lock
- * named {@code head}. Another node acquires the {@code head} lock when this node has released it or
- * can no longer write. This node counts as unable to write once it is out of the cluster and its
- * lease has expired. If fencing is required, this node must also have been fenced.
+ * multipath mode, and the nodes serve it jointly. A failover target has no multipath mode, and one
+ * node serves it while the others stand by. The node that serves the failover targets holds the
+ * cluster lock named {@code head}. Another node can acquire that lock when the holder has released
+ * it or can no longer write. The holder counts as unable to write once it is out of the cluster and
+ * its lease has expired. If fencing is required, the holder must also have been fenced.
  *
  * <p>Threading: each incarnation of the node has one thread for each kind of target.
  */
@@ -192,8 +192,8 @@ final class ClusterIscsiTargetService implements ClusterMembership.MembershipLis
     }
 
     /**
-     * Returns whether this node knows which node serves the failover targets. Waits briefly for
-     * that decision.
+     * Waits briefly to learn which node serves the failover targets, and returns whether that node
+     * is now known.
      */
     boolean awaitHeadDecision() throws ExecutionException, InterruptedException {
       try {
@@ -356,8 +356,8 @@ final class ClusterIscsiTargetService implements ClusterMembership.MembershipLis
     }
 
     /**
-     * Waits as a standby. Returns true once this node holds the lock, or false if the service must
-     * stop.
+     * Waits as a standby. Returns true once this node holds the {@code head} lock, or false if the
+     * service must stop.
      */
     private boolean standBy(Lock lock, IscsiTargetHandoverPolicy handover) {
       if (stopRequested.isDone()) {

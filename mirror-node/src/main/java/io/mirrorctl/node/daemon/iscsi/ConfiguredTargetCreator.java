@@ -11,8 +11,8 @@ import java.lang.System.Logger.Level;
 import java.util.Set;
 
 /**
- * A utility that creates the targets from the node's configuration. If an array is not in use yet,
- * it becomes a LUN once it is assembled.
+ * A utility that creates the targets from the node's configuration. An array that is not running
+ * yet becomes a LUN once it is assembled.
  */
 final class ConfiguredTargetCreator {
   private static final System.Logger LOG =

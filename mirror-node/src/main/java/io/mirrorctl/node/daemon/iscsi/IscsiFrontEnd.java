@@ -180,7 +180,7 @@ public final class IscsiFrontEnd implements ProtocolFrontEnd {
   }
 
   /**
-   * Starts accepting initiators, or stands by while another node serves them.
+   * Starts accepting initiators, or stands by while another node serves the targets.
    *
    * @param cancelled see {@link ClusterIscsiTargetService#start}
    */
@@ -204,9 +204,9 @@ public final class IscsiFrontEnd implements ProtocolFrontEnd {
   }
 
   /**
-   * Returns the components that use the cluster, in dependency order. The component that watches
-   * the targets starts before the arrays. Otherwise, NBD clients could write to an array that
-   * became a LUN while this node was out of the cluster.
+   * Returns the membership listeners in dependency order. The target watcher comes before the
+   * arrays. In the opposite order, NBD clients could write to an array that became a LUN while this
+   * node was out of the cluster.
    */
   public List<ClusterMembership.MembershipListener> tenantsInOrder(
       ClusterMembership.MembershipListener arrays) {
@@ -239,8 +239,8 @@ public final class IscsiFrontEnd implements ProtocolFrontEnd {
 
   /**
    * Returns the current targets as {@code targets} entries for a configuration file. A cluster node
-   * without portals returns an empty list, because it would refuse to start with targets in its
-   * configuration file.
+   * without portals returns an empty list, because such a node refuses to start if its
+   * configuration file lists targets.
    */
   public List<Map<String, Object>> configEntries() {
     if (configApplier.isEmpty() || (membership.isPresent() && portals.isEmpty())) {

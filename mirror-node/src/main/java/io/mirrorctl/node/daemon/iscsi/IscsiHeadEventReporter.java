@@ -32,7 +32,7 @@ final class IscsiHeadEventReporter {
 
   /**
    * The peer that was reported as unreachable over the interlink. Empty if no outage was reported,
-   * or if it has ended.
+   * or if the outage has ended.
    */
   private Optional<String> reportedDown = Optional.empty();
 
@@ -72,9 +72,9 @@ final class IscsiHeadEventReporter {
   }
 
   /**
-   * Reports the iSCSI heads that listen on all addresses instead of a specific one. A head is not
-   * reported again if the previous call also listed it. Call this method periodically with all
-   * heads that currently have no specific address.
+   * Reports the iSCSI heads that listen on all addresses instead of a specific one. Call this
+   * method periodically with the complete list of such heads. A head that was also in the previous
+   * call's list is not reported again.
    */
   void pollPaths(List<String> nodes) {
     for (String node : nodes) {

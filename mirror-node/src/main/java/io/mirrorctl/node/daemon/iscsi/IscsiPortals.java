@@ -74,8 +74,8 @@ final class IscsiPortals implements Closeable {
   /**
    * Stops accepting initiators for one kind of target (failover or multi-head). If the portals are
    * no longer needed, this method completes the commands in flight and disconnects all initiators.
-   * If targets of the other kind still use the portals, this method closes no sessions, so the
-   * caller must close them.
+   * If targets of the other kind still use the portals, this method closes no sessions; the caller
+   * must then close the sessions of the given kind.
    */
   synchronized void close(TargetKind kind) throws IOException {
     if (openKinds.remove(kind) && openKinds.isEmpty()) {
@@ -84,8 +84,8 @@ final class IscsiPortals implements Closeable {
   }
 
   /**
-   * Returns the addresses of the portals, with the ports that the system assigned. The list is
-   * empty while the portals are closed.
+   * Returns the addresses of the portals, including any port numbers that the operating system
+   * assigned. The list is empty while the portals are closed.
    */
   List<Endpoint> addresses() {
     IscsiServer current = server;

@@ -11,10 +11,10 @@ import java.util.concurrent.CompletableFuture;
 
 /**
  * The policy that decides when the active iSCSI head hands its failover targets to a standby head.
- * A handover is considered when the active head has lost an array. It steps down only if a standby
- * head is ready. A standby is ready when it runs all arrays of the failover targets. A standby head
- * signals that it is ready by holding a shared lock. If an array is unreachable from every head, no
- * handover takes place, so the other LUNs are not disrupted.
+ * A handover is considered when the active head can no longer access an array. The active head
+ * steps down only if a standby head is ready. A standby is ready when it runs all arrays of the
+ * failover targets. A standby head signals that it is ready by holding a shared lock. If an array
+ * is unreachable from every head, no handover takes place, so the other LUNs are not disrupted.
  *
  * <p>Threading: confined to one thread. No method waits for ZooKeeper.
  */

@@ -43,9 +43,9 @@ final class LunDevice extends RestartTolerantArrayDevice {
   private volatile boolean closed;
 
   /**
-   * Creates the device. It uses an array only once {@code isEligible} and {@code
-   * isTakeoverComplete} both accept it. These predicates are not evaluated again while the array
-   * remains in use.
+   * Creates the device. The device does not use an array until {@code isEligible} and {@code
+   * isTakeoverComplete} both return true for that array. These predicates are not evaluated again
+   * while the array remains in use.
    *
    * @param isEligible whether the LUN may use an array
    * @param isTakeoverComplete whether the array is safe from late I/O by dead nodes; a false result

@@ -37,7 +37,7 @@ final class NodeBackingArrayProvider implements BackingArrayProvider {
   private final Optional<ClusterMembership> membership;
   private final Env env;
 
-  /** The checks that decide whether this node's LUNs may use their arrays. */
+  /** The checks that decide whether this node's LUNs are allowed to use their arrays. */
   private final Set<AdmissionCheck> admissionChecks = ConcurrentHashMap.newKeySet();
 
   NodeBackingArrayProvider(
@@ -57,7 +57,7 @@ final class NodeBackingArrayProvider implements BackingArrayProvider {
 
   /**
    * Updates the LUN label of a newly assembled array, so that the label stays valid even if this
-   * node crashes. An array may have a label even if this node does not serve it as a LUN. The label
+   * node crashes. An array can have a label even if this node does not serve it as a LUN. The label
    * is needed if the array is later mapped with {@code target map}.
    */
   private static void maintainLabel(RunningArray array) {
@@ -135,8 +135,8 @@ final class NodeBackingArrayProvider implements BackingArrayProvider {
   }
 
   /**
-   * A check of whether a LUN may use an array. The check can block on disk I/O, so it runs ahead of
-   * time, before the array comes into use.
+   * A check of whether a LUN is allowed to use an array. The check can block on disk I/O, so it
+   * runs in advance, before the array is put into service.
    */
   private static final class AdmissionCheck {
     private final UUID uuid;

@@ -9,8 +9,8 @@ import java.io.InterruptedIOException;
 import java.time.Duration;
 
 /**
- * A LUN's revocable access to its array. {@link #close} revokes the access and waits for the
- * requests in flight.
+ * A device that gives a LUN revocable access to its array. {@link #close} revokes the access and
+ * waits for the requests in flight.
  */
 final class RevocableLunDevice extends MeteredDevice {
   private static final Duration DRAIN_TIMEOUT = Duration.ofSeconds(30);

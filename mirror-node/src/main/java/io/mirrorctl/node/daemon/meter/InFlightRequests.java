@@ -79,7 +79,8 @@ public final class InFlightRequests {
 
   /**
    * Returns the number of in-flight requests in a generation. The count of completed requests is
-   * read before the count of started ones, so a race can only make the result too high.
+   * read before the count of started ones. A race can therefore make the result too high, but never
+   * too low.
    */
   private long count(int generation) {
     long completedCount = completed[generation].sum();

@@ -67,8 +67,8 @@ public final class LatencyHistogram {
     }
 
     /**
-     * Returns the given quantile in seconds, estimated in the same way as by Prometheus'
-     * histogram_quantile. The result is empty if there were no requests.
+     * Returns the given quantile in seconds. The estimate uses the same method as Prometheus'
+     * {@code histogram_quantile} function. The result is empty if there were no requests.
      */
     public OptionalDouble quantile(double fraction) {
       double rank = fraction * requests();

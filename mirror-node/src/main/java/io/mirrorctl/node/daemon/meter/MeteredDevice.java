@@ -174,8 +174,8 @@ public class MeteredDevice implements BlockDevice {
   }
 
   /**
-   * Forwards a read-modify-write request. It counts as a write if it changed the data, and as a
-   * read otherwise.
+   * Forwards a read-modify-write request. The request counts as a write if it changed the data, and
+   * as a read otherwise.
    */
   @Override
   public final boolean update(long offset, int length, Update update, Set<WriteOption> options)

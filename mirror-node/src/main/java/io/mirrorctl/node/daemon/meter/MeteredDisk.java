@@ -34,7 +34,7 @@ public final class MeteredDisk extends MeteredDevice
     this.ticker = ticker;
   }
 
-  /** Returns whether the disk's server has announced a shutdown within this period. */
+  /** Returns whether the disk's server has announced a shutdown within the given period. */
   public boolean hasAnnouncedShutdown(Duration period) {
     return shutdownNanos.stream().anyMatch(nanos -> ticker.read() - nanos < period.toNanos());
   }

@@ -17,14 +17,15 @@ import java.util.concurrent.ConcurrentHashMap;
  * period without errors is not sufficient evidence, because a client that has received an error
  * often stops sending requests.
  *
- * <p>Threading: any thread. Successful requests do not touch this class.
+ * <p>Threading: any thread. Successful requests never call this class.
  */
 public final class RequestFailureTracker {
   private static final Duration QUIET_PERIOD = Duration.ofSeconds(10);
 
   /**
-   * The latest failure of each kind of request (read, write or flush). The key is that kind's
-   * latency histogram, whose count shows whether a request has succeeded since.
+   * The latest failure of each kind of request (read, write or flush). The map key is the latency
+   * histogram for that kind of request. The histogram's count shows whether any request has
+   * succeeded since the failure.
    */
   private final Map<LatencyHistogram, LastFailure> latest = new ConcurrentHashMap<>();
 

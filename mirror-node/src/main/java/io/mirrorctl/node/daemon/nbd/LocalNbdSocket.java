@@ -18,9 +18,9 @@ import java.util.Optional;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A Unix domain socket that lets {@code attach} reach a node that has no NBD address. It is created
- * next to the control socket. Like the control socket, this socket is accessible only to the node's
- * user and root.
+ * A Unix domain socket that lets {@code attach} reach a node that has no NBD address. The socket is
+ * created next to the control socket. Like the control socket, this socket is accessible only to
+ * the node's user and root.
  */
 final class LocalNbdSocket implements Closeable {
   private static final System.Logger LOG = System.getLogger(LocalNbdSocket.class.getName());

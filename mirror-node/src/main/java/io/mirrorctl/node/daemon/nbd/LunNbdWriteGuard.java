@@ -20,7 +20,8 @@ import java.util.UUID;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
- * The set of arrays that a node's NBD clients can only read, because those arrays are iSCSI LUNs.
+ * A guard that prevents a node's NBD clients from writing to arrays that are iSCSI LUNs. The
+ * clients can still read those arrays.
  *
  * <p>Threading: safe to call from any thread. No method waits for a disk, or for an array to be
  * assembled or stopped.
@@ -141,7 +142,7 @@ public final class LunNbdWriteGuard {
     exportsOf(array).keySet().forEach(name -> exports.allowWrites(name, true));
   }
 
-  /** Marks the array as claimed. The caller must hold the lock. */
+  /** Marks the array as claimed for use as a LUN. The caller must hold {@link #lock}. */
   private void reserveForLun(UUID array) {
     claimed.add(array);
     users(array).forEach(NbdIscsiExclusionLock::reserveForLun);
@@ -215,8 +216,8 @@ public final class LunNbdWriteGuard {
   }
 
   /**
-   * Gives up the use of an array as a LUN, so that NBD clients may write to it again; see {@link
-   * io.mirrorctl.node.targets.BackingArrayProvider#release}.
+   * Releases the claim on an array that was used as a LUN, so that NBD clients can write to it
+   * again; see {@link io.mirrorctl.node.targets.BackingArrayProvider#release}.
    */
   public void release(UUID array) {
     lock.lock();

@@ -80,7 +80,10 @@ public final class NbdFrontEnd implements ProtocolFrontEnd {
     onServing.accept(addresses());
   }
 
-  /** Starts an additional server for all arrays, and returns its actual addresses. */
+  /**
+   * Starts an additional server for all arrays, and returns the addresses to which the server is
+   * bound.
+   */
   public List<Endpoint> listen(Endpoint... addresses) throws IOException {
     NbdServer server =
         NbdServer.start(
@@ -146,7 +149,7 @@ public final class NbdFrontEnd implements ProtocolFrontEnd {
 
   /**
    * Returns whether another node has the array in use. This method refreshes the cluster view
-   * first, because the other node may just have stopped the array too.
+   * first, because the other node might have stopped the array a moment ago.
    */
   private static boolean isInUseElsewhere(RunningArray array) throws IOException {
     Optional<ClusterArray> shared = array.shared();

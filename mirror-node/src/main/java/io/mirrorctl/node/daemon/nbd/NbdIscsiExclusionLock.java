@@ -21,10 +21,11 @@ import java.util.function.IntFunction;
 
 /**
  * The cluster lock that prevents NBD clients and iSCSI initiators from both writing to the same
- * array. The lock is named {@code users} in the array's lockspace. A node holds it in concurrent
- * write (CW) mode if its NBD clients may write. It uses protected read (PR) mode if it knows that
- * the array is a LUN. The two modes are incompatible. An idle node keeps CW until another node
- * requests PR, so its clients can reconnect without a lock request.
+ * array. The lock is named {@code users} in the array's lockspace. A node holds the lock in
+ * concurrent write (CW) mode while its NBD clients are allowed to write. A node that knows that the
+ * array is a LUN holds the lock in protected read (PR) mode. The two modes are incompatible. An
+ * idle node keeps CW until another node requests PR, so its clients can reconnect without a lock
+ * request.
  *
  * <p>Threading: safe to call from any thread. Only {@link #acquire}, {@link #awaitReserved} and
  * {@link #release} block.
@@ -36,8 +37,8 @@ final class NbdIscsiExclusionLock implements ExportWriteAccessLock {
   private static final Duration RELEASE_TIMEOUT = Duration.ofSeconds(2);
 
   /**
-   * How long the cluster may take to report the lock's holders, for example while it handles a
-   * node's death.
+   * The timeout for querying the lock's holders. The query can be slow, for example while the
+   * cluster handles a node's death.
    */
   private static final Duration CLUSTER_TIMEOUT = Duration.ofSeconds(60);
 
@@ -51,7 +52,7 @@ final class NbdIscsiExclusionLock implements ExportWriteAccessLock {
   private final ReentrantLock state = new ReentrantLock();
   private final Condition changed = state.newCondition();
 
-  /** The number of clients that may write or have requested write access. */
+  /** The number of NBD clients that have write access or have requested it. */
   @GuardedBy("state")
   private int writers;
 
@@ -66,7 +67,7 @@ final class NbdIscsiExclusionLock implements ExportWriteAccessLock {
   @GuardedBy("state")
   private LockMode heldMode = LockMode.NL;
 
-  /** The mode of the request in flight. */
+  /** The mode of the pending lock request, if there is one. */
   @GuardedBy("state")
   private Optional<LockMode> requestedMode = Optional.empty();
 
@@ -112,10 +113,10 @@ final class NbdIscsiExclusionLock implements ExportWriteAccessLock {
   }
 
   /**
-   * Waits until it is known whether an NBD client may write to the array. Access is denied only if
-   * this node knows that the array is a LUN. A protected read (PR) lock on another node does not
-   * prove that the array is a LUN. The node that holds that lock may have died, or its attempt to
-   * create the LUN may still fail.
+   * Waits for the decision on whether an NBD client is allowed to write to the array. Access is
+   * denied only if this node knows that the array is a LUN. A protected read (PR) lock on another
+   * node does not prove that the array is a LUN. The other node might have died, or its attempt to
+   * create the LUN might still fail.
    */
   private Decision awaitWriteAccess(Duration timeout) throws InterruptedException {
     long remainingNanos = timeout.toNanos();

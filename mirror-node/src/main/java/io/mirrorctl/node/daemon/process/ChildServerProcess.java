@@ -23,8 +23,9 @@ public final class ChildServerProcess {
   private static final Duration POLL_INTERVAL = Duration.ofMillis(20);
 
   /**
-   * The environment variables that the child process must not inherit. These variables configure
-   * the user's own server, or its connection to the service manager.
+   * The environment variables that the child process must not inherit. These variables are meant
+   * for the user's own node or disk server. They set that server's addresses and its connection to
+   * the service manager.
    */
   private static final List<String> EXCLUDED_VARIABLES =
       List.of("MIRRORCTL_HTTP", "MIRRORCTL_SOCKET", "NOTIFY_SOCKET", "WATCHDOG_USEC");
@@ -36,7 +37,7 @@ public final class ChildServerProcess {
   private Process process;
 
   /**
-   * Starts the process, which may not be serving yet when this constructor returns.
+   * Starts the process, without waiting until it is serving.
    *
    * @param options the JVM options
    * @param arguments the arguments of {@code mirrorctl}: a server command and its options
@@ -89,7 +90,7 @@ public final class ChildServerProcess {
     return new String(all, start, all.length - start, UTF_8);
   }
 
-  /** Returns the ID of the current process. */
+  /** Returns the process ID of the most recently started child process. */
   public long pid() {
     return process.pid();
   }

@@ -42,8 +42,8 @@ public final class DiskServer implements Closeable {
   private static final Path BOOT_ID_FILE = Path.of("/proc/sys/kernel/random/boot_id");
 
   /**
-   * How long to wait for the remaining requests of a fenced node. The drain timeout is shorter than
-   * a client's handshake timeout.
+   * How long to wait for the remaining requests of a fenced node. This timeout is shorter than a
+   * client's handshake timeout.
    */
   private static final Duration DRAIN_TIMEOUT = Duration.ofSeconds(5);
 
@@ -53,7 +53,8 @@ public final class DiskServer implements Closeable {
   private final NbdServer server;
 
   /**
-   * The lock on the state file. Two servers that shared the file would discard each other's fences.
+   * The lock on the state file. Two servers that shared the file would overwrite each other's
+   * records of fenced nodes.
    */
   private final LockFile stateLock;
 
@@ -194,16 +195,16 @@ public final class DiskServer implements Closeable {
   }
 
   /**
-   * Returns the addresses at which clients reach the server, with the ports that the system
-   * assigned.
+   * Returns the addresses at which clients reach the server, including any port numbers that the
+   * operating system assigned.
    */
   public List<Endpoint> addresses() {
     return server.addresses();
   }
 
   /**
-   * Returns the address at which the server reports its status, with the port that the system
-   * assigned.
+   * Returns the address at which the server reports its status, including the port number if the
+   * operating system assigned it.
    */
   public Optional<HttpAddress> httpAddress() {
     return http.map(HttpEndpoint::address);
@@ -221,8 +222,8 @@ public final class DiskServer implements Closeable {
   }
 
   /**
-   * Notifies the nodes that this server will shut down. The nodes can stop using the disk before
-   * {@link #close} is called, which keeps client I/O from stalling.
+   * Notifies the nodes that this server will shut down. The nodes can then stop using the disk
+   * before {@link #close} is called, so that client I/O does not stall.
    *
    * @param rebuildTimeout how long to wait if the disk is the only source of a rebuild
    */

@@ -345,7 +345,7 @@ public final class NodeDaemon implements Closeable {
 
   /**
    * Registers a query that returns the problems of the block devices attached on this host. The
-   * node includes the returned problems in its health report. The query may block.
+   * node includes the returned problems in its health report. The query is allowed to block.
    */
   public void watchAttachments(Await.Task<List<Problem>> query) {
     health.watchAttachments(query);
@@ -363,20 +363,27 @@ public final class NodeDaemon implements Closeable {
     return nbd.listen(addresses);
   }
 
-  /** Returns the addresses at which NBD clients connect, with the ports that the system chose. */
+  /**
+   * Returns the addresses at which NBD clients connect, including any port numbers that the
+   * operating system assigned.
+   */
   public List<Endpoint> nbdAddresses() {
     return nbd.addresses();
   }
 
   /**
-   * Returns the addresses at which iSCSI initiators connect, with the ports that the system chose.
-   * The list is empty if another node of the cluster currently serves the initiators.
+   * Returns the addresses at which iSCSI initiators connect, including any port numbers that the
+   * operating system assigned. The list is empty if another node of the cluster currently serves
+   * the initiators.
    */
   public List<Endpoint> iscsiAddresses() {
     return iscsi.addresses();
   }
 
-  /** Returns the address of the HTTP status server, with the port that the system chose. */
+  /**
+   * Returns the address of the HTTP status server, including the port number if the operating
+   * system assigned it.
+   */
   public Optional<HttpAddress> httpAddress() {
     return http.map(HttpEndpoint::address);
   }
@@ -393,9 +400,10 @@ public final class NodeDaemon implements Closeable {
   }
 
   /**
-   * Stops the node. The node completes the requests of clients and initiators, stops the arrays and
-   * records the stop in their superblocks, leaves its cluster, and closes all components. If
-   * ZooKeeper is unreachable, the attempt to leave delays this method by at most about a minute.
+   * Stops the node. The node first completes the requests of clients and initiators. It then stops
+   * the arrays and records the stop in their superblocks. Finally, it leaves its cluster and closes
+   * all components. If ZooKeeper is unreachable, the attempt to leave delays this method by at most
+   * about a minute.
    */
   @Override
   public synchronized void close() throws IOException {
@@ -412,9 +420,10 @@ public final class NodeDaemon implements Closeable {
   }
 
   /**
-   * Terminates the node without leaving the cluster. To the other nodes, and on the disks of
-   * clustered arrays, it looks as if the process had been killed. The node's I/O has ended when
-   * this method returns. Arrays that are not shared with other nodes are stopped normally.
+   * Terminates the node without leaving the cluster. For the other nodes and for the disks of
+   * clustered arrays, the effect is the same as if the process had been killed. The node's I/O has
+   * ended when this method returns. Arrays that are not shared with other nodes are stopped
+   * normally.
    */
   public synchronized void kill() {
     if (closed) {

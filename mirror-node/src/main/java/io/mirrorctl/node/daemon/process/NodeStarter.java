@@ -23,7 +23,7 @@ import java.util.Optional;
 import java.util.function.BooleanSupplier;
 
 /**
- * The startup procedure of a node, which joins the cluster and begins serving. The procedure is
+ * The startup procedure, in which a node joins its cluster and begins serving. The procedure is
  * retried if the node loses its membership during startup.
  */
 final class NodeStarter {
@@ -78,7 +78,10 @@ final class NodeStarter {
         failure);
   }
 
-  /** Creates a node that has joined its cluster, if it has one, but is not serving yet. */
+  /**
+   * Creates the node and, if a cluster is configured, joins the cluster. The returned node is not
+   * serving yet.
+   */
   private NodeDaemon open() throws IOException {
     Optional<ControlSocketFile> socket =
         config.socket().isPresent()

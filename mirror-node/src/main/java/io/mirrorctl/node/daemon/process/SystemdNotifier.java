@@ -36,8 +36,8 @@ public final class SystemdNotifier {
   private static final int MAX_NAME_BYTES = 107;
 
   /**
-   * The message that gives this process 150 seconds to stop, counted from when systemd receives it.
-   * Repeated extensions do not add up.
+   * The message that gives this process 150 seconds to stop, counted from when systemd receives the
+   * message. Repeated extensions do not add up.
    */
   private static final String EXTEND_TIMEOUT =
       "EXTEND_TIMEOUT_USEC=" + TimeUnit.SECONDS.toMicros(150);
@@ -106,7 +106,7 @@ public final class SystemdNotifier {
 
   /**
    * Extends the stop timeout periodically, until the returned future is cancelled. The service
-   * manager kills a stopping process unless it keeps extending the timeout; see {@code
+   * manager kills a stopping process unless the process keeps extending the timeout; see {@code
    * systemd.service(5)}.
    *
    * @param isMakingProgress returns whether the shutdown is making progress; checked before each

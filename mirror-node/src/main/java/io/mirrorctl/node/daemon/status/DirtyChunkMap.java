@@ -25,7 +25,7 @@ record DirtyChunkMap(int slot, long dirtyChunks, String cells) {
 
   /**
    * Reads the dirty chunk maps of the given bitmap slots from an in-sync disk. This method reads
-   * the disk directly, so the array does not wait for the reads or count them.
+   * the disk directly, so these reads do not delay the array and are not counted in its statistics.
    */
   static List<DirtyChunkMap> of(
       RunningArray array, List<ArrayDetail.Slot> slots, RunningArrayRegistry arrays)

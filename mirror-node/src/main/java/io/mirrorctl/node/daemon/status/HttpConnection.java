@@ -20,7 +20,7 @@ import java.util.concurrent.TimeUnit;
 final class HttpConnection {
   private static final System.Logger LOG = System.getLogger(HttpConnection.class.getName());
 
-  /** How long a client may leave a response unread before its connection counts as idle. */
+  /** The time after which a connection counts as idle if the client has not read the response. */
   private static final long READ_GRACE_MILLIS = 1_000;
 
   private final Socket socket;
@@ -108,8 +108,8 @@ final class HttpConnection {
   /**
    * Returns whether the server is waiting for the client. The server waits when the request is
    * incomplete or the client is not reading the response. The server also waits when a client, such
-   * as a streaming client, stays connected after the response. If a busy server has not yet read a
-   * request that has arrived, the result is false.
+   * as a streaming client, stays connected after the response. The result is false if a request has
+   * arrived but the server has been too busy to read it.
    */
   boolean isWaitingForClient() {
     if (streaming) {
@@ -125,7 +125,10 @@ final class HttpConnection {
     }
   }
 
-  /** Reads a request and sends the response, each within the timeout. */
+  /**
+   * Reads a request and sends the response. The client timeout applies separately to each of the
+   * two steps.
+   */
   void serve(RequestHandler handler) {
     try (socket) {
       HttpRequest request;

@@ -39,9 +39,9 @@ import java.util.concurrent.locks.ReentrantLock;
  *
  * <p>At most {@value #MAX_CONNECTIONS} connections are open. At the connection limit, the server
  * makes room by closing the oldest connection that is waiting for its client. Idle or streaming
- * clients therefore cannot lock out other clients. The JDK's own HTTP server can only reject new
- * connections at its limit. A client has {@value #CLIENT_TIMEOUT_SECONDS} s after connecting to
- * send its request, and the same time to read the response.
+ * clients therefore cannot lock out other clients. The JDK's own HTTP server cannot make room in
+ * this way; at its limit, it rejects new connections. A client has {@value #CLIENT_TIMEOUT_SECONDS}
+ * s after connecting to send its request, and the same time to read the response.
  *
  * <p>Threading: thread-safe; each connection runs on its own thread from {@link Env#io}.
  */
@@ -55,8 +55,8 @@ public final class HttpEndpoint implements Closeable {
       Response.text(404, "the available paths are /metrics, /health and /ready");
 
   /**
-   * The minimum age at which a connection may be closed to make room for another. The request of a
-   * younger connection may still be in transit.
+   * The minimum age at which the server can close a connection to make room for another. On a
+   * younger connection, the request might still be in transit.
    */
   private static final long EVICTION_GRACE_MILLIS = 100;
 
@@ -121,7 +121,9 @@ public final class HttpEndpoint implements Closeable {
     source = next;
   }
 
-  /** Returns the listening address, with the port that the system chose. */
+  /**
+   * Returns the listening address, including the port number if the operating system assigned it.
+   */
   public HttpAddress address() {
     return address;
   }
@@ -220,7 +222,7 @@ public final class HttpEndpoint implements Closeable {
 
   /**
    * Returns the response for {@code /health}. The HTTP status is always 200, because a liveness
-   * probe must not restart a node for a failed disk.
+   * probe must not restart a node just because a disk has failed.
    */
   private static Response health(Health health) {
     List<String> lines = new ArrayList<>(List.of(health.status()));

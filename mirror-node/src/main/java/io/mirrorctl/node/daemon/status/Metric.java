@@ -7,7 +7,7 @@ import io.prometheus.metrics.model.snapshots.Labels;
 
 /**
  * A metric that a node or a disk server exposes at {@code /metrics}. Dashboards and alerts rely on
- * the names, types and labels, so metrics may be added but never changed.
+ * the names, types and labels, so new metrics can be added but existing ones must never change.
  *
  * <p>Threading: immutable.
  */

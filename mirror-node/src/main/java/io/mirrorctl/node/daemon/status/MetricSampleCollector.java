@@ -35,7 +35,7 @@ final class MetricSampleCollector {
     values.computeIfAbsent(metric, _ -> new LinkedHashMap<>()).put(metric.labels(labels), value);
   }
 
-  /** Adds an integer sample, which is represented exactly up to 2^53. */
+  /** Adds an integer sample. The value is stored as a double, which is exact up to 2^53. */
   void add(Metric metric, long value, String... labels) {
     add(metric, (double) value, labels);
   }

@@ -22,9 +22,9 @@ import java.util.function.Supplier;
 import java.util.stream.Stream;
 
 /**
- * Serves the status page at {@code /} and its server-sent events. The events carry the state of the
- * node once a second, if the state has changed. All viewers receive the same state, and no work is
- * done while there are no viewers.
+ * Serves the status page at {@code /} and its server-sent events. Once a second, the feed sends an
+ * event with the state of the node if that state has changed. All viewers receive the same state,
+ * and no work is done while there are no viewers.
  *
  * <p>Threading: thread-safe.
  */
@@ -84,8 +84,8 @@ final class StatusPageFeed {
   }
 
   /**
-   * Renders the problems for browsers without scripts, and embeds the complete state for the
-   * script.
+   * Renders the problems as HTML for browsers without JavaScript, and embeds the complete node
+   * state for the page's script.
    */
   private String header(Snapshot source) {
     StatusPageModel now = source.state();

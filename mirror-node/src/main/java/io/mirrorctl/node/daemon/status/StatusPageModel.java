@@ -13,8 +13,8 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * The data that the status page at {@code /} shows. The component names are the keys of its JSON,
- * which only that page reads. Times are milliseconds since 1970.
+ * The data that the status page at {@code /} shows. The component names are the JSON keys. Only the
+ * status page reads this JSON. Times are milliseconds since 1970.
  *
  * @param node the name of this node
  * @param paths the paths to multi-head iSCSI targets

@@ -309,7 +309,7 @@ final class ArrayWaitChainBuilder {
     return causes;
   }
 
-  /** Returns the locks for which the given node is itself waiting. */
+  /** Returns the locks that the given lock holder is in turn waiting for. */
   private List<BlockedOperation> blockersOf(String holder, Set<ArrayLockReport.Entry> path) {
     return locks.stream()
         .filter(lock -> isBlocked(lock) && !path.contains(lock))

@@ -55,7 +55,7 @@ public final class LockAndWaitReportCollector implements AutoCloseable {
   private final RunningAdminCommandTracker commands;
   private final Env env;
 
-  /** For each slot that awaits a takeover, the time at which this node first noticed the wait. */
+  /** The time at which this node first noticed that a slot was waiting for a takeover, by slot. */
   private final Map<AbandonedSlot, Long> awaitingTakeoverSince = new ConcurrentHashMap<>();
 
   private Future<?> samplingTask = CompletableFuture.completedFuture(null);
