@@ -7,7 +7,7 @@ import java.util.concurrent.CompletableFuture;
 
 /**
  * The transaction in which a node joins a broadcast channel. This wrapper tracks whether any
- * message may have reached the other nodes.
+ * message of the transaction might have reached the other nodes.
  */
 final class ChannelJoinTransaction implements Transaction {
   private final Transaction transaction;

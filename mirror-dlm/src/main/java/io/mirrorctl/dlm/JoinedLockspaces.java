@@ -12,8 +12,8 @@ import java.util.function.Supplier;
 
 /**
  * The lockspaces that one node has joined, at most one per name. If a node joined the same
- * lockspace twice, the other nodes would treat the two memberships as one lock owner. Both could
- * then hold the same exclusive lock at once.
+ * lockspace twice, the other nodes would treat the two memberships as one lock owner. Both
+ * memberships could then hold the same exclusive lock at the same time.
  *
  * <p>Threading: thread-safe.
  */

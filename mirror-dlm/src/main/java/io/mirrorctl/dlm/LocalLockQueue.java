@@ -84,7 +84,7 @@ final class LocalLockQueue {
     this.env = env;
   }
 
-  /** Queues the first request of a handle. Returns false if this queue is no longer in use. */
+  /** Queues a request to acquire the lock. Returns false if this queue is no longer in use. */
   synchronized boolean offer(LocalLockRequest request) {
     if (ended) {
       return false;
@@ -96,7 +96,7 @@ final class LocalLockQueue {
     return true;
   }
 
-  /** Queues a holder's conversion or value update. */
+  /** Queues a lock holder's request to convert the lock or to update its value. */
   synchronized void change(LocalLockRequest request) throws LockLostException {
     LockHandle handle = request.handle;
     handle.checkHeld();
@@ -139,7 +139,7 @@ final class LocalLockQueue {
 
   /**
    * Records that a request's timeout has passed. An expired request is still granted if the lock is
-   * free, and is withdrawn if it would have to wait.
+   * free. If the request would have to wait, it is withdrawn.
    */
   synchronized void expire(LocalLockRequest request) {
     request.expired = true;
@@ -159,8 +159,8 @@ final class LocalLockQueue {
   }
 
   /**
-   * Notifies the holders that the lock has been lost. The holders continue to exclude other threads
-   * until their handles are closed.
+   * Notifies the holders that the lock has been lost. The holders continue to exclude the other
+   * threads of this process until their handles are closed.
    */
   synchronized void notifyHoldersLost(String reason) {
     holders.forEach(holder -> holder.markLost(reason));
@@ -294,9 +294,9 @@ final class LocalLockQueue {
   }
 
   /**
-   * Translates a local request into a request for the cluster-wide lock. The requested mode always
-   * includes the one that this node already holds. If the grant arrives after the caller has given
-   * up, a simple downgrade can therefore undo it.
+   * Translates a local request into a request for the cluster-wide lock. The requested mode is
+   * always at least as strong as the mode that this node already holds. A simple downgrade can
+   * therefore undo a grant that arrives after the caller has withdrawn its request.
    */
   private LockRequest toClusterRequest(LocalLockRequest request) {
     return new LockRequest(
@@ -354,8 +354,8 @@ final class LocalLockQueue {
   }
 
   /**
-   * Postpones a request that would deadlock. The request is also retried after a delay, because the
-   * other process may withdraw its conflicting request.
+   * Postpones a request that would deadlock. The request is retried after a delay even if nothing
+   * changes in this process, because the other process might withdraw its conflicting request.
    */
   private void defer(LockRequest request) {
     deferred = request;

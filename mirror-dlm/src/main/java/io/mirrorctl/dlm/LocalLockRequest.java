@@ -14,8 +14,8 @@ import org.jspecify.annotations.Nullable;
 /** A thread's request to acquire a lock, convert it or set its value. */
 final class LocalLockRequest {
   /**
-   * The minimum time to wait for other processes. Another process may have cached a read lock that
-   * it is not using, and needs this time to release it.
+   * The minimum time to wait for other processes. Another process might have an unused read lock in
+   * its cache, and needs this much time to release that lock.
    */
   private static final Duration MIN_REMOTE_WAIT = ReadLockCache.DURATION.multipliedBy(3);
 
@@ -25,7 +25,7 @@ final class LocalLockRequest {
 
   /**
    * The outcome of the request: true for a grant, false for a withdrawal. The queue completes this
-   * future under its monitor.
+   * future while holding the queue's monitor.
    */
   final CompletableFuture<Boolean> granted = new CompletableFuture<>();
 

@@ -15,8 +15,8 @@ import java.util.concurrent.TimeoutException;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A lock that {@link Locks#acquire} has granted. Any thread may use or close the handle, but only
- * one {@link #convert} or {@link #setValue} call may be in progress at a time.
+ * A lock that {@link Locks#acquire} has granted. Any thread can use or close the handle, but calls
+ * to {@link #convert} and {@link #setValue} must not overlap.
  */
 public final class LockHandle implements AutoCloseable {
   static final String LEASE_EXPIRED =
@@ -68,9 +68,10 @@ public final class LockHandle implements AutoCloseable {
   }
 
   /**
-   * Returns a future that completes with the reason if the lock is lost before the handle is
-   * closed. Unless this process is paused, the future completes before another process can acquire
-   * the lock. Dependent stages may block. A lost handle must still be closed.
+   * Returns a future that completes if the lock is lost before the handle is closed. The future's
+   * result is the reason for the loss. Unless this process is paused, the future completes before
+   * another process can acquire the lock. Actions that are chained to the future are allowed to
+   * block. The handle must be closed even if its lock was lost.
    */
   public CompletableFuture<String> whenLost() {
     return lossReason.thenApplyAsync(reason -> reason, env::ioWhenPossible);
@@ -87,7 +88,7 @@ public final class LockHandle implements AutoCloseable {
   /**
    * Returns whether the lock's value is valid. The value becomes invalid if a process dies while it
    * holds the lock in mode PW or EX, and stays invalid until the value is set again. The bytes of
-   * an invalid value are not corrupted, but the dead process may not have finished the work that
+   * an invalid value are not corrupted, but the dead process might not have finished the work that
    * they describe.
    */
   public boolean isValueValid() {

@@ -62,11 +62,11 @@ import org.jspecify.annotations.Nullable;
  * separate callback threads. This applies even to callbacks that are documented as running on the
  * event loop. Callbacks start in the order of their events and normally run one at a time. If a
  * callback runs longer than 250 ms, the next callback starts without waiting for it. The next
- * callback also starts if the current one blocks on a future from this instance.
+ * callback also starts early if the current one blocks on a future from this instance.
  *
- * <p>If you cancel a future or it times out, its lock request, transaction or unsent message is
- * withdrawn. Lock releases, membership changes and the messages of a transaction always run to
- * completion.
+ * <p>If a future is cancelled or times out, the corresponding lock request, transaction or unsent
+ * message is withdrawn. Lock releases, membership changes and the messages of a transaction always
+ * run to completion.
  */
 public final class LockManager implements AutoCloseable {
   private static final System.Logger LOG = Slf4jLoggerBridge.of(LockManager.class);
@@ -116,7 +116,7 @@ public final class LockManager implements AutoCloseable {
 
   /**
    * Joins with custom settings. The session timeout is derived from the cluster's heartbeat, so the
-   * one in {@code servers} is ignored.
+   * session timeout in {@code servers} is ignored.
    *
    * @param listener is notified when nodes join or leave, and when this node halts
    */
@@ -244,7 +244,9 @@ public final class LockManager implements AutoCloseable {
     return CallbackExecutorProxies.listener(LockspaceListener.class, listener, callbacks);
   }
 
-  /** Joins a lockspace whose futures and callbacks run on the loop. */
+  /**
+   * Joins a lockspace whose futures complete, and whose callbacks run, directly on the event loop.
+   */
   Lockspace internalLockspace(String name, LockspaceSettings settings, LockspaceListener listener)
       throws IOException {
     Lockspace lockspace =
@@ -301,7 +303,7 @@ public final class LockManager implements AutoCloseable {
     return new LockspaceChannel(new ApplicationLockspace(lockspace, callbacks), channel);
   }
 
-  /** Removes this node from the lockspace. The node may join it again afterwards. */
+  /** Removes this node from the lockspace. The node can join the lockspace again afterwards. */
   private void leave(BroadcastChannel channel, Lockspace lockspace) {
     try {
       await(
@@ -414,9 +416,9 @@ public final class LockManager implements AutoCloseable {
   }
 
   /**
-   * Completes messages in flight, releases all locks, and leaves the lockspaces and the cluster. If
-   * ZooKeeper does not reply in time, the other nodes treat this node as dead. Further calls have
-   * no effect.
+   * Finishes delivering the messages in flight, releases all locks, and leaves the lockspaces and
+   * the cluster. If ZooKeeper does not reply in time, the other nodes treat this node as dead.
+   * Further calls have no effect.
    */
   @Override
   public void close() {

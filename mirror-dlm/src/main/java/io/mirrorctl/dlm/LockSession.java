@@ -28,7 +28,9 @@ import java.util.function.Consumer;
  * that is in use.
  */
 final class LockSession {
-  /** Opens a store whose results are delivered on the given loop. */
+  /**
+   * A factory that opens a {@link Store}. The store delivers its results on the given event loop.
+   */
   interface Connector {
     CompletableFuture<? extends Store> open(Loop loop);
   }

@@ -28,11 +28,11 @@ import org.apache.curator.framework.CuratorFramework;
  * }
  * }</pre>
  *
- * <p>Create one instance per process and share it between threads. The threads of an instance are
- * served in the order of their requests, and instances take turns.
+ * <p>Create one instance per process and share it between threads. The threads of an instance get a
+ * lock in the order of their requests. Instances that compete for a lock take turns.
  *
  * <p>Locks are <b>not reentrant</b>. A lock belongs to its {@link LockHandle}, not to a thread, so
- * a thread that requests a lock it already holds waits like any other.
+ * a thread that requests a lock it already holds waits like any other thread.
  *
  * <p>If the ZooKeeper session is lost, all held locks are lost. The instance then reconnects
  * automatically, and waiting requests continue in the new session.
@@ -60,11 +60,11 @@ public final class Locks implements AutoCloseable {
   }
 
   /**
-   * Uses the session, credentials, namespace and ACL provider of a started Curator client. {@link
-   * #close} leaves the client open. As with Curator's recipes, do not wait for a lock on
-   * ZooKeeper's event thread.
+   * Creates an instance that uses the session, credentials, namespace and ACL provider of a started
+   * Curator client. {@link #close} leaves the client open. As with Curator's recipes, do not wait
+   * for a lock on ZooKeeper's event thread.
    *
-   * @param root a path within the client's namespace; it may contain other znodes
+   * @param root a path within the client's namespace; other znodes are allowed under this path
    * @throws IOException if ZooKeeper cannot be used, or {@link #MAX_PROCESSES} would be exceeded
    */
   public static Locks using(CuratorFramework curator, String root) throws IOException {
@@ -73,7 +73,7 @@ public final class Locks implements AutoCloseable {
   }
 
   /**
-   * Opens a ZooKeeper session with a timeout of 9 seconds.
+   * Creates an instance that opens its own ZooKeeper session, with a session timeout of 9 seconds.
    *
    * @param servers a comma-separated list of {@code host:port}
    * @param root a path, which may contain other znodes
@@ -138,7 +138,9 @@ public final class Locks implements AutoCloseable {
     }
   }
 
-  /** Returns the current session, and starts to open a new one if it has ended. */
+  /**
+   * Returns the current session. If that session has ended, this method starts to open a new one.
+   */
   private synchronized CompletableFuture<LockSession> session() {
     checkState(!closed, "this Locks instance is closed");
     if (session.isDone()

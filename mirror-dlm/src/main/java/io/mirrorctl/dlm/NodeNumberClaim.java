@@ -16,8 +16,8 @@ import java.util.List;
  * store open.
  *
  * <p>A process creates an ephemeral znode with a unique name, called a claim, and then lists all
- * claims. If two processes claim the same number, at least the later process sees both claims and
- * tries another number.
+ * claims. If two processes claim the same number, the later process is guaranteed to see both
+ * claims. A process that sees a conflicting claim tries another number.
  */
 final class NodeNumberClaim {
   /**

@@ -12,8 +12,8 @@ import java.util.concurrent.CompletableFuture;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The single cluster-wide lock that a process holds on one name, on behalf of all its threads. Only
- * one operation may be in progress at a time.
+ * The single cluster-wide lock that a process holds on one name, on behalf of all its threads.
+ * Operations on the lock must not overlap.
  */
 final class PerProcessClusterLock {
   private final Lockspace lockspace;
@@ -51,7 +51,7 @@ final class PerProcessClusterLock {
         });
   }
 
-  /** Cancels an operation that {@link #convert} returned, unless it completes first. */
+  /** Cancels an operation that {@link #convert} returned, unless the operation completes first. */
   void cancel(CompletableFuture<LockOutcome> operation) {
     Lock current = lock;
     loop.execute(() -> {

@@ -8,12 +8,16 @@ import org.jspecify.annotations.Nullable;
 /**
  * A short-lived cache of one read (PR) grant, for a process that acquires a read lock in a tight
  * loop. Reusing the grant is safe for two reasons: the lock's value cannot change in PR mode, and
- * readers may share a fencing token. The lock manager has its own cache, but only for EX grants.
+ * readers are allowed to share a fencing token. The lock manager has its own cache, but only for EX
+ * grants.
  *
  * <p>The monitor of the owning {@link LocalLockQueue} guards this object.
  */
 final class ReadLockCache {
-  /** How long a grant is reused, which is also the longest extra delay for a writer. */
+  /**
+   * The time for which a cached grant is reused. This is also the longest time by which the cache
+   * can delay a writer.
+   */
   static final Duration DURATION = Duration.ofMillis(10);
 
   private static final int MIN_STREAK = 8;

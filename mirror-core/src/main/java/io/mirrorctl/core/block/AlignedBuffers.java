@@ -14,11 +14,11 @@ import java.util.concurrent.atomic.AtomicLong;
  * A pool of direct buffers that are aligned to 4096 bytes, as direct I/O requires.
  *
  * <p>Buffer sizes are powers of two from 4 KiB to 32 MiB. The pool limits only the memory of idle
- * buffers. Callers bound the number of buffers in use by limiting their requests in flight. If a
- * released buffer would exceed the limit for idle memory, the pool returns the buffer's memory to
- * the system immediately. The discarded buffer keeps its virtual address range until it is garbage
- * collected. If faulty code still uses a discarded buffer, it reads zeroes and never another user's
- * data.
+ * buffers. Callers bound the number of buffers in use by limiting their requests in flight. If
+ * keeping a released buffer would exceed the limit for idle memory, the pool discards the buffer
+ * and returns its memory to the system immediately. A discarded buffer keeps its virtual address
+ * range until it is garbage collected. Faulty code that still uses a discarded buffer therefore
+ * reads zeroes, never another user's data.
  *
  * <p>Threading: thread-safe.
  */
@@ -52,7 +52,7 @@ public final class AlignedBuffers {
     }
   }
 
-  /** Returns the process-wide pool, which keeps up to 32 MiB. */
+  /** Returns the process-wide pool, which keeps up to 32 MiB of idle buffers. */
   public static AlignedBuffers shared() {
     return SHARED;
   }
@@ -126,8 +126,8 @@ public final class AlignedBuffers {
   }
 
   /**
-   * Returns a buffer's memory to the system. If the system refuses, as it does for locked memory,
-   * the memory is freed when the buffer is garbage collected.
+   * Returns a buffer's memory to the system. If the system refuses, for example because the memory
+   * is locked, the memory is freed later, when the buffer is garbage collected.
    */
   private static void discard(ByteBuffer buffer) {
     int _ = Libc.discardMemory(MemorySegment.ofBuffer(buffer.clear()));

@@ -22,9 +22,9 @@ public interface Batch {
   boolean hasRoom();
 
   /**
-   * Registers an action that runs at the next call to {@link #submit}. Devices use this method if
-   * they keep their own queue of started transfers. The action runs only once, even if it is
-   * registered several times.
+   * Registers an action that runs at the next call to {@link #submit}. This method is intended for
+   * devices that keep their own queue of started transfers. The action runs only once, even if it
+   * is registered several times.
    *
    * @param action the action, which must neither block nor throw
    */
@@ -34,23 +34,23 @@ public interface Batch {
   void submit();
 
   /**
-   * Submits the batch like {@link #submit}. Use this method if the thread has nothing to do until
-   * the transfers complete. If the transfers complete soon, the calling thread delivers their
-   * completions before returning.
+   * Submits the batch like {@link #submit}. Use this method if the calling thread has nothing to do
+   * until the transfers complete. If they complete soon, the calling thread runs their completion
+   * callbacks before this method returns.
    */
   default void submitAndDeliver() {
     submit();
   }
 
   /**
-   * Submits the batch like {@link #submit}. Use this method if the thread keeps many transfers in
-   * flight. The calling thread runs the completion callbacks of some transfers now, and the rest in
-   * later calls of this method. If no transfer completes in time, another thread takes over running
-   * the callbacks.
+   * Submits the batch like {@link #submit}. Use this method if the calling thread keeps many
+   * transfers in flight. The calling thread runs the completion callbacks of some transfers now,
+   * and the rest in later calls of this method. If no transfer completes within the timeout,
+   * another thread takes over running the callbacks.
    *
    * @param timeoutNanos how long to wait for a completion
-   * @return whether the caller must call this method again, because no other thread delivers the
-   *     remaining completions
+   * @return true if the caller must call this method again, which is the case when no other thread
+   *     will deliver the remaining completions
    */
   default boolean submitAndDeliverSome(long timeoutNanos) {
     submit();

@@ -25,7 +25,7 @@ import java.util.Set;
  * completed. A write with {@link WriteOption#DURABLE} is durable as soon as it returns.
  *
  * <p>Failure: {@link DeviceException} reports the kind of error. After a failed flush, the caller
- * must assume that any write since the last successful flush may not be durable.
+ * must not assume that any write since the last successful flush is durable.
  */
 public interface BlockDevice extends Closeable {
 
@@ -73,17 +73,17 @@ public interface BlockDevice extends Closeable {
    * Adds a transfer of a buffer's remaining bytes to a batch, without blocking.
    *
    * @param transfer notified of the outcome, unless this method returns false
-   * @return false, with nothing done, if this device does not support asynchronous transfers, if it
-   *     would have to block, or if the request is invalid; {@link #read} or {@link #write} then
-   *     performs the request or reports the error
+   * @return false if this device does not support asynchronous transfers, if it would have to
+   *     block, or if the request is invalid. In that case nothing has been done, and the caller can
+   *     use {@link #read} or {@link #write} to perform the request or obtain the error
    */
   default boolean start(Batch batch, long offset, ByteBuffer buffer, Transfer transfer) {
     return false;
   }
 
   /**
-   * Performs an atomic read-modify-write of a range. No other write to the range runs in between,
-   * so all other users of the device see the read and the write as one operation.
+   * Performs an atomic read-modify-write of a range. No other write to the range runs between the
+   * read and the write, so all other users of the device see a single operation.
    *
    * @param length at most half of {@link BlockSizes#maximum}
    * @param options {@link WriteOption#DURABLE} or none
@@ -127,9 +127,9 @@ public interface BlockDevice extends Closeable {
   void flush() throws IOException;
 
   /**
-   * Returns how many times the device may have lost writes that were acknowledged but not yet
-   * flushed. The count never decreases. A failed flush informs only its own caller of a loss,
-   * whereas {@link LostWriteReporter} informs every user of the device.
+   * Returns the number of write-loss events. In such an event, the device may have lost writes that
+   * were acknowledged but not yet flushed. The count never decreases. A failed flush informs only
+   * its own caller of a loss, whereas {@link LostWriteReporter} informs every user of the device.
    */
   default long losses() {
     return 0;
@@ -180,7 +180,7 @@ public interface BlockDevice extends Closeable {
   /**
    * Checks whether the device's path still refers to the storage that was opened. The check may
    * wait for a file system or a server, but transfers no data. A device that wraps another device
-   * is not required to delegate this method.
+   * is not required to forward this call to the wrapped device.
    *
    * @return sentences that explain why a restart would not find the storage, or empty if no reason
    *     is known

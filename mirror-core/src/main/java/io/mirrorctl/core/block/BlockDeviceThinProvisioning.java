@@ -12,13 +12,13 @@ import java.util.Set;
 import java.util.function.BooleanSupplier;
 
 /**
- * The discard and zeroing operations of a block device. To punch a hole, this class zeroes the
- * range with a device command that may also unmap it. Punching a hole fails if the device cannot
- * zero and unmap a range with one command. Ordinary zeroing, unlike punching a hole, leaves the
- * range allocated. If the device has no zeroing command, the kernel writes zeroes to the range
- * instead. A node that holds a lease zeroes a range in steps, and checks the lease before each
- * step. A discard request is executed by punching a hole, because the device's own discard command
- * leaves the contents of the range undefined.
+ * The discard and zeroing operations of a block device. To punch a hole, this class issues a device
+ * command that zeroes the range and allows the device to unmap it. Punching a hole fails if the
+ * device cannot zero and unmap a range with one command. Ordinary zeroing, unlike punching a hole,
+ * leaves the range allocated. If the device has no zeroing command, the kernel writes zeroes to the
+ * range instead. A node that holds a lease zeroes a range in steps, and checks the lease before
+ * each step. A discard request is executed by punching a hole, because the device's own discard
+ * command leaves the contents of the range undefined.
  */
 final class BlockDeviceThinProvisioning implements ThinProvisioningOperations {
   private static final int PUNCH = FALLOC_PUNCH_HOLE | FALLOC_KEEP_SIZE;
@@ -44,11 +44,11 @@ final class BlockDeviceThinProvisioning implements ThinProvisioningOperations {
   }
 
   /**
-   * Selects the discard and zeroing operations for a device's request queue. One way to zero a
-   * range is to trim it and then overwrite whatever is still not zero, which takes many system
-   * calls. If a node stalled between two of those calls, it could later overwrite data that other
-   * nodes had written in the meantime. Zeroing by trimming is therefore used only with exclusive
-   * access to the disk.
+   * Selects the discard and zeroing operations that match the capabilities of a device's request
+   * queue. One way to zero a range is to trim it and then overwrite whatever is still not zero,
+   * which takes many system calls. If a node stalled between two of those calls, it could later
+   * overwrite data that other nodes had written in the meantime. Zeroing by trimming is therefore
+   * used only with exclusive access to the disk.
    */
   static ThinProvisioningOperations of(
       DiskDiscardCapabilities capabilities, DeviceAccess access, BooleanSupplier readsZeroes) {

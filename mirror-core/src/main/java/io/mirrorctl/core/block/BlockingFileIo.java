@@ -14,7 +14,7 @@ import java.util.function.LongSupplier;
  * descriptor open.
  */
 final class BlockingFileIo {
-  /** The size of the pieces in which unaligned buffers are copied and zeroes are written. */
+  /** The maximum number of bytes per step when copying an unaligned buffer or writing zeroes. */
   private static final int PIECE_BYTES = 1 << 20;
 
   private static final MemorySegment ZEROES =
@@ -74,9 +74,9 @@ final class BlockingFileIo {
   }
 
   /**
-   * Flushes the file. With the page cache, the kernel reports a lost write only once, to a single
-   * caller of fdatasync. This method therefore serializes the flushes of a cached file and
-   * remembers any failure.
+   * Flushes the file. If the file uses the page cache, the kernel reports a lost write only once,
+   * to a single caller of fdatasync. For such a file, this method therefore serializes flushes, and
+   * fails every flush after the first failure.
    */
   void sync(int fd) throws DeviceException {
     if (file.direct()) {
@@ -188,8 +188,8 @@ final class BlockingFileIo {
   }
 
   /**
-   * Rounds a short transfer down to a whole unit, because direct I/O cannot resume at an unaligned
-   * offset.
+   * Rounds the length of a short transfer down to a multiple of the minimum request size, because
+   * direct I/O cannot resume at an unaligned offset.
    */
   private long alignShortTransfer(long count, long wanted) {
     return count == wanted ? count : count - count % file.minBlockBytes();

@@ -6,13 +6,14 @@ import java.util.function.BooleanSupplier;
 /**
  * A check of whether a client is still waiting for the requests that it sent on one connection. A
  * write can be delayed, for example by other requests for the same range. During the delay, the
- * client may give up on the connection, resend the write on another one, and then write newer data.
- * The delayed write must not overwrite that data.
+ * client might abandon the connection, resend the write on another connection, and then write newer
+ * data. The delayed write must not overwrite the newer data.
  *
  * <p>A write inside {@link #run} first locks its range. The array runs this check as the last step
- * before the write starts, when nothing else can delay it. Once a write has passed the check, newer
- * writes wait for it to complete. A long range of zeroes is written in pieces, with a check before
- * each piece. For asynchronous transfers, {@link Transfer#mayBegin} performs the check.
+ * before the write starts, when nothing else can delay the write. Once a write has passed the
+ * check, newer writes wait for it to complete. A long range of zeroes is written in several steps,
+ * with a check before each step. For asynchronous transfers, {@link Transfer#mayBegin} performs the
+ * check.
  */
 public final class ClientLivenessCheck {
   private static final ScopedValue<ClientLivenessCheck> CURRENT = ScopedValue.newInstance();

@@ -6,7 +6,8 @@ import java.util.Set;
 
 /**
  * A base class for devices that forward their requests to a disk. A wrapper reports the name, size
- * and features of the wrapped disk, and also its connection state if the disk has a connection.
+ * and features of the wrapped disk. If the disk is accessed through a connection, the wrapper also
+ * reports the connection state.
  */
 public abstract class DelegatingBlockDevice implements VolatileCacheDevice {
   /** The wrapped disk. */

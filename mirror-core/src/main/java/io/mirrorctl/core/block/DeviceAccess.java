@@ -3,15 +3,16 @@ package io.mirrorctl.core.block;
 import static com.google.common.base.Preconditions.checkArgument;
 
 /**
- * The mode in which a file or block device is opened, which determines who else may use it at the
- * same time.
+ * The mode in which a file or block device is opened. The mode determines which other processes are
+ * allowed to use the device at the same time.
  *
  * <p>Opening a device for writing places a lock on it, called a claim. Every local process that
  * uses this class sees the lock, even through another path to the file. On network file systems
- * with locking, other hosts see it too. The lock is released when the device is closed or its
- * process dies. Closing another descriptor of the same file does not release it. A block device is
- * locked through its device file. One device can have several device files, for example if a
- * container has its own {@code /dev}. Only exclusive access covers all device files of a device.
+ * with locking, other hosts see the lock too. The lock is released when the device is closed or
+ * when the process that opened it dies. Closing another descriptor of the same file does not
+ * release the lock. A block device is locked through its device file. One device can have several
+ * device files, for example if a container has its own {@code /dev}. Only exclusive access covers
+ * all device files of a device.
  *
  * <p>This class also detects QEMU programs that are writing to an image. QEMU, in turn, sees a
  * locked file as being in use.
@@ -34,8 +35,8 @@ public sealed interface DeviceAccess {
   /**
    * Read-write access that is shared only with the other nodes of one cluster.
    *
-   * @param cluster identifies the cluster and the array; users with the same name may share the
-   *     device, and every other claim is refused with {@link IoFailure#BUSY}
+   * @param cluster a name that identifies the cluster and the array; users that pass the same name
+   *     can share the device, and every other claim is refused with {@link IoFailure#BUSY}
    */
   record SharedBy(String cluster) implements DeviceAccess {
     public SharedBy {

@@ -140,8 +140,8 @@ public final class DeviceChannel implements SeekableByteChannel {
   }
 
   /**
-   * Throws an {@link IOException} if the requested size is smaller than the device, which cannot be
-   * truncated.
+   * Throws an {@link IOException} if the requested size is smaller than the size of the device,
+   * because a device cannot be truncated.
    */
   @Override
   public synchronized DeviceChannel truncate(long size) throws IOException {

@@ -2,16 +2,19 @@ package io.mirrorctl.core.block;
 
 import java.io.IOException;
 
-/** An I/O error whose kind is known. */
+/** An I/O error that is classified by an {@link IoFailure} kind. */
 public class DeviceException extends IOException {
   private static final long serialVersionUID = 1L;
 
-  /** The suffix of {@link BlockDevice#trouble} for a block device that has been unplugged. */
+  /**
+   * The end of the description that {@link BlockDevice#trouble} returns for a block device that has
+   * been unplugged.
+   */
   public static final String UNPLUGGED = " was removed from this host";
 
   private final IoFailure failure;
 
-  /** The error number of the system call that failed, or 0 if there is none. */
+  /** The error number of the system call that failed, or 0 if no error number is available. */
   private final int errno;
 
   /**

@@ -7,8 +7,8 @@ import java.util.Optional;
 
 /**
  * Checks that an open file or block device can still be reached by its original path. An open file
- * keeps working after being deleted, renamed or hidden by a mount. The path must be checked
- * separately to find out whether the file could be reopened after a restart.
+ * keeps working after being deleted, renamed or hidden by a mount. Only a separate check of the
+ * path shows whether the file could be reopened after a restart.
  *
  * <p>Threading: thread-safe. If the file system blocks, the check blocks too.
  */
@@ -26,9 +26,9 @@ final class DevicePathVerifier {
   private final boolean readOnly;
 
   /**
-   * Whether the access(2) system call reported the file as accessible when it was opened. The value
-   * is false if the process needed a Linux capability to open the file, because access(2) ignores
-   * capabilities.
+   * Whether the access(2) system call reported the file as accessible at the time the file was
+   * opened. The value is false if the process needed a Linux capability to open the file, because
+   * access(2) ignores capabilities.
    */
   private final boolean wasAccessible;
 

@@ -15,8 +15,9 @@ import java.util.Optional;
  * Finds out what is using a file or disk, so that an error message can explain why locking it
  * failed.
  *
- * <p>All information comes from {@code /proc} and {@code /sys}, which show only what this user and
- * this container may see. If no user is listed there, the file or disk may still be in use.
+ * <p>All information comes from {@code /proc} and {@code /sys}, which show only what the current
+ * account and container are permitted to see. A file or disk can therefore be in use even if this
+ * class finds nothing that uses it.
  */
 final class DeviceUserFinder {
   private static final Path PROC = Path.of("/proc");
@@ -95,7 +96,7 @@ final class DeviceUserFinder {
         .orElse("release it first (lsblk shows what is using it)");
   }
 
-  /** Returns the writable loop device that is attached to the file through this path, if any. */
+  /** Returns the writable loop device whose backing file has the given path, if there is one. */
   static Optional<String> findLoopDevice(Path file) {
     String real;
     try {

@@ -19,15 +19,15 @@ import java.util.function.BooleanSupplier;
  * if it has any, do not deallocate storage.
  *
  * <p>A discard is only advisory: the device chooses which parts of the range to deallocate. For
- * example, the device may silently skip partly covered blocks of a thin pool, or ranges that
- * another user is reading. This class therefore reads the whole range after a discard, and writes
- * zeroes over any data that is not zero.
+ * example, the device might silently skip thin-pool blocks that the range covers only in part, or
+ * ranges that another user is reading. This class therefore reads the whole range after a discard,
+ * and writes zeroes over any data that is not zero.
  */
 final class DiscardBasedThinProvisioning implements ThinProvisioningOperations {
   private static final int READ_BYTES = 1 << 20;
 
   /**
-   * The granularity at which zeroes are written, equal to the smallest block size that a thin pool
+   * The granularity at which zeroes are written. It equals the smallest block size that a thin pool
    * can have.
    */
   private static final int PIECE_BYTES = 64 << 10;

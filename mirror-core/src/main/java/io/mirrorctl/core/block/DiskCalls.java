@@ -3,7 +3,7 @@ package io.mirrorctl.core.block;
 import java.lang.foreign.MemorySegment;
 
 /**
- * The system calls on one open disk.
+ * An interface for making system calls on one open disk.
  *
  * <p>Threading: thread-safe. Calls block.
  */

@@ -60,8 +60,8 @@ record DiskDiscardCapabilities(
   /**
    * Returns whether the disk's zeroing command deallocates storage. SCSI and NVMe disks can have
    * two zeroing commands: one writes all the zeroes, and the other unmaps the range. The kernel
-   * reports which command it uses for zeroing. For NVMe disks, this information is available only
-   * in Linux 6.17 and later.
+   * reports which of the two it uses. For NVMe disks, this information is available only in Linux
+   * 6.17 and later.
    */
   private static boolean detectZeroingUnmaps(Path disk) throws IOException {
     ImmutableList<Path> underlying = entries(disk.resolve("slaves"));

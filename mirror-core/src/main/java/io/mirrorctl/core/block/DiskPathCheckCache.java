@@ -13,7 +13,7 @@ import java.util.concurrent.atomic.AtomicBoolean;
  * <p>Threading: thread-safe. A disk that hangs occupies at most one thread.
  */
 public final class DiskPathCheckCache {
-  /** How often {@link #poll} should be called. */
+  /** The interval at which {@link #poll} should be called. */
   public static final Duration POLL_INTERVAL = Duration.ofSeconds(2);
 
   private static final System.Logger LOG = System.getLogger(DiskPathCheckCache.class.getName());
@@ -28,9 +28,9 @@ public final class DiskPathCheckCache {
   }
 
   /**
-   * Checks the disk, unless a check is in progress. A fault counts only when two consecutive checks
-   * find it, because udev briefly removes links. If the check itself cannot be completed, the
-   * cached result stays unchanged.
+   * Checks the disk, unless a check is in progress. A fault is reported only when two consecutive
+   * checks find it, because udev can remove a device's symbolic links for a moment. If the check
+   * itself cannot be completed, the cached result stays unchanged.
    *
    * @return whether {@link #fault} has changed
    */

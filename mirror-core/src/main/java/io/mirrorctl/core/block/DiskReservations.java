@@ -11,7 +11,7 @@ import java.util.Set;
 
 /**
  * The persistent reservation of one SCSI or NVMe disk, accessed through the kernel's interface
- * ({@code linux/pr.h}). Only hosts that are registered with a key may write.
+ * ({@code linux/pr.h}). Only hosts that have registered a key are allowed to write.
  *
  * <p>Threading: thread-safe. Calls block until the disk responds.
  */
@@ -28,7 +28,10 @@ final class DiskReservations {
    */
   static final int WRITE_EXCLUSIVE_ALL_REGISTRANTS = 5;
 
-  /** The SCSI status of a conflict, which recent kernels also return for NVMe. */
+  /**
+   * The SCSI status code for a reservation conflict. Recent kernels return the same code for NVMe
+   * disks.
+   */
   private static final int CONFLICT = 0x18;
 
   private static final int SCSI_STATUS = 0xff;
@@ -58,7 +61,8 @@ final class DiskReservations {
   }
 
   /**
-   * Returns whether the disk reports the reservation type used by {@link #reserve} as unsupported.
+   * Returns whether the disk reports that it does not support the reservation type that {@link
+   * #reserve} requests.
    */
   boolean lacksReservationType() throws DeviceException {
     return nvme.isPresent()
@@ -156,8 +160,8 @@ final class DiskReservations {
   }
 
   /**
-   * Removes the registration of the hosts that have the victim's key. When this method returns
-   * true, the disk has no requests in flight from those hosts.
+   * Removes the registration of every host that is registered with the key {@code victim}. When
+   * this method returns true, the disk has no requests in flight from those hosts.
    *
    * @return false if no host has the victim's key, or this host is not registered with its own key
    */

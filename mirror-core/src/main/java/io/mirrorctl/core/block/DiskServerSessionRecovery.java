@@ -5,10 +5,10 @@ import java.util.Optional;
 
 /**
  * The operations that let a node abandon its pending requests to a disk server. A node needs these
- * operations when it can no longer reach the server but other nodes can. First, the disconnected
- * node calls {@link #lostSession} to identify its lost session, and reports that session. Second,
- * another node calls {@link #terminate} to make the server terminate the lost session. Finally, the
- * disconnected node may {@link #abandon} its pending requests.
+ * operations when it can no longer reach the server but other nodes can. Recovery has three steps.
+ * First, the disconnected node calls {@link #lostSession} to identify its lost session, and reports
+ * that session. Second, another node calls {@link #terminate} to make the server terminate the lost
+ * session. Finally, the disconnected node can {@link #abandon} its pending requests.
  *
  * <p>Threading: thread-safe.
  */
@@ -36,8 +36,8 @@ public interface DiskServerSessionRecovery {
    *
    * @param terminated the session from {@link #lostSession}, whose termination the server must have
    *     confirmed
-   * @return false, with nothing changed, if the server responds, its host name cannot be resolved,
-   *     or the device has had a later session
+   * @return false if the server responds, if the server's host name cannot be resolved, or if the
+   *     device has had a later session; in these cases nothing is changed
    */
   boolean abandon(LostSession terminated);
 }

@@ -9,7 +9,7 @@ package io.mirrorctl.core.block;
 public interface DiskServerShutdownListener {
   /** A client's response when a disk server announces its shutdown. */
   enum Vote {
-    /** The client is still using the disk and needs a moment to stop. */
+    /** The client is still using the disk and needs a short time to stop using it. */
     IN_USE,
     /**
      * The disk is still needed, because it holds the only up-to-date copy of the data and is the
@@ -17,7 +17,7 @@ public interface DiskServerShutdownListener {
      */
     REBUILDING,
     /**
-     * The server may shut down, because the client no longer needs the disk or would gain nothing
+     * The client agrees to the shutdown, because it no longer needs the disk or would gain nothing
      * from a delay.
      */
     PROCEED

@@ -67,8 +67,8 @@ enum Errno {
   }
 
   /**
-   * Returns whether the result of a system call, which is the negated errno on failure, indicates
-   * this error.
+   * Returns whether the result of a system call indicates this error. A failed call returns the
+   * negated errno.
    */
   boolean is(long result) {
     return result == -number;

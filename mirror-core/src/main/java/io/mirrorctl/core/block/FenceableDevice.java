@@ -4,21 +4,21 @@ import java.io.IOException;
 import java.util.Map;
 
 /**
- * A device that may support fencing, in which the storage rejects all further requests from a dead
- * node. This works only if the storage can identify the sender of each request.
+ * A device that can ask its storage to fence a dead node, that is, to reject all further requests
+ * from that node. Fencing works only if the storage can identify the sender of each request.
  */
 public interface FenceableDevice extends BlockDevice {
 
   /** The result of a fence. */
   enum FenceResult {
     /**
-     * The storage accepts no further requests from the victim, and none of the victim's requests is
+     * The storage accepts no further requests from the fenced nodes, and none of their requests is
      * in flight.
      */
     DONE,
     /**
-     * The fence request could not be delivered to the storage. The device will resend it before its
-     * next I/O request.
+     * The fence request could not be delivered to the storage. The device will resend the fence
+     * request before it sends any further I/O.
      */
     BEFORE_USE,
     /** The storage cannot fence, because it cannot identify the node that sends a request. */
@@ -29,7 +29,7 @@ public interface FenceableDevice extends BlockDevice {
    * Fences nodes of the cluster for which this device was opened. The storage applies the fence
    * before it executes any request that is submitted after this call. Once the fence is in effect,
    * the storage accepts no more requests from the fenced nodes. This method blocks for at most a
-   * few seconds, and may be called repeatedly and by several nodes.
+   * few seconds. It is safe to call it repeatedly and from several nodes.
    *
    * @param victims a map from node number to incarnation; that incarnation and all earlier ones are
    *     fenced, but later ones are not

@@ -41,7 +41,7 @@ import java.util.function.Supplier;
  * is marked as unwritten instead. A block device uses its own zeroing command if it has one. If no
  * faster method is available, explicit zeroes are written. A discard punches a hole in a file. On a
  * block device, a discard zeroes the range in a way that deallocates storage. A discard does
- * nothing if the storage supports neither method.
+ * nothing if the storage cannot deallocate the range in either of these ways.
  *
  * <p>Threading: calls block uninterruptibly in the kernel. Use platform threads, because a virtual
  * thread would block its carrier. A thread that is interrupted before its request starts gets
@@ -51,8 +51,8 @@ public final class FileDevice implements KernelDisk {
   private static final int MAX_REQUEST_BYTES = AlignedBuffers.MAX_BUFFER_BYTES;
 
   /**
-   * The size of the pieces in which a range is zeroed or discarded. Long ranges are split because
-   * the kernel blocks other I/O to the file during each call.
+   * The maximum number of bytes that one system call zeroes or discards. Long ranges are split
+   * because the kernel blocks other I/O to the file during each call.
    */
   private static final long RANGE_PIECE_BYTES = 256L << 20;
 
@@ -70,8 +70,8 @@ public final class FileDevice implements KernelDisk {
   private final AtomicLong sizeBytes;
 
   /**
-   * The features as currently known. A disk may turn out to reject a command that it has
-   * advertised.
+   * The features that the device is currently known to support. The set can change, because a disk
+   * can reject a command that it has advertised.
    */
   private volatile Set<DeviceFeature> features;
 
@@ -445,7 +445,7 @@ public final class FileDevice implements KernelDisk {
 
   /**
    * Waits for requests in flight, and then closes the file and releases its locks. If the wait is
-   * interrupted, the last request in flight closes the file when it completes.
+   * interrupted, the file is closed when the last request in flight completes.
    */
   @Override
   public void close() throws IOException {
@@ -519,8 +519,9 @@ public final class FileDevice implements KernelDisk {
   }
 
   /**
-   * Returns the offset at which the current piece of a range ends. Each piece ends at a multiple of
-   * the piece size, so the storage's allocation units are never split.
+   * Returns the offset at which the current step of zeroing or discarding a range ends. Ranges are
+   * divided at multiples of {@link #RANGE_PIECE_BYTES}, so the storage's allocation units are never
+   * split.
    */
   private static long endOfPiece(long at, long end) {
     return Math.min(end, (at / RANGE_PIECE_BYTES + 1) * RANGE_PIECE_BYTES);

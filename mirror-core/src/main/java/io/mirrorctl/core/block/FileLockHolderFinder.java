@@ -30,7 +30,7 @@ final class FileLockHolderFinder {
   }
 
   /**
-   * Returns human-readable descriptions of the holders.
+   * Returns human-readable descriptions of the processes that hold a lock on the file.
    *
    * @param proc the mount point of the proc file system
    */
@@ -40,8 +40,8 @@ final class FileLockHolderFinder {
   }
 
   /**
-   * Returns whether the kernel's list of locks contains a matching lock, or the list is
-   * unavailable.
+   * Returns whether {@code /proc/locks} lists a mirrorctl or QEMU lock on the file. Also returns
+   * true if that list is empty or unavailable.
    */
   private boolean isLocked() {
     String locks = DeviceUserFinder.readOrEmpty(proc.resolve("locks"));
@@ -91,7 +91,7 @@ final class FileLockHolderFinder {
     return false;
   }
 
-  /** Returns whether an open file has a path, unlike a socket or pipe. */
+  /** Returns whether an open file has a path. Sockets and pipes have no path. */
   private static boolean hasPath(Path open) {
     try {
       return Files.readSymbolicLink(open).isAbsolute();

@@ -83,8 +83,8 @@ final class FileLocks {
 
   /**
    * Acquires a mutex shared by all nodes that use the file, waiting if necessary. A process holds
-   * this lock for only two system calls. The wait is noticeable only if another process is stopped
-   * while it holds the lock.
+   * the mutex for only two system calls. The wait is therefore noticeable only if another process
+   * is suspended while it holds the mutex.
    */
   static void lockMutex(int fd, String name) throws DeviceException {
     check(Libc.waitForLock(fd, Libc.LOCK_WRITE, REGION_START, 1), name);

@@ -13,8 +13,8 @@ import java.util.Set;
 /**
  * The discard and zeroing operations for a regular file. Discarding a range punches a hole. Zeroing
  * normally punches a hole too. If a zeroed range must stay allocated, its extents are marked as
- * unwritten instead. Before it discards or zeroes a range, the kernel waits for the file's direct
- * I/O to complete. The kernel also zeroes partial file system blocks at the edges of the range.
+ * unwritten instead. The kernel waits for the file's direct I/O to complete before it discards or
+ * zeroes a range. The kernel also zeroes partial file system blocks at the edges of the range.
  *
  * <p>On a non-local file system, this class punches holes to discard a range, but never to zero a
  * range.

@@ -46,8 +46,8 @@ public final class IoCompletionGroup {
   }
 
   /**
-   * Logs a failure in the handling of one completion. Never throws, although logging itself may
-   * fail when memory is exhausted.
+   * Logs a failure in the handling of one completion. This method never throws, even if logging
+   * fails because memory is exhausted.
    */
   static void logFailure(String what, Throwable failure) {
     try {

@@ -40,10 +40,10 @@ public interface IoLease {
   default void onCompleted() {}
 
   /**
-   * Records that the caller is abandoning the given number of requests. The caller abandons
-   * requests when their disk is unresponsive, or when all nodes have marked the disk as failed. The
-   * caller must then call {@link #onCompleted} for each abandoned request, even though the request
-   * has not completed. If an abandoned request completes later, the caller calls {@link
+   * Records that the caller is abandoning the given number of requests. Requests are abandoned when
+   * their disk is unresponsive, or when all nodes have marked the disk as failed. The caller must
+   * then call {@link #onCompleted} for each abandoned request, even though the request has not
+   * completed. If an abandoned request completes later, the caller calls {@link
    * #onAbandonedCompleted}.
    */
   default void onAbandoned(int requests) {}
@@ -52,8 +52,8 @@ public interface IoLease {
   default void onAbandonedCompleted() {}
 
   /**
-   * Reports a write that completed after the lease had ended permanently. The other nodes may
-   * already have taken over, assuming that this node could no longer write.
+   * Reports a write that completed after the lease had ended permanently. The other nodes might
+   * already have taken over from this node in the belief that it could no longer write.
    */
   void reportLateWrite(String device, SectorRange range);
 }

@@ -65,16 +65,16 @@ public final class LeaseCheckedWrite {
   }
 
   /**
-   * Returns the write that the calling thread is running, or empty if the thread is not bound by a
-   * lease.
+   * Returns the write that the calling thread is running, or empty if the thread is not running a
+   * lease-checked write.
    */
   public static Optional<LeaseCheckedWrite> current() {
     return CURRENT.isBound() ? Optional.of(CURRENT.get()) : Optional.empty();
   }
 
   /**
-   * Returns whether the next step may be performed now. If the result is false, the caller must
-   * fail the write. This method does not block.
+   * Returns whether the lease permits the next step of the write now. If the result is false, the
+   * caller must fail the write. This method does not block.
    */
   public boolean mayContinue() {
     if (lease.isValid()) {

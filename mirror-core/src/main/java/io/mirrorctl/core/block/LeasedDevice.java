@@ -13,13 +13,13 @@ import java.util.function.Predicate;
 /**
  * A wrapper that enforces a cluster node's lease on a member disk. While the lease is invalid, the
  * wrapper neither submits requests nor uses their results (invariant I4). The wrapper checks the
- * lease when it submits a request and again when the request completes. Both data and metadata
+ * lease before submitting a request and again when the request completes. Both data and metadata
  * requests are checked. A multi-step write checks the lease before each step (see {@link
  * LeaseCheckedWrite}). If the lease lapses during a write and becomes valid again, the write
  * restarts.
  *
  * <p>Failure: once the lease has ended permanently, every request fails with {@link
- * IoFailure#CLOSED}, whatever its result on the disk.
+ * IoFailure#CLOSED}, regardless of whether the disk executed it successfully.
  */
 public final class LeasedDevice extends DelegatingBlockDevice implements FenceableDevice {
   private final IoLease lease;
@@ -52,7 +52,7 @@ public final class LeasedDevice extends DelegatingBlockDevice implements Fenceab
 
   /**
    * Abandons the requests in flight, because the disk is unresponsive or no node uses it any more.
-   * Abandoned requests are ignored when this node drains its I/O.
+   * This node does not wait for abandoned requests when it drains its I/O.
    */
   public void abandonRequests() {
     requests.abandon();
@@ -257,7 +257,8 @@ public final class LeasedDevice extends DelegatingBlockDevice implements Fenceab
     }
 
     /**
-     * Waits until a request may be submitted. The caller must call {@link #onCompleted} afterwards.
+     * Waits until the lease permits a request to be submitted. The caller must call {@link
+     * #onCompleted} afterwards.
      */
     RequestGroup admit() throws DeviceException {
       lease.admit();

@@ -18,8 +18,8 @@ import java.nio.file.Path;
 /**
  * Bindings to the C library's system calls for member I/O on 64-bit Linux (x86_64, aarch64).
  *
- * <p>Every method returns the call's result, or the negated errno. EINTR is retried here, so
- * callers never see it. The calls block, and pin a virtual thread to its carrier.
+ * <p>Every method returns the call's result, or the negated errno. This class retries interrupted
+ * calls, so callers never see EINTR. The calls block, and pin a virtual thread to its carrier.
  */
 @SuppressWarnings("restricted") // This class exists to call native functions.
 final class Libc {
@@ -130,8 +130,8 @@ final class Libc {
   }
 
   /**
-   * Runs a call, and retries it after EINTR. Calls on the I/O path have their own retry loops, so
-   * that they allocate no objects.
+   * Runs a call, and retries it after EINTR. Calls on the I/O path use their own retry loops
+   * instead of this method, to avoid allocating objects.
    */
   private static int retryOnEintr(String name, Call call) {
     try {
@@ -300,14 +300,14 @@ final class Libc {
   }
 
   /**
-   * Sets or removes a lock of this open file description without waiting. Fails with EAGAIN on a
+   * Sets or removes an open file description (OFD) lock without waiting. Fails with EAGAIN on a
    * conflict.
    */
   static int setLock(int fd, short type, long start, long length) {
     return setLock(fd, OFD_SETLK, type, start, length);
   }
 
-  /** Sets a lock of this open file description, waiting until no other lock conflicts with it. */
+  /** Sets an open file description (OFD) lock, waiting until no other lock conflicts with it. */
   static int waitForLock(int fd, short type, long start, long length) {
     return setLock(fd, OFD_SETLKW, type, start, length);
   }

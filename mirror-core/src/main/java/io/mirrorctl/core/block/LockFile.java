@@ -22,7 +22,8 @@ import java.util.Set;
 public final class LockFile implements Closeable {
   /**
    * The locks that this process holds, by inode. Closing any descriptor of a file releases the
-   * process's POSIX locks on it, so a file that is listed here must not be opened again.
+   * process's POSIX locks on that file. A file that is in this map must therefore not be opened
+   * again.
    */
   private static final Map<Object, LockFile> HELD = new HashMap<>();
 

@@ -3,8 +3,8 @@ package io.mirrorctl.core.block;
 import java.util.UUID;
 
 /**
- * The last session that a node's device had with a disk server. The server may not know that the
- * session has ended, and may still execute the session's requests.
+ * The last session that a node's device had with a disk server. The server might not know that the
+ * session has ended, and might still execute the session's requests.
  *
  * @param storage the storage ID of the server that had the session
  * @param device an ID that is unique among all devices of all clients

@@ -14,8 +14,8 @@ import java.util.concurrent.atomic.AtomicLong;
  */
 public final class LostWriteReporter {
   /**
-   * The kinds of flush failure that may indicate lost writes. Arrays have no dedicated failure kind
-   * for lost writes.
+   * The kinds of flush failure that can indicate lost writes. The set has several kinds, because an
+   * array does not report lost writes with one dedicated kind.
    */
   private static final Set<IoFailure> LOSS_FAILURES =
       Sets.immutableEnumSet(IoFailure.VOLATILE_LOSS, IoFailure.MEDIUM, IoFailure.OTHER);
@@ -40,8 +40,8 @@ public final class LostWriteReporter {
   }
 
   /**
-   * Returns how many of the device's write-loss events need no further report to this user. They
-   * were either reported already or excluded when the tracker was created.
+   * Returns the number of the device's write-loss events that need no further report to this user.
+   * These events were either reported already or excluded when the tracker was created.
    */
   public long reportedLosses() {
     return reportedLosses.get();

@@ -14,8 +14,8 @@ import java.util.Set;
 
 /**
  * A helper that lists the keys registered with an NVMe disk and removes this host's key. It uses
- * passthrough commands, because Linux cannot list the keys before version 6.19, or remove a key
- * before 7.3.
+ * passthrough commands, because the kernel's own interface can list the keys only since Linux 6.19,
+ * and remove a key only since Linux 7.3.
  */
 final class NvmeReservationKeys {
   static final long ID = 0x4e40;
@@ -36,8 +36,8 @@ final class NvmeReservationKeys {
   private static final int UNREGISTER = 1;
 
   /**
-   * Requests a report with 128-bit host identifiers, which some controllers require and others do
-   * not support.
+   * Requests a report with 128-bit host identifiers, as some controllers require. Other controllers
+   * do not support these identifiers.
    */
   private static final int EXTENDED = 1;
 
@@ -126,7 +126,7 @@ final class NvmeReservationKeys {
     }
   }
 
-  /** Decodes a reservation report, whose header has the same size as an entry. */
+  /** Decodes a reservation report. The report's header has the same size as each of its entries. */
   private Report decode(MemorySegment report, int entryBytes, int keyOffset)
       throws DeviceException {
     int count = Short.toUnsignedInt(report.get(JAVA_SHORT_UNALIGNED, 5));

@@ -92,8 +92,8 @@ record OpenDeviceFile(
   }
 
   /**
-   * Opens a disk exclusively, and retries briefly if the disk is busy. A process that used Linux
-   * AIO can keep a disk busy for a moment after closing it.
+   * Opens a disk exclusively, and retries briefly if the disk is busy. A disk can stay busy for a
+   * moment after it is closed by a process that used Linux AIO.
    *
    * @param pause waits between two attempts
    */
@@ -281,11 +281,11 @@ record OpenDeviceFile(
    * The file systems that are known to honor requests such as hole punching, instead of treating
    * them as hints. Each file system is identified by its statfs(2) magic number.
    *
-   * <p>FUSE, network file systems and others pass requests to a server, which may carry them out
+   * <p>FUSE, network file systems and others pass requests to a server, which might carry them out
    * only in part. For example, QEMU's FUSE export treats hole punching as a hint and keeps the
    * data. A FUSE server may also ignore the flag that marks a write as durable. On a file system
-   * not listed here, the device writes zeroes explicitly and flushes with separate calls. It also
-   * reports every range as allocated.
+   * that this enum does not list, the device writes zeroes explicitly and makes writes durable with
+   * a separate flush. The device also reports every range as allocated.
    */
   enum FileSystem {
     EXT(0xef53, true),
@@ -314,7 +314,7 @@ record OpenDeviceFile(
       return OTHER;
     }
 
-    /** Returns whether a direct write with RWF_DSYNC is durable when it returns. */
+    /** Returns whether a direct write with RWF_DSYNC is durable when the system call returns. */
     boolean honoursDurableWrites() {
       return durableWrites;
     }

@@ -39,9 +39,9 @@ public final class PartialDiskImage implements Closeable {
   }
 
   /**
-   * Returns libblkid's names for the signatures that it finds, such as {@code zfs_member} or {@code
-   * mac partition table}. The list is empty if the library finds nothing, fails, or is not
-   * installed.
+   * Returns the names of the signatures that libblkid finds in the image, such as {@code
+   * zfs_member} or {@code mac partition table}. The list is empty if the library finds nothing,
+   * fails, or is not installed.
    */
   public ImmutableList<String> signatures() {
     return Blkid.installed()

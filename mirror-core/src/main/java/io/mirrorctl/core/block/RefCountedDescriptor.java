@@ -64,9 +64,9 @@ class RefCountedDescriptor {
   }
 
   /**
-   * Records the end of a system call. Even after the last call, closing the file is left to the
-   * thread waiting in {@link #close}. The reason is that closing can block for a long time on a
-   * failing disk. This method may run on the I/O completion thread, which must never block.
+   * Records the end of a system call. If a thread is waiting in {@link #close}, this method leaves
+   * it to that thread to close the file. Closing can block for a long time on a failing disk, and
+   * this method can run on the I/O completion thread, which must never block.
    */
   void leave() {
     if (refCount.decrementAndGet() == CLOSED) {
@@ -79,7 +79,7 @@ class RefCountedDescriptor {
 
   /**
    * Rejects further calls, waits for the calls in flight, and then releases all locks and closes
-   * the file. A second close only waits.
+   * the file. A second call of this method only waits for the calls in flight.
    *
    * @throws InterruptedIOException if interrupted while waiting; the last call in flight then
    *     closes the file

@@ -25,7 +25,7 @@ import java.util.stream.Collectors;
  * <p>A node is registered for as long as it has the disk open. The node reserves the disk just
  * before its first write, so other users of the disk are unaffected until then. Before its first
  * write, the node must check that it is still a member of its cluster. The membership check is
- * needed because a stalled node may register after the other nodes have already fenced it.
+ * needed because a stalled node could register after the other nodes have already fenced it.
  *
  * <p>Once a node has been fenced, the reservation is kept even when all nodes leave, because the
  * fenced node may still be running. The last node to leave stays registered to keep the reservation
@@ -48,7 +48,10 @@ import java.util.stream.Collectors;
  * <p>Threading: thread-safe.
  */
 public final class ReservationFencedDisk implements FenceableDevice {
-  /** How long one call of {@link #fence} waits for the operations of other nodes. */
+  /**
+   * The maximum time for which one call of {@link #fence} waits for the reservation operations of
+   * other nodes.
+   */
   private static final Duration FENCE_TIMEOUT = Duration.ofSeconds(5);
 
   private static final Duration RETRY_DELAY = Duration.ofMillis(50);
@@ -211,8 +214,9 @@ public final class ReservationFencedDisk implements FenceableDevice {
   /**
    * Tries to remove this node's reservation key from the disk, and returns false if the attempt
    * must be repeated. After a node has been fenced, one key must stay registered to preserve the
-   * reservation. The surviving nodes record this by setting the {@code guards} flag in their keys.
-   * They unregister one at a time, so that the last flagged key is never removed.
+   * reservation. The surviving nodes record this requirement by setting the {@code guards} flag in
+   * their keys. These nodes unregister one at a time, so that the last flagged key is never
+   * removed.
    */
   private boolean tryUnregister(DiskReservations closingDisk) throws DeviceException {
     ReservationKey leaving = ownKey.busy(true);
@@ -283,9 +287,10 @@ public final class ReservationFencedDisk implements FenceableDevice {
 
   /**
    * Performs one step of fencing the given nodes. Returns true once those nodes can no longer write
-   * and have no requests in flight. A missing reservation key does not prove that a node is fenced,
-   * because its earlier requests may still be in flight. The node that removes the key therefore
-   * sets the {@code busy} flag in its own key until those requests have ended.
+   * and have no requests in flight. The absence of a node's reservation key does not prove that the
+   * node is fenced, because the node's earlier requests may still be in flight. A node that removes
+   * another node's key therefore keeps the {@code busy} flag set in its own key until those
+   * requests have ended.
    */
   private boolean fenceStep(Map<Integer, Long> victims) throws DeviceException {
     List<ReservationKey> keys = refreshKeys();

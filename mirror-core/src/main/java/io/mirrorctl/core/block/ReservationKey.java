@@ -34,7 +34,7 @@ public record ReservationKey(
         incarnation);
   }
 
-  /** Returns the key of a node's incarnation. */
+  /** Returns the key for the given incarnation of a node. */
   public static ReservationKey of(UUID cluster, int node, long incarnation) {
     long id = cluster.getMostSignificantBits() ^ cluster.getLeastSignificantBits();
     return new ReservationKey((int) (id >>> CLUSTER_SHIFT), node, incarnation, false, false);
@@ -52,13 +52,13 @@ public record ReservationKey(
         | incarnation;
   }
 
-  /** Returns whether a key on a disk belongs to a node of the same cluster. */
+  /** Returns whether a key on a disk belongs to the same cluster as this key. */
   boolean isSameCluster(long number) {
     int other = nodeOf(number);
     return number >>> CLUSTER_SHIFT == cluster && other >= 1 && other <= MAX_NODE;
   }
 
-  /** Decodes a key that belongs to the same cluster. */
+  /** Decodes a key that belongs to the same cluster as this key. */
   ReservationKey decodePeerKey(long number) {
     return new ReservationKey(
         cluster,

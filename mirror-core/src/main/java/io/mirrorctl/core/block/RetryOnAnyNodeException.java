@@ -12,7 +12,8 @@ public final class RetryOnAnyNodeException extends DeviceException {
   /**
    * Creates an exception.
    *
-   * @param failure GONE if this node will not be able to execute the request soon, otherwise BUSY
+   * @param failure BUSY if this node is expected to be able to execute the request soon, and GONE
+   *     otherwise
    */
   public RetryOnAnyNodeException(IoFailure failure, IOException cause) {
     super(failure, cause.getMessage(), cause);

@@ -3,8 +3,8 @@ package io.mirrorctl.core.block;
 /**
  * The ranges of a device that several nodes share. The nodes serialize their requests within each
  * range. The node that owns a range executes requests in that range immediately. A node that does
- * not own the range has to wait for a transfer of ownership. That wait is longer than a small
- * request itself takes.
+ * not own the range has to wait for a transfer of ownership. Transferring ownership takes longer
+ * than executing a small request.
  *
  * <p>The methods of this interface return only hints and grant no ownership, so a later request may
  * still have to wait.
@@ -42,7 +42,10 @@ public interface SharedRanges {
     LAST
   }
 
-  /** Returns whether this node neither owns nor is acquiring any part of the given byte range. */
+  /**
+   * Returns true if this node owns no part of the given byte range and is not acquiring any part of
+   * it.
+   */
   boolean areElsewhere(long offset, long length);
 
   /**
@@ -52,9 +55,9 @@ public interface SharedRanges {
   Visit visit(long offset, long length, boolean writes);
 
   /**
-   * Makes this node lock the ranges itself on its next request, instead of forwarding the request.
-   * Call this method when the current owner replies with {@link Visit#LAST}, which asks this node
-   * to take over the ranges.
+   * Makes this node acquire the given ranges for its next request, instead of forwarding that
+   * request to their owner. Call this method when the current owner replies with {@link
+   * Visit#LAST}, which asks this node to take over the ranges.
    */
   void takeNext(long offset, long length);
 

@@ -52,8 +52,8 @@ public final class SizeLimitedFileIo {
   }
 
   /**
-   * Returns one line of text with any byte order mark and trailing line breaks removed. Editors
-   * often add these characters.
+   * Removes any byte order mark and trailing line breaks from a line of text. Editors often add
+   * these characters.
    */
   public static String stripLine(String text) {
     String line = text.startsWith(BYTE_ORDER_MARK) ? text.substring(1) : text;

@@ -18,8 +18,7 @@ public record SparseFileSpaceUsage(long fileSystem, long unallocatedBytes, long 
 
   /**
    * Measures how much an open file can still grow, and the free space on its file system. Returns
-   * empty if the path now refers to a different file or to none, or if the file system reports no
-   * size.
+   * empty if the path no longer refers to the open file, or if the file system reports no size.
    */
   static Optional<SparseFileSpaceUsage> of(Path path, FileStatus opened) throws IOException {
     long host = Files.isReadable(BOOT_ID) ? Files.readString(BOOT_ID).hashCode() : 0;

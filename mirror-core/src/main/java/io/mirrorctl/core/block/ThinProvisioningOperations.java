@@ -19,7 +19,7 @@ interface ThinProvisioningOperations {
 
   int discard(int fd, long offset, long length) throws DeviceException;
 
-  /** Makes the range read as zeroes without transferring zeroes. */
+  /** Makes the range read as zeroes without sending zero-filled buffers to the storage. */
   int zero(int fd, long offset, long length, Set<WriteOption> options) throws DeviceException;
 
   List<Extent> extents(int fd, long offset, long length) throws DeviceException;

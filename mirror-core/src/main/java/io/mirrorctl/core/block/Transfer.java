@@ -21,9 +21,9 @@ public abstract class Transfer {
     Outcome DONE = new Done();
 
     /**
-     * The transfer reported no error, but it may have moved only some of the data, or none.
-     * Repeating the transfer with {@link BlockDevice#read} or {@link BlockDevice#write} gives a
-     * definite result.
+     * The transfer reported no error, but it might have moved only part of the data, or no data at
+     * all. Repeating the transfer with {@link BlockDevice#read} or {@link BlockDevice#write} gives
+     * a definite result.
      */
     Outcome UNFINISHED = new Unfinished();
   }
@@ -32,13 +32,16 @@ public abstract class Transfer {
 
   private record Unfinished() implements Outcome {}
 
-  /** The device reported an error. A write may have been done partly. */
+  /**
+   * The device reported an error. If the transfer was a write, part of the data might have been
+   * written.
+   */
   public record Failed(DeviceException cause) implements Outcome {}
 
   /**
    * The outcome of a transfer that has completed, but whose result must not be used yet.
    *
-   * @param result the result, which must be obtained on a thread that may block
+   * @param result the result, which must be obtained on a thread that is allowed to block
    */
   public record Deferred(Result result) implements Outcome {}
 
@@ -118,7 +121,7 @@ public abstract class Transfer {
 
   /**
    * A wrapper around a transfer that one device forwards to another device. The wrapper notifies
-   * the forwarding device of the completion.
+   * the forwarding device when the transfer completes.
    */
   public abstract static class Forwarded extends Transfer {
     /** The original transfer, to which the wrapper must report the completion. */
@@ -144,9 +147,9 @@ public abstract class Transfer {
   }
 
   /**
-   * Returns whether the transfer may start. This method is called immediately before the transfer
-   * starts, after all waiting is over. If this method returns false, the transfer has no effect.
-   * The device then either declines to start the transfer, or ends it with {@link
+   * Returns whether the transfer is allowed to start. This method is called immediately before the
+   * transfer starts, when nothing else can delay it. If this method returns false, the transfer has
+   * no effect. The device then either declines to start the transfer, or ends it with {@link
    * Outcome#UNFINISHED}.
    */
   public boolean mayBegin() {

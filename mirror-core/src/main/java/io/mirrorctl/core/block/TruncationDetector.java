@@ -5,8 +5,8 @@ import java.util.function.LongSupplier;
 
 /**
  * A detector for a file that has been truncated while in use. A truncated file is treated as
- * permanently lost, because the next write would extend it again and the missing data would read as
- * zeroes.
+ * permanently lost, because the next write would extend the file again and the data that was cut
+ * off would read as zeroes.
  *
  * <p>Only files on local file systems are checked, because on other file systems each check would
  * query a server.

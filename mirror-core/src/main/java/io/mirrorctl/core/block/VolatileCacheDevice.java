@@ -9,22 +9,23 @@ import java.util.Optional;
  *
  * <p>If the connection is lost before all writes have been flushed, every request fails with {@link
  * IoFailure#VOLATILE_LOSS}, even after the device reconnects. Requests keep failing until the
- * caller invokes {@link #acknowledgeLoss}. That call means that the caller no longer trusts any
- * data written since the last flush.
+ * caller invokes {@link #acknowledgeLoss}. By invoking that method, the caller confirms that it no
+ * longer trusts any data written since the last flush.
  */
 public interface VolatileCacheDevice extends BlockDevice {
 
   /**
-   * Returns whether the server is currently connected, even if it may have lost data. This method
-   * does not block, and its result may be out of date by the time it returns.
+   * Returns whether the server is currently connected, regardless of whether it has lost data. This
+   * method does not block, and the result can become out of date at any moment.
    */
   default boolean isConnected() {
     return true;
   }
 
   /**
-   * Returns whether a write may still take effect although its request has ended. If a write was in
-   * flight when the connection was lost, the server may still execute that write. Does not block.
+   * Returns whether a write could still take effect even though its request has ended. If a write
+   * was in flight when the connection was lost, the server may still execute that write. Does not
+   * block.
    */
   default boolean hasWritesInDoubt() {
     return false;
@@ -53,7 +54,7 @@ public interface VolatileCacheDevice extends BlockDevice {
     return Optional.empty();
   }
 
-  /** Closes the device, and notifies the server that this user will not reconnect. */
+  /** Closes the device, and notifies the server that this client will not reconnect. */
   default void detach() throws IOException {
     close();
   }

@@ -27,8 +27,8 @@ import org.jspecify.annotations.Nullable;
  * out of date and how each has changed ({@link PendingChecksumUpdates}), and it also caches pages.
  *
  * <p>An <em>unstored</em> checksum is a new checksum that exists only in memory so far. A block is
- * <em>stale</em> if it was written but its new checksum is not known. A page is <em>pending</em> as
- * long as it has changes to store.
+ * <em>stale</em> if it was written but its new checksum is not known. A page is <em>pending</em>
+ * while it has changes that are not stored yet.
  *
  * <p>A page is in one of three states.
  *
@@ -45,15 +45,15 @@ import org.jspecify.annotations.Nullable;
  *
  * <p>Contract: only the {@link #markStored} method removes a page's out-of-date mark. The page
  * cache and the unstored checksums have separate memory budgets. When the unstored checksums exceed
- * theirs, the table drops the changes to some pages and treats those pages as invalid. Their blocks
- * lose their checksums, but never get incorrect ones.
+ * their budget, the table drops the changes to some pages and treats those pages as invalid. The
+ * blocks of those pages lose their checksums, but never get incorrect ones.
  *
  * <p>Threading: thread-safe. No method performs I/O.
  */
 public final class ChecksumTable {
   /**
-   * The maximum number of unneeded blocks that a read may include in order to join two ranges. The
-   * limit applies when data is read to compute missing checksums.
+   * The maximum distance, in blocks, between two ranges that are merged into one read when missing
+   * checksums are computed. The blocks between the ranges are read although they are not needed.
    */
   private static final int MAX_GAP_BLOCKS = 32;
 
@@ -83,8 +83,8 @@ public final class ChecksumTable {
   private final BitSet agingPages = new BitSet();
 
   /**
-   * The pages that have been waiting for their checksums during two consecutive calls of {@link
-   * #age}. They were already in {@link #agingPages} at the second call.
+   * The pages whose checksums were incomplete at two consecutive calls to {@link #age}. Each call
+   * adds the pages that are already in {@link #agingPages}.
    */
   private final BitSet overduePages = new BitSet();
 
@@ -219,8 +219,8 @@ public final class ChecksumTable {
   }
 
   /**
-   * Records newly computed checksums for the blocks that had none. This method may exceed the
-   * table's memory limit, because the caller soon writes the changed pages to disk.
+   * Records newly computed checksums for the blocks that had no checksum. This method is allowed to
+   * exceed the table's memory limit, because the caller soon writes the changed pages to disk.
    *
    * @param read the computed checksums, with {@link BlockChecksums#NONE} where no checksum could be
    *     computed
@@ -582,8 +582,8 @@ public final class ChecksumTable {
   }
 
   /**
-   * Records which pages are still waiting for their checksums. Any of them that is still waiting at
-   * the next call {@linkplain #isOverdue becomes overdue}.
+   * Records which pages are still waiting for their checksums. A recorded page that is still
+   * waiting at the next call {@linkplain #isOverdue becomes overdue}.
    */
   public synchronized void age() {
     overduePages.or(agingPages);
@@ -591,8 +591,8 @@ public final class ChecksumTable {
   }
 
   /**
-   * Returns whether the page has waited too long for its missing checksums. If so, they should be
-   * computed even while clients are writing nearby.
+   * Returns whether the page has waited too long for its missing checksums. The checksums of an
+   * overdue page should be computed even while clients are writing nearby.
    */
   public synchronized boolean isOverdue(int page) {
     return overduePages.get(page);

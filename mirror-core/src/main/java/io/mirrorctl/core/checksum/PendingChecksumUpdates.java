@@ -7,9 +7,9 @@ import org.jspecify.annotations.Nullable;
 
 /**
  * The changes to a checksum page that are not stored on the members yet. Each change either gives a
- * block a new checksum or marks it as stale. A <em>stale</em> block was written without a known
- * checksum, so its checksum has to be computed from the data. Blocks are identified by their index
- * in the page.
+ * block a new checksum or marks the block as stale. A <em>stale</em> block was written without a
+ * known checksum, so its checksum has to be computed from the data. Blocks are identified by their
+ * index in the page.
  *
  * <p>Threading: guarded by the lock of {@link ChecksumTable}.
  */
@@ -53,7 +53,10 @@ final class PendingChecksumUpdates {
     return amendsStoredPage;
   }
 
-  /** Returns whether a complete checksum page can be built, with a valid entry for every block. */
+  /**
+   * Returns whether a complete checksum page can be built. That requires either a valid page on
+   * disk or a new checksum for every block.
+   */
   boolean isComplete() {
     return amendsStoredPage || count == blocks;
   }
@@ -129,9 +132,9 @@ final class PendingChecksumUpdates {
   }
 
   /**
-   * Returns whether the checksum page should be stored now. The page on disk must still be valid,
-   * or every block must have a new checksum. A page may be stored with some checksums missing, but
-   * not if its only changes are invalidations.
+   * Returns whether the checksum page should be stored now. The page must be {@linkplain
+   * #isComplete complete}, although some of its blocks can be stale. A page whose only changes are
+   * invalidations is not ready.
    */
   boolean isReadyToStore() {
     return isComplete() && (count > 0 || stale == null);
@@ -155,7 +158,8 @@ final class PendingChecksumUpdates {
 
   /**
    * Records that a draft (version) of the page has been written, and removes the pending checksums
-   * that it contains. Does nothing if a later draft may already have been written to the members.
+   * that the draft contains. Does nothing if a later draft exists, because that draft might already
+   * have been written to the members.
    */
   void rebase(long draft, Page stored) {
     if (draft != latestDraft) {

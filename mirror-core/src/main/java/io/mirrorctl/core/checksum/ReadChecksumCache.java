@@ -9,10 +9,10 @@ import java.util.concurrent.TimeUnit;
 import java.util.function.Function;
 
 /**
- * A cache of the checksums that a shared array uses to verify reads. The cached checksums are only
- * <em>hints</em>, because another node may have overwritten a block since its checksum was cached.
- * A mismatch with a cached checksum triggers further checks, but never decides which copy is
- * correct.
+ * A cache of the checksums that a clustered array uses to verify reads. The cached checksums are
+ * only <em>hints</em>, because another node may have overwritten a block since its checksum was
+ * cached. A mismatch with a cached checksum triggers further checks, but never decides which copy
+ * is correct.
  *
  * <p>Threading: any thread. No method performs I/O.
  */
@@ -41,7 +41,7 @@ public final class ReadChecksumCache {
     this.ticker = ticker;
   }
 
-  /** Returns how many pages fit into the budget. */
+  /** Returns the number of pages that fit into the cache's memory budget. */
   public long capacity() {
     return capacity;
   }
@@ -107,7 +107,7 @@ public final class ReadChecksumCache {
     }
   }
 
-  /** Drops a page that has changed on the members. */
+  /** Removes a page from the cache, because the page has changed on the members. */
   public synchronized void evict(int index) {
     pages.remove(index);
   }

@@ -18,14 +18,15 @@ import java.util.concurrent.TimeoutException;
  * completes the future.
  *
  * <p>The parameter {@code what} describes the operation, for example "joining lockspace a". If the
- * future fails, the methods throw an {@link IOException} that wraps the failure and whose message
- * begins with that description.
+ * future fails, the methods throw an {@link IOException} that wraps the failure. The exception's
+ * message begins with the description.
  *
- * <p>Timeouts use the system clock, so code that runs in simulations must not use them.
+ * <p>Timeouts use the system clock, so code that runs in simulations must not call the methods that
+ * have a timeout.
  */
 public final class Await {
 
-  /** The timeout of {@link #response(Future, String)}. */
+  /** The timeout that {@link #response(Future, String)} uses. */
   public static final Duration DEFAULT_TIMEOUT = Duration.ofSeconds(60);
 
   private Await() {}
@@ -66,8 +67,9 @@ public final class Await {
   }
 
   /**
-   * Returns a future's result, waiting without a timeout. The future must be certain to complete,
-   * at the latest when this node leaves the cluster. The thread's interrupt status is preserved.
+   * Returns a future's result, waiting without a timeout. Use this method only for a future that is
+   * guaranteed to complete, at the latest when this node leaves the cluster. The thread's interrupt
+   * status is preserved.
    */
   public static <T> T uninterruptibly(Future<T> future, String what) throws IOException {
     try {
@@ -77,7 +79,7 @@ public final class Await {
     }
   }
 
-  /** Waits like {@link #uninterruptibly}, but stops if the thread is interrupted. */
+  /** Waits like {@link #uninterruptibly}, but stops waiting if the thread is interrupted. */
   public static <T> T interruptibly(Future<T> future, String what)
       throws IOException, InterruptedException {
     try {

@@ -6,8 +6,8 @@ import java.util.function.BiConsumer;
 import java.util.function.Consumer;
 
 /**
- * Helpers for background work, for which no caller is waiting. Failures of such work never go
- * unreported.
+ * Utility methods for background work, that is, work for which no caller is waiting. Every failure
+ * of such work is reported, in one of the following ways.
  *
  * <ul>
  *   <li><b>Logged.</b> If a task on {@link Env#io} or {@link Env#timer} throws an exception, the
@@ -16,7 +16,7 @@ import java.util.function.Consumer;
  *   <li><b>Retried.</b> A periodic task runs again after its failure has been logged. If a task
  *       expects failures, it catches them and retries with a {@link Backoff}.
  *   <li><b>Fatal.</b> If a task on a {@link Loop} throws an exception, the loop's owner receives
- *       the exception. It halts if it can no longer trust its own state.
+ *       the exception. The owner halts if it can no longer trust its own state.
  * </ul>
  *
  * <p>Use this class instead of calling {@code thenAccept} or {@code whenComplete} and discarding
@@ -29,15 +29,16 @@ public final class BackgroundTasks {
   private BackgroundTasks() {}
 
   /**
-   * Runs a callback when the stage succeeds. If the stage fails, its owner must handle the failure.
+   * Runs a callback when the stage succeeds. If the stage fails, the callback does not run, and the
+   * code that owns the stage must handle the failure.
    */
   public static <T> void onSuccess(CompletionStage<T> stage, Consumer<? super T> callback) {
     var _ = stage.thenAccept(result -> runLogged(() -> callback.accept(result)));
   }
 
   /**
-   * Runs a callback when the stage completes. The callback receives either the result or the
-   * failure, and null for the other argument.
+   * Runs a callback when the stage completes. The callback's two arguments are the result and the
+   * failure. The argument that does not apply is null.
    */
   public static <T> void onCompletion(
       CompletionStage<T> stage, BiConsumer<? super T, ? super Throwable> callback) {
@@ -45,7 +46,7 @@ public final class BackgroundTasks {
         stage.whenComplete((result, failure) -> runLogged(() -> callback.accept(result, failure)));
   }
 
-  /** Runs a task on the calling thread, and logs what it throws. */
+  /** Runs a task on the calling thread, and logs any exception that the task throws. */
   public static void runLogged(Runnable task) {
     try {
       task.run();

@@ -10,8 +10,8 @@ import java.util.random.RandomGenerator;
  * The delays between the attempts of a retry loop. Each delay is twice the previous one, up to a
  * limit.
  *
- * <p>This class only computes delays. The caller stores the current delay and does the waiting.
- * Some callers wait on a timer, and others on a condition or a future.
+ * <p>This class only computes delays. The caller stores the current delay and does the waiting
+ * itself, for example on a timer, a condition or a future.
  *
  * @param first the shortest delay
  * @param max the longest delay

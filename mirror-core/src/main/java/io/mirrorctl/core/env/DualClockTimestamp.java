@@ -6,7 +6,7 @@ import java.util.concurrent.TimeUnit;
 
 /**
  * A point in time as read from both the monotonic clock and the wall clock. Two clocks are used
- * because one may stop while this machine or process is suspended.
+ * because one of them can stop advancing while this machine or process is suspended.
  *
  * @param nanos the monotonic time
  * @param wallMillis the calendar time

@@ -42,7 +42,7 @@ public record Env(
 
   private static final System.Logger LOG = System.getLogger(Env.class.getName());
 
-  /** The delay before retrying when no thread is available. */
+  /** The delay before a task is resubmitted when no thread is available to run it. */
   private static final long THREAD_RETRY_MILLIS = 10;
 
   private static final Executor IO =
@@ -160,8 +160,8 @@ public record Env(
   }
 
   /**
-   * Waits until the condition is signalled or the timeout expires. Like any wait on a condition,
-   * this method may also return spuriously.
+   * Waits until the condition is signalled or the timeout expires. As with any wait on a condition,
+   * spurious wakeups are possible.
    *
    * @param lock the condition's lock, which the caller must hold and which other threads may hold
    *     only briefly

@@ -10,8 +10,8 @@ import org.jspecify.annotations.Nullable;
 /**
  * A single-threaded timer that reports task failures to the uncaught exception handler of its
  * thread, as an ordinary executor does. The JDK's timer would hide a failure, because it only
- * stores the exception in a future that background work never reads. Unlike the JDK's timer, this
- * timer keeps running a periodic task after the task has failed.
+ * stores the exception in a future, and nothing reads the future of a background task. Unlike the
+ * JDK's timer, this timer keeps running a periodic task after the task has failed.
  */
 final class FailureReportingTimer extends ScheduledThreadPoolExecutor {
   FailureReportingTimer(ThreadFactory threads) {

@@ -7,9 +7,9 @@ import java.util.concurrent.Executor;
  * A single-threaded event loop that runs its tasks one at a time in submission order. State needs
  * no lock if only the loop's tasks access it.
  *
- * <p>Tasks must not block. An exception from a task is a bug in the loop's owner. The loop passes a
- * task's exception to the handler that was given when the loop was created. After {@link #close},
- * new tasks are silently dropped.
+ * <p>Tasks must not block. An exception from a task indicates a bug in the component that owns the
+ * loop. The loop passes a task's exception to the handler that was given when the loop was created.
+ * After {@link #close}, new tasks are silently dropped.
  */
 public interface Loop extends Executor, AutoCloseable {
 

@@ -105,7 +105,7 @@ public final class TextRecordReader {
     return requireCount(count, words(key));
   }
 
-  /** Reads the next line if it has the given key. */
+  /** Reads the next line if that line has the given key, and otherwise returns empty. */
   public <T> Optional<T> optional(String key, int count, Function<List<String>, T> read) {
     return nextKeyIs(key) ? Optional.of(read.apply(words(key, count))) : Optional.empty();
   }
@@ -155,7 +155,9 @@ public final class TextRecordReader {
     throw invalidLine("\"%s\" is not known".formatted(word));
   }
 
-  /** Parses a word that must be one of two alternatives, and returns whether it is the first. */
+  /**
+   * Parses a word that must be one of two alternatives, and returns whether it equals {@code yes}.
+   */
   public boolean parseFlag(String word, String yes, String no) {
     if (!word.equals(yes) && !word.equals(no)) {
       throw invalidLine("\"%s\" is neither \"%s\" nor \"%s\"".formatted(word, yes, no));

@@ -20,10 +20,13 @@ public final class Timeouts {
    */
   public static final Duration RECONNECT_AFTER_OUTAGE = RECONNECT.multipliedBy(2);
 
-  /** How long a node tries to reach a disk before reporting it as unreachable. */
+  /** The time for which a node tries to reach a disk before it reports the disk as unreachable. */
   public static final Duration PATH_PROBE = RECONNECT;
 
-  /** How long a connected disk may stay unresponsive before a shared array marks it as failed. */
+  /**
+   * The time for which a connected disk can be unresponsive before a clustered array marks it as
+   * failed.
+   */
   public static final Duration SLOW_DISK = Duration.ofSeconds(20);
 
   /**
@@ -33,30 +36,31 @@ public final class Timeouts {
   private static final Duration MEMBER_CHANGE = Duration.ofSeconds(6);
 
   /**
-   * How long a disk server waits for the nodes before it shuts down. During this wait, the nodes
-   * probe another copy of the data and mark the server's disk as failed.
+   * The time for which a disk server delays its shutdown, so that the nodes can stop using its
+   * disk. During this wait, the nodes probe another copy of the data and mark the server's disk as
+   * failed.
    */
   public static final Duration DISK_RELEASE = PATH_PROBE.plus(MEMBER_CHANGE);
 
   /**
-   * How long a client waits for the response to a request that it has sent to a node. The timeout
-   * is long enough for the node to detect a slow disk, probe it, wait for the other nodes to probe
-   * it, and fail it.
+   * The time for which a client waits for the response to a request that it has sent to a node. The
+   * timeout is long enough for the node to detect a slow disk, probe it, wait for the probes of the
+   * other nodes, and mark the disk as failed.
    */
   public static final Duration NODE_REQUEST =
       SLOW_DISK.plus(PATH_PROBE.multipliedBy(2)).plus(MEMBER_CHANGE);
 
-  /** How long a node may keep other nodes waiting before it is ejected. */
+  /** The time for which a node can keep other nodes waiting before it is ejected. */
   public static final Duration PEER_RESPONSE = NODE_REQUEST.plusSeconds(5);
 
   private Timeouts() {}
 
   /**
    * Returns how long requests wait for a disconnected disk server before the nodes probe the disk.
-   * The wait has to suit two kinds of failure. First, a host that runs both the disk server and a
-   * node may die. The probes should then end just as that node's ZooKeeper session expires. Second,
-   * a single node may be cut off from the disk server. It should then have time to leave the array
-   * before the probes start.
+   * The wait has to suit two kinds of failure. If a host that runs both the disk server and a node
+   * dies, the probes should end just when that node's ZooKeeper session expires. If a single node
+   * is cut off from the disk server, that node should have time to leave the array before the
+   * probes start.
    */
   public static Duration unreachableDisk(Duration sessionTimeout) {
     Duration beforeProbes = sessionTimeout.minus(PATH_PROBE);

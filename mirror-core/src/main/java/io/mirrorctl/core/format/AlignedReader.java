@@ -9,9 +9,9 @@ import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
 
 /**
- * A reader for arbitrary byte ranges of a device. It issues only requests that the device accepts:
- * each is aligned to the minimum block size, is no longer than the maximum, and uses memory that is
- * suitable for direct I/O. Bytes past the end of the device are omitted.
+ * A reader for arbitrary byte ranges of a device. It issues only requests that the device accepts.
+ * Each request is aligned to the minimum block size, does not exceed the maximum request size, and
+ * uses memory that is suitable for direct I/O. Bytes past the end of the device are omitted.
  */
 public final class AlignedReader {
   private static final int MEMORY_ALIGNMENT = 4096;
@@ -36,8 +36,8 @@ public final class AlignedReader {
   }
 
   /**
-   * Returns a reader that reports unreadable blocks as zeroes. Use this reader for nonessential
-   * areas, where a read error is no reason to reject the disk.
+   * Returns a reader that substitutes zeroes for unreadable blocks. Use this reader for
+   * nonessential areas, where a read error is no reason to reject the disk.
    */
   public static AlignedReader ignoringBadSectors(BlockDevice device) {
     return new AlignedReader(device, 0, device.sizeBytes(), true);
@@ -56,8 +56,8 @@ public final class AlignedReader {
   }
 
   /**
-   * Reads bytes at an offset into a little-endian buffer, which is valid until the next call.
-   * Returns fewer bytes than requested only at the end of the device.
+   * Reads bytes at an offset and returns them in a little-endian buffer. The buffer is valid until
+   * the next call. Returns fewer bytes than requested only at the end of the device.
    */
   public ByteBuffer read(long offset, int length) throws IOException {
     long first = start + offset;

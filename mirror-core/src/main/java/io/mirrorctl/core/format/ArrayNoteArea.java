@@ -17,8 +17,9 @@ import java.util.UUID;
 /**
  * The area on a member disk that stores a note, which is text supplied by the array's user. See
  * docs/reference/formats.md. The area is located before the array's data, just ahead of the space
- * reserved for the ownership records (claim blocks). The area has two locations for the note, which
- * are written alternately, so the previous note survives a power failure during a write.
+ * reserved for the ownership records (claim blocks). The area has two locations for the note, and
+ * writes alternate between them. The previous note therefore survives a power failure during a
+ * write.
  *
  * @param startSector the device sector of the first location
  */
@@ -50,7 +51,7 @@ public record ArrayNoteArea(long startSector) {
   }
 
   /**
-   * A text that the array's user stores on the members.
+   * A note: text that the array's user stores on the members.
    *
    * @param number the sequence number; of two notes, the note with the higher number is current
    * @param text the text; empty if the note was withdrawn
@@ -75,7 +76,8 @@ public record ArrayNoteArea(long startSector) {
   }
 
   /**
-   * Returns the area on a member, or empty if there is no room or other metadata is stored there.
+   * Returns the area on a member, or empty if the member has no room for the area or other metadata
+   * occupies its location.
    *
    * @param used the ranges that the bitmap and the claim blocks occupy
    */
@@ -144,7 +146,10 @@ public record ArrayNoteArea(long startSector) {
     }
   }
 
-  /** Decodes a note. Returns empty unless the data is an intact note of this array and version. */
+  /**
+   * Decodes a note. Returns empty unless the data is an intact note that belongs to the given array
+   * and has the supported format version.
+   */
   private static Optional<Note> decode(ByteBuffer copy, UUID array) {
     if (copy.remaining() < COPY_BYTES) {
       return Optional.empty();

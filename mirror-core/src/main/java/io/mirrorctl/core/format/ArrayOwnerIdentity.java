@@ -5,9 +5,9 @@ import java.util.UUID;
 /**
  * The identity of the node that is using an array.
  *
- * @param ensemble an ID that is common to all nodes that may use the array together. For a cluster,
- *     the ID is a random number that is stored in ZooKeeper. A node that uses the array exclusively
- *     gets a new ID for each use
+ * @param ensemble an ID that is common to all nodes that are allowed to use the array together. For
+ *     a cluster, the ID is a random number that is stored in ZooKeeper. A node that uses the array
+ *     exclusively gets a new ID for each use
  * @param cluster the human-readable name of the cluster; empty for a node that uses the array
  *     exclusively
  * @param node the human-readable name of the node

@@ -92,7 +92,10 @@ public record BadBlockLog(ImmutableList<SectorRange> ranges) {
     return of(set);
   }
 
-  /** Returns this log without the given device sectors, which have been rewritten. */
+  /**
+   * Returns a copy of this log without the given device sectors. Use this method after those
+   * sectors have been rewritten.
+   */
   public BadBlockLog without(SectorRange sectors) {
     RangeSet<Long> set = toSet();
     set.remove(toRange(sectors));
@@ -193,7 +196,7 @@ public record BadBlockLog(ImmutableList<SectorRange> ranges) {
     return new BadBlockLogReadResult.Corrupt("bad block entry " + at / Long.BYTES, expected, found);
   }
 
-  /** Returns whether this log fits into the given number of sectors. */
+  /** Returns whether the encoded form of this log fits into the given number of sectors. */
   public boolean fits(int shift, int bblogSectors) {
     return entryCount(shift) <= (long) bblogSectors * SectorRange.SECTOR_BYTES / Long.BYTES;
   }
@@ -206,7 +209,7 @@ public record BadBlockLog(ImmutableList<SectorRange> ranges) {
 
   /**
    * Converts a range from sectors to the block size that the log uses on disk. The range is rounded
-   * outwards, because marking too much is safe and marking too little is not.
+   * outwards, because it is safe to list a good sector as bad, but not to omit a bad sector.
    */
   private static SectorRange toUnits(SectorRange range, int shift) {
     return new SectorRange(range.start() >>> shift, ((range.end() - 1) >>> shift) + 1);

@@ -6,17 +6,16 @@ import java.util.Optional;
 
 /**
  * The location of the bad-block log on the members of a clustered array. This layout applies to
- * clustered arrays that were created with a bad-block log. Linux's tools do not create clustered
- * arrays with a bad-block log. The log alternates between two adjacent locations just before the
- * ownership record. An update is written to the inactive location, and takes effect when the
- * superblock points to that location. The active log is therefore always complete and always
- * matches its superblock.
+ * clustered arrays that were created with a bad-block log. The Linux md tools never create such
+ * arrays. The log alternates between two adjacent locations just before the ownership record. An
+ * update is written to the inactive location, and takes effect when the superblock points to that
+ * location. The active log is therefore always complete and always matches the member's superblock.
  *
  * <p>A clustered array that was created without a log can still get a <em>temporary</em> log. A
  * member gets a temporary log if its rebuild finds sectors that are unreadable on all members. The
- * log is removed once it is empty. A temporary log is recognized by its position, just before the
- * space that a permanent log would occupy. Like a permanent log, a temporary log alternates between
- * two locations. Earlier releases treat a temporary log like any other log.
+ * temporary log is removed once it is empty. Such a log is recognized by its position, just before
+ * the space that a permanent log would occupy. Like a permanent log, a temporary log alternates
+ * between two locations. Earlier releases of mirrorctl treat a temporary log like any other log.
  *
  * <p>When mdadm adds a disk to a clustered array, it also creates a log on that disk, always a
  * short distance after the superblock. A log that mdadm created must stay empty, because Linux
@@ -43,7 +42,7 @@ public final class BadBlockLogLayout {
 
   /**
    * Returns whether this member has a bad-block log that all nodes use. The log records the sectors
-   * that the member cannot write.
+   * that cannot be written on the member.
    */
   public static boolean hasClusteredLog(Superblock member) {
     return member.has(SuperblockFeature.CLUSTERED)
@@ -84,7 +83,7 @@ public final class BadBlockLogLayout {
     return (int) firstOffset(member.dataOffset(), slots) - 2 * SECTORS;
   }
 
-  /** Returns the offset of the alternate log location, given the offset of one location. */
+  /** Given the offset of one of the two log locations, returns the offset of the other. */
   public static int alternateOffset(int offset) {
     return offset ^ SECTORS;
   }

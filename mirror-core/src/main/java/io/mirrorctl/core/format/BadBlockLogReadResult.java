@@ -12,7 +12,7 @@ public sealed interface BadBlockLogReadResult {
    */
   record Absent() implements BadBlockLogReadResult {}
 
-  /** An invalid log, which means that any sector of the member may be bad. */
+  /** An invalid log. Without a valid log, any sector of the member could be bad. */
   record Corrupt(String field, String expected, String found) implements BadBlockLogReadResult {
     @Override
     public String toString() {

@@ -23,15 +23,18 @@ public record BitmapArea(long startSector, BitmapGeometry geometry, int slots) {
         startSector);
   }
 
-  /** Returns the byte offset on the device at which a slot begins with its header. */
+  /**
+   * Returns the byte offset on the device at which a slot begins. The slot's header is at this
+   * offset.
+   */
   public long slotOffsetBytes(int slot) {
     checkElementIndex(slot, slots, "slot");
     return startSector * SectorRange.SECTOR_BYTES + slot * geometry.strideBytes();
   }
 
   /**
-   * Returns the byte offset on the device of a slot's 4096-byte page. Page 0 begins with the
-   * header.
+   * Returns the byte offset on the device at which the given 4096-byte page of a slot begins. Page
+   * 0 begins with the header.
    */
   public long pageOffsetBytes(int slot, long page) {
     checkArgument(

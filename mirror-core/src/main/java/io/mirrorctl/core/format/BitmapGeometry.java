@@ -19,8 +19,8 @@ public record BitmapGeometry(long syncSizeSectors, long chunkBytes) {
   public static final int PAGE_BYTES = 4096;
 
   /**
-   * The maximum number of chunks, which amounts to 32 MiB of bits per slot. A larger array needs
-   * larger chunks.
+   * The maximum number of chunks. At this limit, the bitmap of one slot occupies 32 MiB. An array
+   * that would exceed the limit needs larger chunks.
    */
   public static final long MAX_CHUNKS = 1L << 28;
 
@@ -73,8 +73,8 @@ public record BitmapGeometry(long syncSizeSectors, long chunkBytes) {
   /**
    * Checks that this geometry is supported, and returns it.
    *
-   * @throws IllegalArgumentException if it has too many chunks; the message names the smallest
-   *     chunk size that works
+   * @throws IllegalArgumentException if this geometry has too many chunks; the message names the
+   *     smallest chunk size that works
    */
   public BitmapGeometry requireSupported() {
     checkArgument(isSupported(), "%s", tooManyChunksMessage());

@@ -38,10 +38,12 @@ public record BitmapHeader(
     int nodes,
     String clusterName) {
 
-  /** The version with a single bitmap, in little-endian byte order. */
+  /**
+   * The format version of an array that has a single bitmap, stored in little-endian byte order.
+   */
   public static final int VERSION_INTERNAL = 4;
 
-  /** The version with one bitmap for each node. */
+  /** The format version of an array that has one bitmap for each node. */
   public static final int VERSION_CLUSTERED = 5;
 
   /** State bit: the bitmap missed updates and must not be used. */
@@ -70,7 +72,9 @@ public record BitmapHeader(
         CLUSTER_NAME_BYTES);
   }
 
-  /** Returns whether the header marks the bits as unreliable. */
+  /**
+   * Returns whether the header marks the bitmap as stale, which means that its bits are unreliable.
+   */
   public boolean isStale() {
     return (state & (STATE_STALE | STATE_WRITE_ERROR)) != 0;
   }

@@ -6,8 +6,8 @@ import java.nio.ByteOrder;
 import java.util.Optional;
 
 /**
- * The encoder and decoder of the 256-byte header at the start of each bitmap slot, which is {@code
- * struct bitmap_super_s} in Linux's md-bitmap.h. All integers are little-endian.
+ * The encoder and decoder of the 256-byte header at the start of each bitmap slot. The header is
+ * defined as {@code struct bitmap_super_s} in Linux's md-bitmap.h. All integers are little-endian.
  */
 public final class BitmapHeaderCodec {
   /** The size of a header in bytes. */
@@ -42,7 +42,7 @@ public final class BitmapHeaderCodec {
   /**
    * Decodes a header.
    *
-   * @param bytes at least {@link #BYTES} from the start of the slot, unless the device ends
+   * @param bytes at least {@link #BYTES} bytes from the start of the slot, unless the device ends
    *     earlier; neither position nor limit is changed
    */
   public static BitmapHeaderReadResult decode(ByteBuffer bytes) {
@@ -153,7 +153,8 @@ public final class BitmapHeaderCodec {
   }
 
   /**
-   * Encodes a header into a new little-endian buffer of {@link #BYTES}, positioned at its start.
+   * Encodes a header into a new little-endian buffer of {@link #BYTES} bytes. The buffer's position
+   * is 0.
    */
   public static ByteBuffer encode(BitmapHeader header) {
     ByteBuffer b = ByteBuffer.allocate(BYTES).order(ByteOrder.LITTLE_ENDIAN);
@@ -162,8 +163,8 @@ public final class BitmapHeaderCodec {
   }
 
   /**
-   * Encodes a header into the first {@link #BYTES} of a page. The page starts at the buffer's
-   * position, which is not changed.
+   * Encodes a header into the first {@link #BYTES} bytes of a page. The page starts at the buffer's
+   * position. This method does not change the position.
    */
   public static void encodeInto(ByteBuffer page, BitmapHeader h) {
     ByteBuffer b = page.slice().order(ByteOrder.LITTLE_ENDIAN);

@@ -3,7 +3,7 @@ package io.mirrorctl.core.format;
 /** The result of reading the header of a bitmap slot. */
 public sealed interface BitmapHeaderReadResult {
 
-  /** A header whose fields are all in range. The header may still mark the bitmap as stale. */
+  /** A header whose fields are all in range. Even a valid header can mark the bitmap as stale. */
   record Valid(BitmapHeader header) implements BitmapHeaderReadResult {}
 
   /**

@@ -2,9 +2,9 @@ package io.mirrorctl.core.format;
 
 /** The kind of bitmap in which an array records the chunks that may differ between its members. */
 public enum BitmapKind {
-  /** One bitmap for each node, version 5 on disk. */
+  /** One bitmap for each node (bitmap format version 5). */
   CLUSTERED,
-  /** One bitmap, version 4 on disk. */
+  /** A single bitmap (bitmap format version 4). */
   INTERNAL,
   /** No bitmap. After a crash, the whole array is resynced. */
   NONE

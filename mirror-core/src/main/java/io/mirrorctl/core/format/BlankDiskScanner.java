@@ -11,8 +11,8 @@ import java.util.TreeSet;
 
 /**
  * A scanner that checks whether a disk contains data of any kind. It reads the whole first and last
- * MiB, and samples the allocated ranges in between. Blocks of 0x00 bytes count as blank, and so do
- * blocks of 0xFF bytes, which erased flash memory returns.
+ * MiB, and samples the allocated ranges in between. Blocks of 0x00 bytes count as blank. So do
+ * blocks of 0xFF bytes, because erased flash memory reads as 0xFF.
  */
 public final class BlankDiskScanner {
   private static final long EDGE_BYTES = 1 << 20;

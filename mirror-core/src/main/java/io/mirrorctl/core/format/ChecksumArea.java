@@ -80,7 +80,7 @@ public record ChecksumArea(long arrayBytes, int slots, int valuesPerPage) {
   }
 
   /**
-   * Returns the offset of the checksum label in an array of the given size, assuming that the array
+   * Returns the offset at which an array of the given size stores its checksum label, if the array
    * has checksums.
    */
   public static long labelOffset(long arrayBytes) {
@@ -137,7 +137,7 @@ public record ChecksumArea(long arrayBytes, int slots, int valuesPerPage) {
     return pageOf(range.startBytes() / BLOCK_BYTES);
   }
 
-  /** Returns the end index, exclusive, of the checksum pages that cover the given range. */
+  /** Returns the index that follows the last page that holds checksums for the given range. */
   public int endPage(SectorRange range) {
     long end = Math.ceilDiv(range.startBytes() + range.lengthBytes(), BLOCK_BYTES);
     return (int) Math.ceilDiv(Math.min(end, blocks()), valuesPerPage);

@@ -35,7 +35,7 @@ public final class ChecksumCodec {
   private ChecksumCodec() {}
 
   /**
-   * The label that enables checksums for an array.
+   * The label block of a checksum area. Its presence enables checksums for the array.
    *
    * @param verifiesAll whether every read is verified, regardless of the cost
    */
@@ -51,7 +51,10 @@ public final class ChecksumCodec {
     /** The empty checksum page, which is used when no member has a valid copy of a page. */
     public static final Page EMPTY = new Page(0, ImmutableIntArray.of());
 
-    /** Returns the checksum of the block with the given index in the page, or 0 if it has none. */
+    /**
+     * Returns the checksum of the block with the given index in the page, or 0 if the block has no
+     * checksum.
+     */
     public int value(int index) {
       return index < values.length() ? values.get(index) : 0;
     }

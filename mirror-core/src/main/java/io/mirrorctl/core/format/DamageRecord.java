@@ -16,8 +16,9 @@ import java.util.stream.IntStream;
  * A persistent record of the damage found while checking, reading or recovering an array. All
  * positions are sectors of the array.
  *
- * <p>The record has a bounded size. If a list exceeds {@link #MAX_RANGES}, the closest ranges are
- * merged, so a list may include intact sectors but never omits an affected one.
+ * <p>The record has a bounded size. If a list exceeds {@link #MAX_RANGES}, the ranges that are
+ * closest to each other are merged. A list can therefore include intact sectors, but never omits an
+ * affected sector.
  *
  * @param damaged sectors in which no member matched the checksum
  * @param differing sectors in which the members differ and have not been repaired

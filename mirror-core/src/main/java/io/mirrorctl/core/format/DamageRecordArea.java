@@ -48,7 +48,7 @@ public record DamageRecordArea(long startSector) {
   }
 
   /**
-   * Returns a member's area, or empty if there is no room for it.
+   * Returns the damage record area of a member, or empty if the member has no room for one.
    *
    * @param used the sectors of the bitmap and the ownership records
    */
@@ -66,7 +66,9 @@ public record DamageRecordArea(long startSector) {
     return SectorRange.ofLength(startSector, SECTORS);
   }
 
-  /** Returns the first valid copy, or {@link Stored#NONE}. */
+  /**
+   * Reads the first valid copy of the record. Returns {@link Stored#NONE} if neither copy is valid.
+   */
   public Stored read(BlockDevice device, UUID array) throws IOException {
     var reader = AlignedReader.ignoringBadSectors(device);
     for (int copy = 0; copy < COPIES; copy++) {
@@ -113,7 +115,10 @@ public record DamageRecordArea(long startSector) {
     return b.slice(0, Math.ceilDiv(b.position(), BLOCK_BYTES) * BLOCK_BYTES);
   }
 
-  /** Returns empty unless the buffer holds a complete, valid record of this array. */
+  /**
+   * Decodes one copy of the record. Returns empty unless the buffer holds a complete, valid record
+   * that belongs to the given array.
+   */
   static Optional<Stored> decode(ByteBuffer bytes, UUID array) {
     ByteBuffer b = bytes.slice().order(ByteOrder.LITTLE_ENDIAN);
     if (b.remaining() < AT_CONTENT) {

@@ -4,8 +4,8 @@ import io.mirrorctl.core.block.SectorRange;
 
 /**
  * A detector for Linux's lockless bitmap (version 6), which stores one state byte per chunk instead
- * of one bit. The state bytes are not imported, because none of their values guarantees that a
- * chunk is identical on all members. For example, a chunk in the unwritten state has never been
+ * of one bit. mirrorctl does not import the state bytes, because no state guarantees that a chunk
+ * is identical on all members. For example, a chunk in the unwritten state has never been
  * synchronized between the members. The header of a lockless bitmap records the chunk size in
  * sectors.
  */

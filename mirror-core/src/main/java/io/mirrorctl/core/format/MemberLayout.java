@@ -8,7 +8,8 @@ import java.util.stream.LongStream;
 
 /**
  * The on-disk layout of a new member with version 1.2 metadata. The layout follows mdadm's rules,
- * except that the data offset is increased if many slots or small chunks would not fit otherwise.
+ * with one exception: the data offset is increased if the bitmap needs more room because of many
+ * slots or small chunks.
  *
  * @param deviceSectors the size of the device
  * @param dataOffset the first data sector
@@ -35,13 +36,13 @@ public record MemberLayout(
   /** The number of sectors from the superblock to the bitmap. */
   public static final int BITMAP_OFFSET = 8;
 
-  /** The number of slots mdadm gives a clustered array. */
+  /** The number of bitmap slots that mdadm creates by default for a clustered array. */
   public static final int DEFAULT_NODES = 4;
 
   /** The smallest chunk size for a new bitmap, as in mdadm. */
   public static final long MIN_CHUNK_BYTES = 4096;
 
-  /** The largest chunk size that fits into its 32-bit field. */
+  /** The largest chunk size that fits into the 32-bit field of the bitmap header. */
   public static final long MAX_CHUNK_BYTES = 1L << 31;
 
   private static final long DEFAULT_CHUNK_BYTES = 64L << 20;
@@ -64,8 +65,8 @@ public record MemberLayout(
   }
 
   /**
-   * Plans the layout of a new member. For a new array, plan its smallest member and derive the
-   * other members with {@link #forDeviceSize}.
+   * Plans the layout of a new member. For a new array, plan the layout of the smallest member, and
+   * derive the layouts of the other members with {@link #forDeviceSize}.
    *
    * @param deviceSectors the size of the device
    * @param sizeSectors the number of sectors that the array uses on each member; 0 for as many as

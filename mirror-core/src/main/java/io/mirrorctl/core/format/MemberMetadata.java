@@ -32,7 +32,7 @@ public record MemberMetadata(
   private static final int READ_BYTES = 1 << 20;
 
   /**
-   * Reads the metadata of a device, whatever the device contains.
+   * Reads the metadata of a device. The device does not have to be a valid member.
    *
    * @throws IOException if the device cannot be read; unexpected contents are reported in the
    *     result instead
@@ -100,10 +100,10 @@ public record MemberMetadata(
   }
 
   /**
-   * Returns the sectors to which a bad-block log may be written. Returns empty for a clustered
-   * array that was created without a log. Also returns empty if the recorded location of the log is
-   * invalid. A valid location is between the superblock and the data, and does not overlap the
-   * bitmap.
+   * Returns the sectors that are available for writing a bad-block log. Returns empty for a
+   * clustered array that was created without a log. Also returns empty if the recorded location of
+   * the log is invalid. A valid location is between the superblock and the data, and does not
+   * overlap the bitmap.
    */
   public Optional<SectorRange> badBlockArea() {
     if (!(superblock instanceof SuperblockReadResult.Valid(Superblock s))
@@ -117,8 +117,8 @@ public record MemberMetadata(
   }
 
   /**
-   * Returns the location of the ownership record, or empty if the array is not clustered or there
-   * is no room.
+   * Returns the location of the ownership record, or empty if the array is not clustered or the
+   * member has no room for the record.
    */
   public Optional<OwnershipClaimArea> claimArea() {
     return superblock instanceof SuperblockReadResult.Valid(Superblock s)

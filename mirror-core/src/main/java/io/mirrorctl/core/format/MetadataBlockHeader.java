@@ -50,7 +50,7 @@ final class MetadataBlockHeader {
   }
 
   /**
-   * Returns whether the block starts with this header's magic text, regardless of the block's
+   * Returns whether the block starts with this header's magic string, regardless of the block's
    * version and validity.
    */
   boolean hasMagic(ByteBuffer b) {
@@ -58,7 +58,7 @@ final class MetadataBlockHeader {
   }
 
   /**
-   * Returns whether the block is valid. A valid block has this header's magic text and version,
+   * Returns whether the block is valid. A valid block has this header's magic string and version,
    * belongs to the given array, and has a correct checksum. The parameter {@code bytes} gives the
    * length of the checksummed area at the start of the block.
    */

@@ -14,9 +14,9 @@ import java.util.Optional;
 import java.util.Set;
 
 /**
- * The location of the ownership record on a member. The record has one block for each bitmap slot,
- * in which a node claims the array. These blocks are stored immediately before the data, in the gap
- * after the bitmap. Linux and mdadm do not use this gap.
+ * The location of the ownership record on a member. The record has one block for each bitmap slot.
+ * A node claims the array by writing the block of its slot. These blocks are stored immediately
+ * before the data, in the gap after the bitmap. Linux and mdadm do not use this gap.
  *
  * @param startSector the device sector at which slot 0's block starts
  * @param slots the number of slots
@@ -68,7 +68,7 @@ public record OwnershipClaimArea(long startSector, int slots) {
     return SectorRange.ofLength(start, Math.max(0, member.bblogSize()));
   }
 
-  /** Returns the number of sectors that the given number of slots needs. */
+  /** Returns the size of the area, in sectors, for the given number of slots. */
   public static long sectors(int slots) {
     return (long) slots * BLOCK_SECTORS;
   }
@@ -107,7 +107,7 @@ public record OwnershipClaimArea(long startSector, int slots) {
     return reads.build();
   }
 
-  /** Writes a block to the location of its slot. */
+  /** Writes a node's ownership record to the block of the slot that the record names. */
   public void write(BlockDevice device, OwnershipRecord block, Set<WriteOption> options)
       throws IOException {
     ByteBuffer bytes = AlignedBuffers.shared().acquire(BLOCK_BYTES);

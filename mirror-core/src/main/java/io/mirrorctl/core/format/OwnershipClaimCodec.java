@@ -41,8 +41,8 @@ public final class OwnershipClaimCodec {
   /**
    * Decodes a block.
    *
-   * @param bytes at least {@link #BYTES}, from the start of the block; neither position nor limit
-   *     is changed
+   * @param bytes at least {@link #BYTES} bytes from the start of the block; neither position nor
+   *     limit is changed
    * @param slot the slot whose block is expected at this location
    */
   static OwnershipClaimReadResult decode(ByteBuffer bytes, int slot) {

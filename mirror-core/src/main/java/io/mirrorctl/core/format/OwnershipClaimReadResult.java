@@ -6,7 +6,7 @@ public sealed interface OwnershipClaimReadResult {
   /** A block whose fields are all in range. */
   record Valid(OwnershipRecord block) implements OwnershipClaimReadResult {}
 
-  /** No ownership record was written here. The block contains zeroes or unrelated data. */
+  /** No ownership record was written to the block. It contains zeroes or unrelated data. */
   record Absent() implements OwnershipClaimReadResult {}
 
   /** A block that has the signature of an ownership record but invalid contents. */

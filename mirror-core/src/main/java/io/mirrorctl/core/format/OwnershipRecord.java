@@ -5,8 +5,8 @@ import static com.google.common.base.Preconditions.checkArgument;
 import java.util.UUID;
 
 /**
- * The ownership record that a node writes to an array's members as long as the node uses the array;
- * see docs/reference/formats.md.
+ * The ownership record that a node writes periodically to an array's members while it uses the
+ * array; see docs/reference/formats.md.
  *
  * @param array the array's UUID; if a block has another array's UUID, the block is left over from
  *     earlier use of the disk
@@ -29,10 +29,10 @@ public record OwnershipRecord(
     int intervalMillis,
     long counter,
     long writtenMillis) {
-  /** The shortest renewal interval that an ownership record may specify. */
+  /** The shortest valid renewal interval of an ownership record. */
   public static final int MIN_INTERVAL_MILLIS = 100;
 
-  /** The longest renewal interval that an ownership record may specify. */
+  /** The longest valid renewal interval of an ownership record. */
   public static final int MAX_INTERVAL_MILLIS = 20_000;
 
   /** Whether the array is in use. */

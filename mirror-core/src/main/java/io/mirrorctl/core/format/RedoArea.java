@@ -4,8 +4,8 @@ import static com.google.common.base.Preconditions.checkArgument;
 
 /**
  * The layout of the redo area; see docs/reference/formats.md. The redo area is a journal that holds
- * an array's atomic writes until they are written in place. It is at the end of the array's data,
- * because existing members have no room for it before the data. Clients see only the data that
+ * an array's atomic writes until they are written in place. The area is at the end of the array's
+ * data, because existing members have no free space before the data. Clients see only the data that
  * precedes the redo area.
  *
  * @param start the area's first byte in the array, which is also the size that clients see
@@ -16,12 +16,12 @@ import static com.google.common.base.Preconditions.checkArgument;
  */
 public record RedoArea(long start, int slots, int maxWriteBytes) {
   /**
-   * The block size of the redo area, to which everything in the area is aligned. The area's label
-   * occupies one block, and so does the header that precedes the data of each write.
+   * The block size of the redo area. Everything in the area is aligned to this size. The area's
+   * label occupies one block, and so does the header that precedes the data of each write.
    */
   public static final int BLOCK_BYTES = 4096;
 
-  /** The upper limit for the size of a write. */
+  /** The upper limit for the size of an atomic write. */
   static final int MAX_WRITE_BYTES = 32 << 20;
 
   public RedoArea {
@@ -47,8 +47,8 @@ public record RedoArea(long start, int slots, int maxWriteBytes) {
   }
 
   /**
-   * Returns the offset of the redo area's label in an array of the given size, assuming that the
-   * array has a redo area.
+   * Returns the offset at which an array of the given size stores the label of its redo area, if
+   * the array has a redo area.
    */
   public static long labelOffsetFor(long arrayBytes) {
     return (arrayBytes & -BLOCK_BYTES) - BLOCK_BYTES;

@@ -5,7 +5,7 @@ import static com.google.common.base.Preconditions.checkArgument;
 import com.google.common.hash.HashCode;
 
 /**
- * A journaled atomic write that may not have been written in place yet.
+ * A journaled atomic write that might not have been written in place yet.
  *
  * @param offset the write's byte offset in the array
  * @param length the length of the data, which follows the entry

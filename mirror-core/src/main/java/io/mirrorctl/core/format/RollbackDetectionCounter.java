@@ -4,9 +4,9 @@ import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
 
 /**
- * A counter of the writes to a bitmap slot, stored on each member. Elsewhere, this counter is
- * called the trace. The counter reveals that a disk has been rolled back to an older state, for
- * example by restoring a snapshot.
+ * A counter of the writes to a bitmap slot, stored on each member. The documentation and other
+ * parts of the code call this counter the <em>trace</em>. The counter reveals that a disk has been
+ * rolled back to an older state, for example by restoring a snapshot.
  *
  * <p>The counter is stored at the end of the slot's last page, in bytes that neither the bitmap nor
  * Linux uses. The counter increases with every write of that page. Each page write reaches all
@@ -14,7 +14,7 @@ import java.nio.ByteOrder;
  * write behind the others. A member that lags by more than one write holds an older state of the
  * array.
  *
- * @param number the sequence number of the page write; 0 if the slot has no trace
+ * @param number the sequence number of the page write; 0 if the slot has no counter
  * @param before the sequence number that every member had when this write began
  * @param cleared the lowest sequence number that guarantees complete data: a member with at least
  *     this number has the data of every chunk whose bit was cleared
@@ -43,8 +43,8 @@ public record RollbackDetectionCounter(long number, long before, long cleared) {
   }
 
   /**
-   * Compares the counters of two disks, and returns whether this disk is in an older state than the
-   * other. A counter that is only one write behind does not count as older, because a crash can
+   * Returns whether the disk with this counter is in an older state than the disk with the other
+   * counter. A counter that is only one write behind does not count as older, because a crash can
    * cause that lag.
    */
   public boolean isOlderThan(RollbackDetectionCounter other) {

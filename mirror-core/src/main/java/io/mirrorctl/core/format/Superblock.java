@@ -112,7 +112,10 @@ public record Superblock(
   /** The maximum number of devices that one superblock can list, including failed devices. */
   public static final int MAX_DEV = 1920;
 
-  /** A flag in {@code devflags}: reads go to this device only if no other device can be read. */
+  /**
+   * A flag in {@code devflags} that directs reads to this device only if no other device can be
+   * read.
+   */
   public static final int WRITE_MOSTLY = 1;
 
   /**
@@ -130,15 +133,15 @@ public record Superblock(
   /**
    * The flag for {@link #keepsRedo}. It is bit 60 of {@code utime}, just above the bits that hold
    * the microseconds. Linux clears the upper bits of {@code utime} whenever it writes the
-   * superblock. A flag that has disappeared therefore reveals such a write. No other field can
-   * serve this purpose. The padding cannot hold the flag, because Linux rejects a disk with nonzero
-   * padding. The event count cannot reveal a write by Linux, because the count can rise and then
-   * fall back to its old value.
+   * superblock. A write by Linux can therefore be detected by the absence of the flag. No other
+   * field can serve this purpose. The padding cannot hold the flag, because Linux rejects a disk
+   * with nonzero padding. The event count cannot reveal a write by Linux, because the count can
+   * rise and then fall back to its old value.
    */
   private static final long KEEPS_REDO = 1L << 60;
 
   /**
-   * The flag behind {@link #keepsChecksums}. Like {@link #KEEPS_REDO}, the flag is stored in the
+   * The flag for {@link #keepsChecksums}. Like {@link #KEEPS_REDO}, the flag is stored in the
    * {@code utime} field.
    */
   private static final long KEEPS_CHECKSUMS = 1L << 61;
@@ -176,7 +179,7 @@ public record Superblock(
 
   /**
    * Returns whether the given size is a valid logical block size for an array. The value 0 means
-   * the block size of the disks.
+   * that the array uses the block size of its disks.
    */
   public static boolean isLogicalBlockSize(int bytes) {
     return bytes == 0
@@ -191,9 +194,9 @@ public record Superblock(
 
   /**
    * Returns the most up-to-date of an array's superblocks, or empty if none of the disks has a role
-   * in the array. If event counts are equal, this method prefers a disk that is not being rebuilt.
-   * The superblock of a disk under rebuild cannot record which members {@linkplain #isLeaving are
-   * being removed}.
+   * in the array. If event counts are equal, this method prefers a disk that is not being rebuilt,
+   * because the superblock of a disk under rebuild cannot record which members {@linkplain
+   * #isLeaving are being removed}.
    */
   public static Optional<Superblock> freshest(Stream<Superblock> superblocks) {
     return superblocks
@@ -204,7 +207,7 @@ public record Superblock(
                 .thenComparing(Superblock::isSettled));
   }
 
-  /** Returns the array's own name, without the host or cluster prefix of the set name. */
+  /** Returns the array's name, which is {@code setName} without its host or cluster prefix. */
   public String arrayName() {
     return setName.substring(setName.indexOf(':') + 1);
   }
@@ -223,8 +226,8 @@ public record Superblock(
   }
 
   /**
-   * Returns this device's role, which is its own entry in {@code devRoles}, or the spare role if it
-   * has no entry.
+   * Returns this device's role, as recorded in {@code devRoles}. Returns the spare role if the
+   * device has no entry there.
    */
   public int role() {
     return roleOf(devNumber);
@@ -239,8 +242,8 @@ public record Superblock(
   }
 
   /**
-   * Returns whether this device holds one of the array's roles, whether it is in sync or being
-   * rebuilt.
+   * Returns whether this device holds one of the array's roles. The device can be either in sync or
+   * under rebuild.
    */
   public boolean isActive() {
     return role() < ROLE_JOURNAL;
@@ -248,8 +251,8 @@ public record Superblock(
 
   /**
    * Returns whether the given member is leaving, which means that it is being removed. This
-   * superblock records the removal, but the superblocks on other disks may not record it yet. A
-   * leaving member keeps its role. No node has used the array without that member yet. The leaving
+   * superblock records the removal, but the superblocks on other disks might not record it yet. A
+   * leaving member keeps its role, and no node has used the array without it yet. The leaving
    * members are stored in {@code recoveryOffset}, as one bit for each device number below 64. Linux
    * reads and preserves {@code recoveryOffset} only on a disk that is being rebuilt.
    */
@@ -258,12 +261,13 @@ public record Superblock(
   }
 
   /**
-   * Returns whether this member has all data. The result depends on how far the member's event
-   * count lags behind the freshest superblock. A member lags by one event if a node died in the
-   * middle of a change to the array. A member lags by two events if two nodes in a row died while
-   * trying to remove it. This lag is accepted only if the freshest superblock marks the member's
-   * device number as being removed. The mark cannot refer to a newer disk with the same number.
-   * Reassigning the number and starting another removal would take more than two events.
+   * Returns whether this member has all of the array's data. The result depends on how far the
+   * member's event count lags behind the freshest superblock. A member lags by one event if a node
+   * died in the middle of a change to the array. A member lags by two events if two nodes in a row
+   * died while trying to remove it. A lag of one event is always accepted. A lag of two is accepted
+   * only if the freshest superblock marks the member's device number as being removed. The mark
+   * cannot refer to a newer disk with the same number, because reassigning the number and starting
+   * another removal would take more than two events.
    */
   public boolean keepsUpWith(Superblock freshest) {
     long behind = freshest.events() - events;
@@ -279,8 +283,8 @@ public record Superblock(
   }
 
   /**
-   * Returns a copy of this superblock that completes all pending removals by marking those members
-   * as faulty. The copy is written once all nodes have applied the removal.
+   * Returns a copy of this superblock that completes all pending removals by marking the leaving
+   * members as faulty. The copy is written once all nodes have applied the removals.
    */
   public Superblock settled() {
     if (isSettled()) {
@@ -327,8 +331,8 @@ public record Superblock(
 
   /**
    * Returns whether the program that wrote this superblock was aware of the array's {@link
-   * RedoArea}. The answer is stored as a flag in the {@code utime} field. Linux and earlier
-   * releases of mirrorctl overwrite {@code utime} before they write data, which clears the flag.
+   * RedoArea}. Such a program sets a flag in the {@code utime} field. Linux and earlier releases of
+   * mirrorctl overwrite {@code utime} before they write data, which clears the flag.
    */
   public boolean keepsRedo() {
     return (utime & KEEPS_REDO) != 0;
@@ -344,8 +348,8 @@ public record Superblock(
 
   /**
    * Returns {@code ctime} without its microseconds. The command {@code mdadm --grow} fails if the
-   * stored {@code ctime} includes microseconds. Linux compares the whole {@code ctime} field with
-   * the value from mdadm, which contains only seconds.
+   * stored {@code ctime} includes microseconds. The reason is that Linux compares the whole {@code
+   * ctime} field with the value from mdadm, which contains only seconds.
    */
   public long ctimeSeconds() {
     return ctime & SECONDS_MASK;

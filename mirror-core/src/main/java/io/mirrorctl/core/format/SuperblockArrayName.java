@@ -11,8 +11,8 @@ import java.util.regex.Pattern;
  */
 public final class SuperblockArrayName {
   /**
-   * The maximum length of a name. The superblock's field has 32 bytes, the last of which is NUL, as
-   * with mdadm.
+   * The maximum length of a name. The superblock's field has 32 bytes. Like mdadm, mirrorctl
+   * reserves the last byte for a terminating NUL.
    */
   private static final int MAX_BYTES = 31;
 

@@ -65,8 +65,8 @@ public final class SuperblockCodec {
   /**
    * Decodes a superblock.
    *
-   * @param block {@link #BLOCK_BYTES} starting at {@code foundAtSector}, unless the device ends
-   *     earlier; neither position nor limit is changed
+   * @param block {@link #BLOCK_BYTES} bytes starting at {@code foundAtSector}, unless the device
+   *     ends earlier; neither position nor limit is changed
    * @param foundAtSector the sector from which the bytes were read
    * @param deviceSectors the size of the device
    */
@@ -249,7 +249,8 @@ public final class SuperblockCodec {
 
   /**
    * Returns the checksum of a superblock as an unsigned 32-bit value. The checksum is the sum of
-   * the superblock's words, with the checksum field treated as zero and the carry folded in once.
+   * the superblock's words, with the checksum field treated as zero. The carry beyond 32 bits is
+   * added back to the sum once.
    *
    * @param block a buffer whose position is at the start of the superblock
    * @param maxDev the number of roles, at most {@link Superblock#MAX_DEV}

@@ -10,9 +10,9 @@ import java.nio.ByteBuffer;
 import java.util.ArrayList;
 
 /**
- * A utility that erases md superblocks from a disk, so that it is no longer recognized as a member.
- * It erases superblocks of all versions, including damaged ones. The data and the bitmap are not
- * changed.
+ * A utility that erases md superblocks from a disk, so that the disk is no longer recognized as a
+ * member. Superblocks of all versions are erased, including damaged ones. The data and the bitmap
+ * are not changed.
  */
 public final class SuperblockErasure {
   private SuperblockErasure() {}
@@ -50,7 +50,7 @@ public final class SuperblockErasure {
 
   /**
    * Durably overwrites a range with zeroes. Adjacent data in the same device block is read and
-   * rewritten, so no other writer may modify that block in the meantime.
+   * rewritten, so other writers must not modify that block in the meantime.
    */
   public static void erase(BlockDevice device, SectorRange location) throws IOException {
     int minimum = device.blockSizes().minimum();

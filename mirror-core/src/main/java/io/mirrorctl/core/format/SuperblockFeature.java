@@ -5,7 +5,7 @@ import java.util.Arrays;
 
 /** The bits of a superblock's {@code feature_map} that Linux defines; see the kernel's md_p.h. */
 public enum SuperblockFeature {
-  /** {@code bitmap_offset} names a write-intent bitmap on this device. */
+  /** {@code bitmap_offset} points to a write-intent bitmap on this device. */
   BITMAP_OFFSET(0x1),
   /** This device is being rebuilt, and {@code recovery_offset} records the progress. */
   RECOVERY_OFFSET(0x2),
@@ -13,15 +13,15 @@ public enum SuperblockFeature {
   RESHAPE_ACTIVE(0x4),
   /** The bad-block log of this device is not empty. */
   BAD_BLOCKS(0x8),
-  /** This device will replace the active one of the same role. */
+  /** This device will replace the active device that has the same role. */
   REPLACEMENT(0x10),
   /** The reshape runs from the end to the start. */
   RESHAPE_BACKWARDS(0x20),
   /** {@code new_offset} is to be added to the data offset after a reshape. */
   NEW_OFFSET(0x40),
-  /** This device was re-added, so its rebuild is guided by the bitmap. */
+  /** This device was re-added, so its rebuild copies only the chunks that the bitmap marks. */
   RECOVERY_BITMAP(0x80),
-  /** Several hosts may use the array concurrently. */
+  /** Several hosts can use the array concurrently. */
   CLUSTERED(0x100),
   /** The array has a write journal (RAID 4, 5 and 6). */
   JOURNAL(0x200),

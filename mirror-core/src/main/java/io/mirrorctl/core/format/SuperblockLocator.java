@@ -7,7 +7,10 @@ import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
 import java.util.Optional;
 
-/** Searches a device for a version 1.2 superblock, or else for a superblock of another version. */
+/**
+ * Searches a device for a version 1.2 superblock. If there is none, searches for a superblock of
+ * another version.
+ */
 public final class SuperblockLocator {
   private SuperblockLocator() {}
 

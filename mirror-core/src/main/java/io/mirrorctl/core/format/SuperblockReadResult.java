@@ -32,7 +32,9 @@ public sealed interface SuperblockReadResult {
    */
   record Unsupported(Superblock superblock, String reason) implements SuperblockReadResult {}
 
-  /** Returns the superblock if it can be displayed, whether it is valid or unsupported. */
+  /**
+   * Returns the superblock for display if it is valid or unsupported, and otherwise returns empty.
+   */
   default Optional<Superblock> examinable() {
     return switch (this) {
       case Valid(Superblock superblock) -> Optional.of(superblock);

@@ -18,8 +18,8 @@ public final class SuperblockRules {
   static final int MAX_BBLOG_SECTORS = 8;
 
   /**
-   * The number of sectors reserved for the superblock. No other structure may begin within these
-   * sectors.
+   * The number of sectors reserved for the superblock. No other structure is allowed to begin
+   * within these sectors.
    */
   public static final int BLOCK_SECTORS = SuperblockCodec.BLOCK_BYTES / SectorRange.SECTOR_BYTES;
 

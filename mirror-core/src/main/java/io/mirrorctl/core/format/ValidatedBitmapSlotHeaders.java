@@ -6,8 +6,8 @@ import java.io.IOException;
 import java.util.Optional;
 
 /**
- * The headers of all bitmap slots on a member disk, validated against its superblock and against
- * each other.
+ * The headers of all bitmap slots on a member disk, validated against the member's superblock and
+ * against each other.
  *
  * @param reads the result for each slot, by slot number
  * @param area the location of the slots, if the header of slot 0 is valid
@@ -130,8 +130,8 @@ record ValidatedBitmapSlotHeaders(
   /**
    * Returns whether the bitmap slots are at the same locations for both array sizes. A crash during
    * a resize can leave some slot headers with the old size and others with the new one. If the
-   * slots have not moved, a header with either size is accepted. It then applies only to the chunks
-   * that exist at both sizes.
+   * slots have not moved, a header with either size is accepted. The accepted header then applies
+   * only to the chunks that exist at both sizes.
    */
   private static boolean haveSameLayout(long sectors, long otherSectors, long chunkBytes) {
     return sectors == otherSectors

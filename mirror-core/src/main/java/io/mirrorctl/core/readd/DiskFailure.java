@@ -11,8 +11,8 @@ package io.mirrorctl.core.readd;
  */
 public record DiskFailure(DiskFailureCause cause, long before, long after) {
   /**
-   * How far a disk's event count can lag behind the array's. The lag arises when changes to the
-   * array's members are interrupted.
+   * The maximum number of events by which a disk can lag behind the array. The lag arises when a
+   * change to the array's set of members is interrupted.
    */
   public static final int MAX_LAG = 2;
 

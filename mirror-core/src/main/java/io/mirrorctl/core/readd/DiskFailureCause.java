@@ -4,9 +4,9 @@ import io.mirrorctl.core.block.DeviceException;
 import java.io.IOException;
 
 /**
- * The reason why a disk left its array. Nodes can observe different causes for the same failure, in
- * which case the constant that is declared later takes precedence. The names of the constants are
- * stored in the failure record.
+ * The reason why a disk left its array. Nodes can observe different causes for the same failure. In
+ * that case, the cause that is declared later in this enum takes precedence. The names of the
+ * constants are stored in the failure record.
  */
 public enum DiskFailureCause {
   /** The disk is in use. */
@@ -40,12 +40,12 @@ public enum DiskFailureCause {
     };
   }
 
-  /** Returns whether a disk that failed for this cause may be re-added automatically. */
+  /** Returns whether a disk that failed for this cause is eligible for an automatic re-add. */
   public boolean isTransient() {
     return this == UNREACHABLE || this == SHUTDOWN || this == NO_SPACE;
   }
 
-  /** Returns the cause that takes precedence. */
+  /** Returns this cause or the other cause, whichever takes precedence. */
   public DiskFailureCause combinedWith(DiskFailureCause other) {
     return compareTo(other) >= 0 ? this : other;
   }

@@ -53,10 +53,7 @@ public record DiskFailureHistory(
     return MIN_STABLE_TIME.multipliedBy(1L << Math.clamp(doublings, 0, MAX_RE_ADDS));
   }
 
-  /**
-   * Applies a failure report. The report may arrive late, or may duplicate the report of another
-   * node.
-   */
+  /** Applies a failure report. Late reports and duplicates of another node's report are allowed. */
   DiskFailureHistory withFailureReport(DiskId reported, DiskFailure report, Instant now) {
     if (report.precedes(failure)) {
       return this;
@@ -74,8 +71,8 @@ public record DiskFailureHistory(
 
   /**
    * Returns whether the disk is flapping, which means that it has become unreachable too often.
-   * Flapping matters because clients stall until the disk times out. A planned restart or a full
-   * disk causes no timeout, so neither is treated as flapping.
+   * Flapping matters because each outage stalls clients until the disk's timeout expires. A planned
+   * restart or a full disk causes no timeout, so neither is treated as flapping.
    */
   private boolean isFlapping() {
     return cause() == DiskFailureCause.UNREACHABLE && failureTimes.size() > MAX_RE_ADDS;
@@ -100,8 +97,8 @@ public record DiskFailureHistory(
   }
 
   /**
-   * Records that the disk is in use again as of the given event count. The call has no effect if
-   * the disk's recorded failure is more recent than that count.
+   * Records that the disk was back in use when the array had the given event count. The call has no
+   * effect if the disk's recorded failure is more recent than that count.
    */
   DiskFailureHistory withDiskInUse(DiskId current, long events) {
     boolean unchanged = cause() == DiskFailureCause.NONE && disk.number() == current.number();
@@ -124,8 +121,8 @@ public record DiskFailureHistory(
 
   /**
    * Returns a copy that extends the failure's range of event counts up to {@code events}. An
-   * interrupted re-add may leave that count in the disk's superblock. Without the wider range, the
-   * disk would appear to have been used since it failed.
+   * interrupted re-add can leave that event count in the disk's superblock. Without the wider
+   * range, the disk would appear to have been used since it failed.
    */
   public DiskFailureHistory extendedTo(long events) {
     return with(failure.combinedWith(new DiskFailure(cause(), failure.before(), events)));

@@ -18,8 +18,8 @@ import java.util.function.Predicate;
 import java.util.function.UnaryOperator;
 
 /**
- * The persistent record of why the disks of one array failed. A superblock shows only that a disk
- * is not in use. It does not show whether an operator wants the disk to stay out of the array.
+ * The persistent record of the causes of disk failures in one array. A superblock shows only that a
+ * disk is not in use. It does not show whether an operator wants the disk to stay out of the array.
  *
  * <p>Only an entry with a transient cause permits an automatic re-add. Losing the record is
  * therefore safe: without the record, failed disks wait for an operator.
@@ -54,7 +54,10 @@ public record DiskFailureRecord(
         .orElse(DiskId.unidentified(number));
   }
 
-  /** Records a failure. Reports may be repeated, and may arrive in any order. */
+  /**
+   * Records a failure. The same failure can be reported more than once, and reports can arrive in
+   * any order.
+   */
   public DiskFailureRecord withFailure(DiskId disk, DiskFailure report, Instant now) {
     return with(entryOf(disk, report.before()).withFailureReport(disk, report, now));
   }
@@ -93,7 +96,10 @@ public record DiskFailureRecord(
     return current(seen).map(change).map(this::with).orElse(this);
   }
 
-  /** Returns the current version of an entry, if it still describes the same failure and cause. */
+  /**
+   * Returns the current version of an entry that the caller read earlier. Returns empty if the
+   * entry no longer describes the same failure and cause.
+   */
   public Optional<DiskFailureHistory> current(DiskFailureHistory seen) {
     return find(seen.disk().uuid())
         .filter(now ->

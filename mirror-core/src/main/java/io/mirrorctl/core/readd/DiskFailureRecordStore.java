@@ -11,9 +11,10 @@ import java.util.function.UnaryOperator;
 public interface DiskFailureRecordStore {
   /**
    * Changes the record atomically and returns the result. An unchanged record is not written. This
-   * method may block, and any thread may call it.
+   * method can block, and is safe to call from any thread.
    *
-   * @param change is applied again if another node has changed the record concurrently
+   * @param change the change to apply; it is applied again if another node has changed the record
+   *     concurrently
    */
   DiskFailureRecord update(UnaryOperator<DiskFailureRecord> change) throws IOException;
 }

@@ -15,7 +15,7 @@ public record DiskId(UUID uuid, int number, String name) {
     name = DiskFailureRecord.singleLine(name);
   }
 
-  /** Returns the identity in a superblock. */
+  /** Returns the identity that a disk's superblock records. */
   public static DiskId of(Superblock superblock, String name) {
     return new DiskId(superblock.deviceUuid(), superblock.devNumber(), name);
   }

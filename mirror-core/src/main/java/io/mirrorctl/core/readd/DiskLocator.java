@@ -12,12 +12,13 @@ public interface DiskLocator {
   /**
    * Reads superblocks to find a disk of the array, without using the array's own connections.
    *
-   * @return the disk under its name on this host, or empty if it is missing or unreadable
+   * @return the disk's identity, with the name that the disk has on this host; empty if the disk is
+   *     absent or unreadable
    */
   Optional<DiskId> probe(DiskId disk);
 
   /**
-   * Finds a member that an operator left out when starting the array.
+   * Finds a member that an operator excluded when starting the array.
    *
    * @return empty if the disk is unavailable, or if the operator meant to start the array with the
    *     disk

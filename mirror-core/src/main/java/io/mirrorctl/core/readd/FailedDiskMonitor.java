@@ -8,21 +8,24 @@ import java.util.concurrent.CompletableFuture;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A monitor that watches one disk after it has failed. Each failure has its own monitor. It tracks
- * how long the disk has been readable again, and when the next re-add attempt is due. Probes run in
- * the background, one at a time, so that a hung disk does not delay other disks.
+ * A monitor that watches one disk after it has failed. Each failure has its own monitor. The
+ * monitor tracks how long the disk has been readable since it came back, and when the next re-add
+ * attempt is due. Probes run in the background, one at a time, so that a hung disk does not delay
+ * other disks.
  *
  * <p>Threading: one thread at a time. No method blocks.
  */
 public final class FailedDiskMonitor {
-  /** How often to recheck a disk that responds reliably but cannot be re-added yet. */
+  /**
+   * The interval between the probes of a disk that responds reliably but cannot be re-added yet.
+   */
   private static final long RECHECK_INTERVAL_MILLIS = 10_000;
 
   private static final Backoff BACKOFF = new Backoff(Duration.ofSeconds(1), Duration.ofSeconds(60));
 
   /**
-   * The backoff for a full disk. It is retried more often than other failed disks, because nothing
-   * signals that space was freed.
+   * The backoff for a full disk. A full disk is retried more often than other failed disks, because
+   * there is no notification when space is freed.
    */
   private static final Backoff NO_SPACE_BACKOFF =
       new Backoff(Duration.ofSeconds(1), Duration.ofSeconds(10));
@@ -42,7 +45,7 @@ public final class FailedDiskMonitor {
     this.env = env;
   }
 
-  /** Collects the result of the previous probe, and starts another one if it is due. */
+  /** Collects the result of the previous probe, and starts the next probe if one is due. */
   public void poll(DiskId disk, Duration stableTime) {
     long now = env.millis();
     if (probe != null) {

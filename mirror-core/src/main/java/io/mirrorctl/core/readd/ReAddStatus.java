@@ -13,7 +13,7 @@ public record ReAddStatus(String disk, DiskFailureCause cause, State state, Stri
     WAITING,
     /** The disk responds, and its rebuild is about to start. */
     RETURNING,
-    /** The disk stays out until an operator acts. */
+    /** The disk stays out of the array until an operator intervenes. */
     MANUAL
   }
 }

@@ -13,9 +13,9 @@ import java.util.Optional;
 import java.util.concurrent.TimeUnit;
 
 /**
- * The background action that computes an array's missing checksums from its data, in passes from
- * the start of the array to its end. This action yields to all other actions, and later resumes
- * where it stopped.
+ * The background action that computes an array's missing checksums from its data. Each pass runs
+ * from the start of the array to its end. This action yields to all other actions, and later
+ * resumes where it stopped.
  *
  * <p>Threading: runs on one thread. Any thread may call {@link #isDue} and {@link #progress}.
  */
@@ -23,15 +23,16 @@ final class ChecksumComputeAction implements SyncThread.Action {
   static final String NAME = "checksums";
 
   /**
-   * How long this node may hold the cluster's resync lock to compute checksums. Other nodes need
-   * the same lock for their own checksums, and cannot interrupt this node to get it. Without a
-   * limit, they would starve.
+   * The maximum time for which this node holds the cluster's resync lock to compute checksums.
+   * Other nodes need the resync lock to compute their own checksums, and cannot preempt this node.
+   * Without a limit, those nodes would starve.
    */
   private static final long MAX_TURN_NANOS = TimeUnit.SECONDS.toNanos(10);
 
   /**
-   * The pause after an error, and between two passes over a shared array. On a shared array, every
-   * write creates more checksums to compute. Without the pause, passes would run continuously.
+   * The pause after an error, and between two passes over a clustered array. On a clustered array,
+   * every write creates more checksums to compute. Without the pause, passes would run
+   * continuously.
    */
   private static final long PAUSE_NANOS = TimeUnit.SECONDS.toNanos(30);
 
@@ -71,12 +72,14 @@ final class ChecksumComputeAction implements SyncThread.Action {
     return env.ticker().read() - pausedUntil >= 0 && updater.nextRangeToCompute(0, 1).isPresent();
   }
 
-  /** Suspends the computation for a while. */
+  /** Suspends the computation for {@link #PAUSE_NANOS}. */
   void pause() {
     pausedUntil = env.ticker().read() + PAUSE_NANOS;
   }
 
-  /** Computes checksums until it reaches the end of the array or has to make way for other work. */
+  /**
+   * Computes checksums until the pass reaches the end of the array or has to yield to other work.
+   */
   void run(ClusterPort.Permit permit) throws IOException, InterruptedException {
     ResyncWindowAnnouncer windows = thread.newWindowAnnouncer(permit, this::lookAhead);
     try {

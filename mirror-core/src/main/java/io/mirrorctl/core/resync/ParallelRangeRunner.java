@@ -19,8 +19,9 @@ final class ParallelRangeRunner {
   }
 
   /**
-   * Runs the task on all ranges, and returns the results in the order of the ranges. If any task
-   * fails, throws the first error after all tasks have finished.
+   * Runs the task on all ranges, and returns the results in the order of the ranges. If the task
+   * fails on any range, this method waits until all ranges have been processed and then throws the
+   * first error.
    */
   static <T> List<T> runAll(List<SectorRange> ranges, RangeTask<T> task, Env env)
       throws IOException {

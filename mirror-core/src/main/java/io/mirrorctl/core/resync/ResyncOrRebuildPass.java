@@ -62,8 +62,8 @@ final class ResyncOrRebuildPass implements SyncThread.Action {
    * Runs the pass, and returns whether everything was copied. A result of false means that another
    * pass is needed.
    *
-   * @throws IOException on an error, including when some chunks could not be read and the rest has
-   *     been copied
+   * @throws IOException if the pass fails. Unreadable chunks also cause this exception, after all
+   *     other chunks have been copied
    */
   boolean run() throws IOException, InterruptedException {
     boolean needsAbort = true;

@@ -14,14 +14,15 @@ import java.util.concurrent.TimeUnit;
 
 /**
  * Notifies the other nodes of each resync window as a sync action advances through the array. A
- * resync window is the range that this node is copying, and other nodes do not write in it. While
- * the current window is being copied, the next window is announced in advance (decision 9).
+ * resync window is the range that this node is copying, and other nodes do not write in it
+ * (docs/decisions.md, decision 9). While the current window is being copied, the next window is
+ * announced in advance.
  *
  * <p>Contract: other nodes do not write in the ranges that {@link #enter} returns, until the next
  * call to the announcer. This guarantee holds even if the advance announcement failed or named
- * different ranges. As soon as this node starts on one window, a background task announces the next
- * one. Any further announcement waits for that background task, so at most one announcement is in
- * flight.
+ * different ranges. As soon as this node starts to copy one window, a background task announces the
+ * next one. Any further announcement waits for that background task, so at most one announcement is
+ * in flight.
  *
  * <p>Threading: confined to one thread.
  */
@@ -109,8 +110,8 @@ sealed interface ResyncWindowAnnouncer {
     private boolean consecutive = true;
 
     /**
-     * The announcement in flight, or null if there is none. The future returns how many nanoseconds
-     * it took.
+     * The announcement in flight, or null if there is none. The future's result is the duration of
+     * the announcement in nanoseconds.
      */
     private CompletableFuture<Long> pendingAnnouncement;
 

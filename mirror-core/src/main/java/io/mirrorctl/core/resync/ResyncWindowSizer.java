@@ -3,24 +3,24 @@ package io.mirrorctl.core.resync;
 import java.util.concurrent.TimeUnit;
 
 /**
- * A controller that chooses the size of resync windows, the ranges in which other nodes suspend
- * their writes during a copy. The goal is that a window delays a write by at most {@link
- * #MAX_WRITE_DELAY_NANOS}. The resync announces each window to the other nodes in advance, when it
- * starts to copy the previous one. An announced window blocks other nodes' writes until the resync
- * moves past it. In the worst case, a write waits for as long as it takes to announce one window
- * and to copy two.
+ * A controller that chooses the size of resync windows. A resync window is a range in which other
+ * nodes suspend their writes while this node copies it. The goal is that a window delays a write by
+ * at most {@link #MAX_WRITE_DELAY_NANOS}. The resync announces each window to the other nodes in
+ * advance, at the start of copying the previous window. An announced window blocks other nodes'
+ * writes until the resync moves past it. In the worst case, a write waits for as long as it takes
+ * to announce one window and to copy two.
  *
  * <p>The target time for copying one window is at least a quarter of {@code MAX_WRITE_DELAY_NANOS}.
  * With smaller windows, the resync could spend nearly all of its time announcing them. If
  * announcing a window takes more than half of {@code MAX_WRITE_DELAY_NANOS}, a write can be delayed
- * beyond that bound.
+ * for longer than {@code MAX_WRITE_DELAY_NANOS}.
  *
  * <p>Threading: confined to one thread.
  */
 final class ResyncWindowSizer {
   /**
-   * The longest time for which a resync window may delay another node's write, provided that speeds
-   * are steady.
+   * The longest time for which a resync window should delay another node's write. The limit holds
+   * only while speeds are steady.
    */
   static final long MAX_WRITE_DELAY_NANOS = TimeUnit.MILLISECONDS.toNanos(100);
 
@@ -39,7 +39,10 @@ final class ResyncWindowSizer {
     announceNanos = announceNanos == 0 ? nanos : (announceNanos + nanos) / 2;
   }
 
-  /** Records how many sectors of a window were copied, and in how many nanoseconds. */
+  /**
+   * Records the number of sectors that were copied in a window, and the duration of the copy in
+   * nanoseconds.
+   */
   void recordCopy(long copiedSectors, long nanos) {
     long copyBudgetNanos =
         Math.max(MAX_WRITE_DELAY_NANOS / 4, (MAX_WRITE_DELAY_NANOS - announceNanos) / 2);

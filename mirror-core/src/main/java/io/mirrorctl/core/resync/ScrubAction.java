@@ -92,8 +92,8 @@ final class ScrubAction implements SyncThread.Action {
   }
 
   /**
-   * Records how far the scrub has progressed. The position is saved in the array's log of damaged
-   * data within seconds or when the array stops.
+   * Records how far the scrub has progressed. The position is written to the array's damage record
+   * within a few seconds, or when the array stops.
    */
   private void checkpoint() {
     lastCheckpoint = env.ticker().read();

@@ -34,6 +34,9 @@ public record ScrubReport(
     this(action, complete, checkedSectors, mismatchSectors, mismatches, 0, 0);
   }
 
-  /** The maximum number of ranges that are listed. All mismatches are counted regardless. */
+  /**
+   * The maximum number of ranges that a report lists. Mismatches beyond this limit are still
+   * counted.
+   */
   public static final int MOST_RANGES = 100_000;
 }

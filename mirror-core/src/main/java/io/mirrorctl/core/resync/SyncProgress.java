@@ -23,8 +23,8 @@ public record SyncProgress(
   }
 
   /**
-   * Returns the estimated number of seconds until completion at the current speed, or -1 if it is
-   * unknown.
+   * Returns the estimated number of seconds until completion at the current speed, or -1 if no
+   * estimate is available.
    */
   public long etaSeconds() {
     return bytesPerSecond == 0 || paused

@@ -31,16 +31,21 @@ import java.util.function.Supplier;
 public final class SyncThread implements AutoCloseable {
   private static final System.Logger LOG = System.getLogger(SyncThread.class.getName());
 
-  /** A failed pass is retried after this time, or when the members change. */
+  /**
+   * The delay before a failed pass is retried. The pass is retried earlier if the members change.
+   */
   private static final long RETRY_DELAY_NANOS = TimeUnit.SECONDS.toNanos(30);
 
   /**
-   * How often a throttled sync thread wakes up to check whether it is holding up a repair on any
-   * node.
+   * The interval at which a throttled sync thread wakes up to check whether it is delaying a repair
+   * on any node.
    */
   private static final long POLL_INTERVAL_NANOS = TimeUnit.MILLISECONDS.toNanos(200);
 
-  /** Work that cannot start yet is checked again after this time, or when the thread is woken. */
+  /**
+   * The delay before the thread rechecks work that cannot start yet. The thread rechecks earlier if
+   * it is woken.
+   */
   private static final long RECHECK_DELAY_NANOS = TimeUnit.SECONDS.toNanos(1);
 
   private final MirrorArray array;
@@ -192,7 +197,7 @@ public final class SyncThread implements AutoCloseable {
     return request.result();
   }
 
-  /** Ends a scrub whose future the caller has cancelled or timed out. */
+  /** Ends a scrub whose future has been cancelled or has timed out. */
   private void cancelIfPending(ScrubRequest request) {
     updateAndSignal(() -> scrubCancelled |= request.equals(pendingScrub));
   }
@@ -324,7 +329,7 @@ public final class SyncThread implements AutoCloseable {
     return locked(() -> pendingScrub != null || array.sync().isHeld() || !hasNothingToCopy());
   }
 
-  /** Returns whether a scrub has to yield to a copy. */
+  /** Returns whether a scrub has to yield to a resync or rebuild. */
   boolean isCopyWaiting() {
     return locked(() -> isCopyDue() && !hasNothingToCopy());
   }
@@ -381,8 +386,8 @@ public final class SyncThread implements AutoCloseable {
   }
 
   /**
-   * Computes missing checksums. This method reports no events to listeners, because it runs over
-   * and over on a shared array.
+   * Computes missing checksums. This method reports no events to listeners, because it runs
+   * repeatedly on a clustered array.
    */
   private void computeChecksums(ClusterPort.Permit permit)
       throws IOException, InterruptedException {
@@ -496,11 +501,11 @@ public final class SyncThread implements AutoCloseable {
 
   /**
    * Sleeps for the time that the rate limiter requires. If the operator has paused the action, the
-   * sleep lasts as long as the pause. The sleep ends early if other work, such as a repair, is
-   * waiting for this action.
+   * sleep lasts until the operator resumes it. The sleep ends early if other work, such as a
+   * repair, is waiting for this action.
    *
-   * @param limits the speed limits that were used to compute the time; the sleep ends if the limits
-   *     change
+   * @param limits the speed limits that were used to compute the sleep time; the sleep ends if the
+   *     limits change
    * @return false if the action has to end
    */
   boolean throttle(long nanos, SyncSpeed limits, boolean scrub, ClusterPort.Permit permit)
@@ -526,7 +531,7 @@ public final class SyncThread implements AutoCloseable {
 
   /**
    * Returns whether the running sync action must end because an operator has paused it on this
-   * node. On a shared array, a paused action has to end so that other nodes can copy data in the
+   * node. On a clustered array, a paused action has to end so that other nodes can copy data in the
    * meantime.
    */
   boolean mustYieldForPause() {

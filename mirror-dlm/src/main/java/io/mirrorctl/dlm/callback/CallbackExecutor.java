@@ -25,7 +25,7 @@ public final class CallbackExecutor implements Executor {
   private final Consumer<Throwable> onFailure;
   private final Queue<Runnable> queue = new ArrayDeque<>();
 
-  /** The only thread that may take the next callback from the queue. */
+  /** The only thread that is allowed to take the next callback from the queue. */
   private @Nullable Thread dispatcher;
 
   private boolean starting;
@@ -56,8 +56,8 @@ public final class CallbackExecutor implements Executor {
    * Returns a copy of an internal future, and lets the application withdraw the underlying request.
    *
    * @param withdraw the action that runs if the application completes the copy first, for example
-   *     by a timeout. The action must not block, and must undo the request if the source succeeds
-   *     nevertheless.
+   *     by a timeout. The action must not block, and must undo the request if the internal future
+   *     succeeds nevertheless.
    */
   public <T> CompletableFuture<T> relay(CompletableFuture<T> source, Runnable withdraw) {
     var copy = new WithdrawableFuture<T>(this, withdraw);
@@ -68,8 +68,8 @@ public final class CallbackExecutor implements Executor {
   }
 
   /**
-   * Hands the queued callbacks to another thread if the calling thread is running a callback and is
-   * about to block.
+   * Called when the calling thread is about to block. If that thread is running a callback, another
+   * thread takes over the queued callbacks.
    */
   synchronized void beforeWaiting() {
     if (Thread.currentThread().equals(dispatcher)) {

@@ -14,7 +14,8 @@ import java.util.concurrent.Executor;
 import org.jspecify.annotations.Nullable;
 
 /**
- * Applies {@link CallbackExecutor} to every method of an interface, including methods added later.
+ * Creates proxies that route the callbacks of an interface through a {@link CallbackExecutor}. A
+ * proxy covers every method of the interface, including methods that are added later.
  */
 public final class CallbackExecutorProxies {
   private CallbackExecutorProxies() {}

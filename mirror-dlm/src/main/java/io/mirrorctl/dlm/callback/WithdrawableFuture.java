@@ -13,7 +13,7 @@ import org.jspecify.annotations.Nullable;
  * the request is withdrawn. A request either delivers its result or is withdrawn, but never both.
  *
  * <p>The withdrawal starts before the future completes. A callback on the future therefore cannot
- * delay the withdrawal, or submit a new request that overtakes it.
+ * delay the withdrawal, or submit a new request that overtakes the withdrawal.
  */
 final class WithdrawableFuture<T> extends CompletableFuture<T> {
   private final CallbackExecutor callbacks;

@@ -22,7 +22,8 @@ final class ArrayIoLease implements IoLease {
   }
 
   /**
-   * Sets the identity of the array. Must be called before anything is written.
+   * Sets the identity of the array. This method must be called before anything is written to the
+   * members.
    *
    * @param claims the location of the ownership records on each disk. A write to an ownership
    *     record is harmless even if it completes after the lease has expired, because readers do not

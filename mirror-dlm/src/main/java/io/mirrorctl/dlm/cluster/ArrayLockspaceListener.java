@@ -9,7 +9,10 @@ import java.util.Optional;
  * loop.
  */
 final class ArrayLockspaceListener implements LockspaceListener {
-  /** Returns true, because each slot has a bitmap that must be taken over. */
+  /**
+   * Returns true, because each slot has a bitmap that another node must take over from the slot's
+   * former owner.
+   */
   @Override
   public boolean takesOver() {
     return true;

@@ -39,11 +39,12 @@ import java.util.stream.Collectors;
 
 /**
  * The handler that updates the array when other nodes send messages, join or leave. It processes
- * one event at a time, on threads that may block.
+ * one event at a time, on threads that are allowed to block.
  *
- * <p>Known limitation: this node cannot mark a disk as failed while another node is waiting for its
- * answer. If it alone loses its connection to a disk server at that moment, it keeps waiting for
- * the server. It then fails to answer and is ejected after 35 s.
+ * <p>Known limitation: this node cannot mark a disk as failed while another node is waiting for
+ * this node's reply. If this node is the only one to lose its connection to a disk server at that
+ * moment, it keeps waiting for the server. As a result, this node does not reply and is ejected
+ * after 35 seconds.
  */
 final class ArrayMessageHandler implements MessageListener {
   private static final System.Logger LOG = Slf4jLoggerBridge.of(ArrayMessageHandler.class);
@@ -54,7 +55,7 @@ final class ArrayMessageHandler implements MessageListener {
   private final Consumer<String> halt;
   private volatile Optional<ArrayControl> control = Optional.empty();
 
-  /** The assembled array, which is kept even after it has been closed. */
+  /** The assembled array. This reference is kept even after the array has been closed. */
   private volatile Optional<ArrayControl> assembled = Optional.empty();
 
   /**
@@ -78,15 +79,16 @@ final class ArrayMessageHandler implements MessageListener {
   private int holderSlot = -1;
 
   /**
-   * Whether this node is no longer a cluster member. A halted node may still have I/O in flight. It
-   * answers no messages, because an answer could be taken to mean that its I/O has stopped.
+   * Whether this node is no longer a cluster member. A halted node may still have I/O in flight.
+   * Such a node does not reply to messages, because other nodes could mistake a reply for
+   * confirmation that its I/O has stopped.
    */
   private volatile boolean halted;
 
   /**
-   * Whether all nodes have learned that this node's writes may have missed a disk. After this node
-   * closes the array, they learn it during the next change of member disks. Accessed only on the
-   * sequential executor.
+   * Whether all nodes have learned that some of this node's writes might not have reached every
+   * disk. After this node closes the array, the other nodes learn this during the next change of
+   * member disks. Accessed only on the sequential executor.
    */
   private boolean lossReported;
 
@@ -113,8 +115,8 @@ final class ArrayMessageHandler implements MessageListener {
   }
 
   /**
-   * Stops applying messages because the array is closed. Even after this call, another node may
-   * have to wait for this node before it can change the array's members.
+   * Stops applying messages because the array is closed. Even after this call, a node that wants to
+   * change the array's members might have to wait for this node.
    */
   void close() {
     control = Optional.empty();
@@ -280,7 +282,7 @@ final class ArrayMessageHandler implements MessageListener {
 
   /**
    * Handles a mandatory message ({@link ClusterMessage.Fact}) that this node cannot apply. A node
-   * is not allowed to refuse a mandatory message, but it may stop using the array instead. Stopping
+   * is not allowed to refuse a mandatory message, but it can stop using the array instead. Stopping
    * is safe at this point, because the node's I/O is suspended and no request is in flight.
    */
   private Answer onApplyFailure(String reason) {

@@ -22,18 +22,18 @@ import java.util.function.Supplier;
  * change the array. No broadcast message arrives while this node holds the token. The token also
  * keeps other nodes from joining, leaving, changing the members or taking over a slot.
  *
- * <p>Threads of this node share the token if they need it concurrently. Otherwise they could
- * deadlock, because the holder may be waiting for another thread to change the members, which also
- * requires the token. Only one thread at a time may change the members; {@link
- * Handle#memberChangeLock} enforces this rule.
+ * <p>Threads of this node share the token if they need it concurrently. Without sharing, they could
+ * deadlock: the thread that holds the token might wait for another thread to change the members,
+ * and that change also requires the token. Only one thread at a time is allowed to change the
+ * members; {@link Handle#memberChangeLock} enforces this rule.
  *
  * <p>Threading: may be called from any thread except the event loop; all methods may block.
  */
 final class ArrayTokenLock {
 
   /**
-   * Reports which other nodes use the array. It is queried when this node acquires the array's
-   * token lock, and the result stays valid until the lock is released.
+   * Reports which other nodes use the array. This node queries the source when it acquires the
+   * array's token. The result stays valid until the token is released.
    */
   interface ActivePeerSource {
     /** Returns the slots of the other nodes that have the array in use. */
@@ -74,8 +74,8 @@ final class ArrayTokenLock {
   }
 
   /**
-   * Acquires the array's cluster-wide lock, like {@link #acquire}. Until the returned handle is
-   * closed, no other thread of this node can change the array's members.
+   * Acquires the array's token, like {@link #acquire}. Until the returned handle is closed, no
+   * other thread of this node can change the array's members.
    */
   Handle acquireForMemberChange() throws IOException {
     Handle held = acquire();
@@ -136,7 +136,7 @@ final class ArrayTokenLock {
     };
   }
 
-  /** A handle that keeps the array's token until the handle is closed. */
+  /** A handle through which a thread holds the array's token until it closes the handle. */
   final class Handle implements AutoCloseable {
     private final Transaction transaction;
     private boolean finishing;

@@ -88,8 +88,8 @@ final class BitmapSlotLocks implements ArrayTokenLock.ActivePeerSource {
   }
 
   /**
-   * Returns the slots that are waiting for a takeover. Each entry names the former owner, and the
-   * lockspace generation in which it died or left.
+   * Returns the slots that are waiting for a takeover. Each entry names the slot's former owner,
+   * and the lockspace generation in which that owner died or left.
    */
   Map<Integer, SlotState.NeedsTakeover> slotsAwaitingTakeover() {
     return lockspace.view().slotsIn(SlotState.NeedsTakeover.class);
@@ -147,7 +147,9 @@ final class BitmapSlotLocks implements ArrayTokenLock.ActivePeerSource {
     publish(BitmapSlotLockValueBlock.EMPTY);
   }
 
-  /** Writes this node's current activity into its slot's value block. */
+  /**
+   * Writes this node's state to the value block of its slot lock, where other nodes can read it.
+   */
   void publish(BitmapSlotLockValueBlock block) throws IOException {
     convertOwn(LockRequest.to(LockMode.PW).writing(block.encode()));
   }

@@ -21,11 +21,11 @@ import java.util.regex.Pattern;
  * Encodes and handles the messages that nodes exchange about checksums; see
  * docs/reference/formats.md.
  *
- * <p>They are sent as {@link Application} messages, because earlier releases can decode and refuse
- * that message type. A new message type would be unsafe in a cluster that still has nodes of an
- * earlier release. If a sender dies, any node may have to finish delivering its message, and an
- * older node would halt on an unknown type. The reply to a query is encoded as a refusal, because
- * only a refusal can carry data.
+ * <p>These messages are sent as {@link Application} messages, because earlier releases can decode
+ * and refuse that message type. A new message type would be unsafe in a cluster that still has
+ * nodes of an earlier release. If a sender dies, any other node might have to finish delivering the
+ * sender's message, and an older node would halt on an unknown type. The reply to a query is
+ * encoded as a refusal, because only a refusal can carry data.
  */
 final class ChecksumMessages {
   /**
@@ -72,8 +72,8 @@ final class ChecksumMessages {
   }
 
   /**
-   * Returns a message that proposes to turn checksums on or off, to move them, or to change their
-   * label.
+   * Returns a message that proposes to enable or disable checksums, to move the checksum area, or
+   * to change the area's label.
    */
   static Application change(long neededSectors) {
     return new Application(

@@ -50,8 +50,8 @@ public final class ClusterArray implements Mirror {
   private static final Duration STOP_TIMEOUT = Duration.ofMinutes(2);
 
   /**
-   * How long a stopping node waits for the cluster's resync lock, which it needs to store its
-   * checksums.
+   * The time for which a stopping node waits for the cluster's resync lock. The node needs that
+   * lock to store its checksums.
    */
   private static final Duration PERMIT_TIMEOUT = Duration.ofSeconds(10);
 
@@ -87,8 +87,8 @@ public final class ClusterArray implements Mirror {
   private volatile Optional<String> haltReason = Optional.empty();
 
   /**
-   * Completes when this node has stopped using the array. From then on, requests that failed on
-   * this node may be retried on other nodes.
+   * A future that completes when this node has stopped using the array. From then on, requests that
+   * failed on this node can safely be retried on other nodes.
    */
   private final CompletableFuture<RetryDiagnosis> released = new CompletableFuture<>();
 
@@ -97,8 +97,8 @@ public final class ClusterArray implements Mirror {
   /**
    * Creates the array from its components.
    *
-   * @param ioMargin how long the storage may take to complete a request after its node has been
-   *     declared dead
+   * @param ioMargin the maximum time that the storage is assumed to need to complete a request
+   *     after its node has been declared dead
    * @param halt halts this node immediately
    */
   ClusterArray(Components components, Duration ioMargin, Env env, Consumer<String> halt) {
@@ -173,8 +173,8 @@ public final class ClusterArray implements Mirror {
   /**
    * Waits until the {@link #lockspace} shows which nodes use the array. On return, the lockspace no
    * longer lists nodes that stopped the array before this call. If no other node uses the array,
-   * this method first tries to take over the slots of departed nodes. Otherwise it does not wait
-   * for the takeover, which one of the remaining nodes could hold up.
+   * this method first tries to take over the slots of departed nodes. If other nodes still use the
+   * array, this method does not wait for the takeover, because one of those nodes could delay it.
    */
   public void catchUp() throws IOException {
     var _ =
@@ -241,15 +241,18 @@ public final class ClusterArray implements Mirror {
     return haltReason;
   }
 
-  /** Returns why this node's last takeover from a dead node failed, or empty if it did not. */
+  /**
+   * Returns the reason why this node's last takeover from a dead node failed, or empty if that
+   * takeover did not fail.
+   */
   public Optional<String> takeoverFailure() {
     return components.takeover().lastFailure();
   }
 
   /**
-   * Returns whether the array has stopped on this node without losing client writes. Client writes
-   * are safe if they are all on stable storage. A weaker test applies if this node has abandoned
-   * the array to the other nodes: no disk may have lost data so far.
+   * Returns whether the array has stopped on this node without losing client writes. Normally, this
+   * requires all client writes to be on stable storage. If this node has abandoned the array to the
+   * other nodes, it is sufficient that no disk has lost data so far.
    */
   public boolean stoppedWithoutLoss() {
     return pathLoss.isDone() ? !array().hasLost() : array().hasKeptAll();
@@ -369,8 +372,8 @@ public final class ClusterArray implements Mirror {
   /**
    * Waits until this node has no writes left in flight to failed disks. Without this wait, an old
    * write could take effect after the disk has been re-added. This node keeps its bitmap slot
-   * during the wait, so the other nodes must ask it before they reuse a failed disk. The interrupt
-   * status is preserved.
+   * during the wait, so the other nodes need its consent before they reuse a failed disk. The
+   * interrupt status is preserved.
    */
   private void awaitWrites() {
     diskWithOutstandingWrites = components.control().diskWithOutstandingRequests();
@@ -412,9 +415,9 @@ public final class ClusterArray implements Mirror {
 
   /**
    * Abandons the array on this node and begins to stop it. All I/O of the array has ended when this
-   * method returns. The caller must hold the array's {@code token} lock, or another node must have
-   * suspended this node's I/O. At any other time, the other nodes might not notice that this node
-   * has left, or might keep waiting for it.
+   * method returns. Call this method only while holding the array's {@code token} lock, or while
+   * another node has suspended this node's I/O. If it is called at any other time, the other nodes
+   * might not notice that this node has left, or might keep waiting for it.
    */
   void abandon(DiskPathFailureCheck.PathLoss loss) {
     Optional<String> disk =
@@ -481,7 +484,7 @@ public final class ClusterArray implements Mirror {
   /**
    * Waits for a fixed safety margin, so that the storage can complete outstanding requests. The
    * cluster waits for the same length of time after a lease expires. The wait is needed because a
-   * disk may still execute requests that were sent over a broken path. If the disk behind a disk
+   * disk might still execute requests that were sent over a broken path. If the disk behind a disk
    * server delays a write for longer than the margin, that write can overwrite newer data.
    */
   private void awaitIoMargin() {
@@ -513,7 +516,7 @@ public final class ClusterArray implements Mirror {
     components.ranges().ifPresent(ClusterRangeLockManager::onSlotTakenOver);
   }
 
-  /** Returns the port through which the array calls the cluster. */
+  /** Returns the interface through which the array calls the cluster. */
   ClusterPort port() {
     return components.port();
   }

@@ -28,7 +28,7 @@ import java.util.function.Supplier;
 /**
  * The block device through which clients access a clustered array. The device stops accepting
  * requests before the array stops. Stopping the device first avoids a deadlock, in which a client
- * request waits for another node and that node waits for this node.
+ * request waits for another node while the other node waits for this one.
  */
 final class ClusterArrayDevice implements BlockDevice {
   private final BlockDevice device;
@@ -48,7 +48,7 @@ final class ClusterArrayDevice implements BlockDevice {
    * Creates the device.
    *
    * @param ranges serializes requests with those of other nodes
-   * @param outlook determines where and when a request that has failed here can be retried
+   * @param outlook determines where and when a request that has failed on this node can be retried
    */
   ClusterArrayDevice(
       BlockDevice device,
@@ -113,7 +113,8 @@ final class ClusterArrayDevice implements BlockDevice {
   }
 
   /**
-   * Returns the exception that clients receive if a retry of the request may succeed.
+   * Returns the exception that a client receives for a failed request that could succeed if it is
+   * retried.
    *
    * @param isFlush whether the request is a flush. An array reports lost writes to only one flush,
    *     so the flush that reports the loss must not be retried
@@ -286,8 +287,8 @@ final class ClusterArrayDevice implements BlockDevice {
   }
 
   /**
-   * Returns the number of times that writes were lost. The count rises immediately, although the
-   * failed flush may not return until the disks have been probed.
+   * Returns the number of times that writes were lost. The count rises immediately after a loss,
+   * although the flush that reports the loss might not return until the disks have been probed.
    */
   @Override
   public long losses() {

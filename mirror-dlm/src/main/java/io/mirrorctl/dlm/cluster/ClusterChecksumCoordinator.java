@@ -23,10 +23,10 @@ import java.util.concurrent.locks.ReentrantLock;
  * The component that coordinates an array's checksums with the other nodes; see
  * docs/protocols/checksums.md.
  *
- * <p>A setting in the array's lockspace keeps out any node that would write data without updating
- * the checksums. While the checksum configuration is being changed, the lockspace setting keeps all
- * new nodes out. A node that joined during a change would miss the message that proposes the
- * change.
+ * <p>A setting in the array's lockspace prevents a node from joining if that node would write data
+ * without updating the checksums. While the checksum configuration is being changed, the setting
+ * prevents all nodes from joining, because a node that joined during a change would miss the
+ * message that proposes the change.
  *
  * <p>Threading: any thread except the event loop. All methods block.
  */
@@ -72,8 +72,8 @@ final class ClusterChecksumCoordinator {
   }
 
   /**
-   * Returns the lockspace setting that tells joining nodes whether the array has checksums. A
-   * different value applies while the checksum configuration is being changed.
+   * Returns the lockspace setting that indicates to joining nodes whether the array has checksums.
+   * The setting has a different value while the checksum configuration is being changed.
    */
   static Optional<String> setting(boolean enabled) {
     return DlmClusterCoordinator.settingValue(enabled ? RedoUse.KEPT : RedoUse.NONE);

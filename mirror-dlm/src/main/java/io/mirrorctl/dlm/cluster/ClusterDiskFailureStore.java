@@ -16,7 +16,7 @@ import java.util.UUID;
 import java.util.function.UnaryOperator;
 
 /**
- * The storage for the {@link DiskFailureRecord} of a shared array in ZooKeeper.
+ * A store that keeps the {@link DiskFailureRecord} of a clustered array in ZooKeeper.
  *
  * <p>Threading: any thread except the event loop. An update blocks while ZooKeeper is unreachable,
  * and fails when the session ends.

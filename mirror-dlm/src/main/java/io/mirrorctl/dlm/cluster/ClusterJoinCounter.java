@@ -17,11 +17,12 @@ import java.util.TreeSet;
 import java.util.function.UnaryOperator;
 
 /**
- * A counter of how often nodes have joined the cluster. A join is counted only if the joining node
- * maintains the {@link InSyncDisksRecord}. Every join, counted or not, increments the cluster's
- * incarnation number. The gap between that number and the count therefore reveals uncounted joins.
- * An uncounted join may come from a node that runs an earlier release. Earlier releases can change
- * an array's members without updating the record of in-sync disks.
+ * A counter of the number of times that nodes have joined the cluster. A join is counted only if
+ * the joining node maintains the {@link InSyncDisksRecord}. Every join, counted or not, increments
+ * the cluster's incarnation number. The difference between the incarnation number and the number of
+ * counted joins therefore reveals uncounted joins. An uncounted join can come from a node that runs
+ * an earlier release. Earlier releases can change an array's members without updating the record of
+ * in-sync disks.
  *
  * <p>Threading: any thread except the event loop. Methods block while ZooKeeper is unreachable.
  */
@@ -93,8 +94,8 @@ final class ClusterJoinCounter {
   }
 
   /**
-   * Excludes a node from the vote on whether an array may start degraded. The exclusion ends when
-   * the node joins the cluster again.
+   * Excludes a node from the vote on whether an array is allowed to start degraded. The exclusion
+   * ends when the node joins the cluster again.
    */
   void markEjected(int node) throws IOException {
     update(node, old -> new JoinCount(old.joins(), old.incarnation(), true));

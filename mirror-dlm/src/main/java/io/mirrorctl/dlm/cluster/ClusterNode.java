@@ -69,8 +69,8 @@ public final class ClusterNode implements AutoCloseable {
     default void nodeDown(Incarnation node, boolean clean) {}
 
     /**
-     * Called when another node is dead but the takeover cannot proceed, because its fencing has not
-     * been confirmed.
+     * Called when another node is dead but the takeover cannot proceed, because the fencing of the
+     * dead node has not been confirmed.
      */
     default void unfenced(Incarnation node, String reason) {}
 
@@ -114,7 +114,8 @@ public final class ClusterNode implements AutoCloseable {
       PastIncarnationIoTracker pastIncarnations) {
 
     /**
-     * Creates the state of a node that does not know when its earlier incarnations stopped writing.
+     * Creates a context that has no information about when the node's earlier incarnations stopped
+     * writing.
      */
     public NodeContext(String cluster, String node, LateWriteRegistry lateWrites) {
       this(cluster, node, lateWrites, new PastIncarnationIoTracker());
@@ -122,7 +123,7 @@ public final class ClusterNode implements AutoCloseable {
   }
 
   /**
-   * The components that decide what happens when nodes are lost.
+   * The arbiter and the fence agent, which decide how the cluster proceeds when nodes are lost.
    *
    * @param arbiter decides whether this node continues without the lost nodes
    * @param fence the fence agent. It is called for a dead node once every disk that supports
@@ -141,7 +142,7 @@ public final class ClusterNode implements AutoCloseable {
    * Settings that determine how the cluster's record of in-sync disks is used when an array starts.
    *
    * @param localRecordStore stores this node's copy of the record
-   * @param needsSafetyCheck whether {@link ArrayOptions#run} takes effect only if a {@link
+   * @param needsSafetyCheck if true, {@link ArrayOptions#run} takes effect only if a {@link
    *     DegradedStartSafetyCheck} passes. The check is needed when the degraded start is automatic
    *     rather than requested by an operator
    */
@@ -320,8 +321,9 @@ public final class ClusterNode implements AutoCloseable {
   }
 
   /**
-   * Returns the first hundred writes that completed after the lease had permanently expired. These
-   * writes may have reached the disks after the other nodes had declared this node dead.
+   * Returns the writes that completed after the lease had permanently expired. Only the first 100
+   * are recorded. These writes may have reached the disks after the other nodes had declared this
+   * node dead.
    */
   public List<LateWriteRange> lateWrites() {
     return gate.lateWrites();
@@ -364,7 +366,8 @@ public final class ClusterNode implements AutoCloseable {
 
   /**
    * Starts an array on this node, joining the nodes that already use it. Use this overload on a
-   * node that can start a degraded array automatically; it otherwise works like the shorter one.
+   * node that can start a degraded array automatically. In all other respects, it works like the
+   * overload with fewer parameters.
    */
   public ClusterArray assemble(
       String name,
@@ -409,7 +412,7 @@ public final class ClusterNode implements AutoCloseable {
 
   /**
    * Stops all arrays, and then announces this node's departure through the given membership call.
-   * Returns the failure, if there was one.
+   * Returns the exception if either step failed.
    */
   private Optional<IOException> depart(
       Supplier<CompletableFuture<ServiceResult>> service, String what) throws IOException {
@@ -456,7 +459,9 @@ public final class ClusterNode implements AutoCloseable {
     return loop;
   }
 
-  /** Registers an array's fencer, so that dead nodes are fenced on its disks from now on. */
+  /**
+   * Registers an array's fencer, so that dead nodes are fenced on the array's disks from now on.
+   */
   void registerFencer(DiskServerNodeFencer fence) {
     fencers.add(fence);
   }
@@ -559,7 +564,7 @@ public final class ClusterNode implements AutoCloseable {
     return CompletableFuture.allOf(arrays.stream().map(task).toArray(CompletableFuture<?>[]::new));
   }
 
-  /** Receives the membership's events on the loop. */
+  /** A handler that receives cluster membership events on the event loop. */
   private final class MembershipEventHandler implements MembershipListener {
     @Override
     public void nodeUp(Incarnation node, long viewEpoch) {

@@ -11,8 +11,9 @@ import java.util.Optional;
 import java.util.stream.Stream;
 
 /**
- * The part of a device that its contents occupy, according to their own metadata. The recognized
- * formats are ext2/3/4, XFS, Btrfs, LVM physical volumes, and MBR and GPT partition tables.
+ * The amount of space that a file system, volume or partition table occupies on a device, according
+ * to its own metadata. The recognized formats are ext2/3/4, XFS, Btrfs, LVM physical volumes, and
+ * MBR and GPT partition tables.
  *
  * @param kind a human-readable name for the contents
  * @param sectors the end of the contents, in units of 512 bytes

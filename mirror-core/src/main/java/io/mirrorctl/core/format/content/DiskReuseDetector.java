@@ -23,7 +23,7 @@ import java.util.OptionalLong;
  * disk. If the superblock is intact, a signature of one of those formats must be older than the
  * array, so the detector ignores it. The detector also ignores a storage pool that was last written
  * before the array was created. An MBR is a sign of reuse, unless the data in its partitions shows
- * that it predates the array; see {@link StaleMbrDetector}.
+ * that the MBR predates the array; see {@link StaleMbrDetector}.
  */
 public final class DiskReuseDetector {
   private static final SectorRange SUPERBLOCK =

@@ -19,8 +19,8 @@ import java.util.Optional;
 import java.util.OptionalLong;
 
 /**
- * Detects existing data on a disk before it becomes a member: an array, a file system, a volume, a
- * partition table, a disk image, or any other non-blank content.
+ * Detects existing data on a disk that is about to become a member. The data can be an array, a
+ * file system, a volume, a partition table, a disk image, or any other non-blank content.
  */
 public final class ExistingDataDetector {
   private ExistingDataDetector() {}
@@ -93,7 +93,7 @@ public final class ExistingDataDetector {
    * Returns whether the disk has leftover member metadata but no superblock. A disk is left in this
    * state if the superblock was deliberately zeroed, or if the disk was being prepared as a member.
    * This method looks for a bitmap directly after the superblock's usual location. Not every array
-   * has a bitmap, so it also looks for an empty bad-block log.
+   * has a bitmap, so the method also looks for an empty bad-block log.
    */
   private static boolean wasMember(AlignedReader reader) throws IOException {
     long start = Superblock.SUPER_OFFSET * SectorRange.SECTOR_BYTES;
@@ -139,7 +139,7 @@ public final class ExistingDataDetector {
         : Optional.empty();
   }
 
-  /** Names the array in a superblock, for messages. */
+  /** Describes the array that a superblock belongs to, for use in messages. */
   public static String describe(Superblock s) {
     return "a member of md array %s \"%s\"".formatted(MdUuid.format(s.setUuid()), s.setName());
   }

@@ -27,7 +27,7 @@ final class MbrPartitions {
   /**
    * Returns the partitions' ranges, clipped to the device's size. An MBR gives positions in logical
    * blocks, but does not record the block size of the disk on which it was created. This method
-   * therefore tries both common block sizes.
+   * therefore tries both common block sizes, 512 and 4096 bytes.
    */
   static ImmutableSet<SectorRange> list(AlignedReader reader) throws IOException {
     var all = ImmutableSet.<SectorRange>builder();

@@ -48,7 +48,7 @@ final class PartitionTables {
   }
 
   /**
-   * Describes the device's partition table, if that table may be newer than the md superblock
+   * Describes the device's partition table, if that table could be newer than the md superblock
    * (version 1.2). Writing the superblock damages an existing GPT, so an intact GPT must have been
    * created later. The age of an MBR is inferred from the contents of its partitions.
    */
@@ -84,7 +84,7 @@ final class PartitionTables {
     return magic.remaining() == Long.BYTES && magic.getLong(0) == GPT_MAGIC;
   }
 
-  /** Returns the first sector, or a blank sector if the device has none. */
+  /** Returns the first sector, or a blank sector if the device is too small to have one. */
   static ByteBuffer readMbr(AlignedReader reader) throws IOException {
     return readSector(reader, 0);
   }
@@ -99,8 +99,8 @@ final class PartitionTables {
   }
 
   /**
-   * Returns whether a sector is an MBR, with or without partitions, rather than the boot sector of
-   * a file system.
+   * Returns whether a sector is an MBR rather than the boot sector of a file system. An MBR without
+   * partitions also counts.
    */
   static boolean isMbr(ByteBuffer sector) {
     boolean plausible = sector.getShort(MBR_SIGNATURE) == (short) 0xAA55;

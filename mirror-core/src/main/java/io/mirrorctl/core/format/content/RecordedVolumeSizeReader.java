@@ -19,8 +19,8 @@ final class RecordedVolumeSizeReader {
   private RecordedVolumeSizeReader() {}
 
   /**
-   * Returns the size in sectors, which may be slightly less than the device's size, or 0 if it is
-   * unknown.
+   * Returns the recorded size in sectors, or 0 if no size is known. The recorded size can be
+   * slightly less than the device's size.
    */
   static long read(AlignedReader reader) throws IOException {
     ByteBuffer head = ByteBuffer.allocate(2 * EXT_OFFSET).order(ByteOrder.LITTLE_ENDIAN);

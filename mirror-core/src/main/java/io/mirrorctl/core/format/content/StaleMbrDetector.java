@@ -31,11 +31,14 @@ import java.util.List;
  * </ul>
  *
  * <p>If Linux created the array, a leftover partition usually begins well before the array's data.
- * A partition is unused if it is blank up to the start of the array's data. Anything that the
+ * Such a partition is unused if it is blank up to the start of the array's data. Anything that the
  * partition contains beyond that point belongs to the array.
  */
 final class StaleMbrDetector {
-  /** The earliest plausible time. Clocks that were never set start at 1970, 1980 or 2000. */
+  /**
+   * The earliest timestamp that is considered plausible. Clocks that were never set start at 1970,
+   * 1980 or 2000.
+   */
   private static final long MIN_PLAUSIBLE_TIME =
       Instant.parse("2001-01-01T00:00:00Z").getEpochSecond();
 
@@ -86,7 +89,8 @@ final class StaleMbrDetector {
 
   /**
    * Returns whether a partition is unused. A partition is unused if it is blank at both ends. A
-   * partition that starts before the array's data area needs to be blank only at its beginning.
+   * partition that starts before the array's data area is also unused if the part that precedes the
+   * data area is blank and has at least {@link #MIN_HEAD_SECTORS} sectors.
    */
   private boolean isUnused(SectorRange range, AlignedReader partition) throws IOException {
     long sectorsBeforeData = member.dataOffset() - range.start();

@@ -20,7 +20,7 @@ import java.util.List;
 
 /**
  * The areas near the start and end of a member disk that hold neither md metadata nor array data.
- * If other software has reused the disk, its signature is in these ranges.
+ * If other software has reused the disk, that software's signature is in these areas.
  *
  * @param ranges the ranges in their order on the disk
  */
