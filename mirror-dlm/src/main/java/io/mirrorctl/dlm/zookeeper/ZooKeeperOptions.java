@@ -13,8 +13,8 @@ import java.util.regex.Pattern;
  *
  * @param connectString the servers of one ensemble, as a comma-separated list of {@code host:port}
  * @param root the path of the znode below which all data is stored; it is created if it is missing
- * @param sessionTimeout the requested session timeout; the servers grant between 2 and 20 of their
- *     ticks
+ * @param sessionTimeout the requested session timeout; the servers limit it to between 2 and 20
+ *     times their tick time
  * @param connectTimeout how long to keep trying to connect
  * @param user a file with one line, {@code name:password}, for ZooKeeper's digest scheme. The user
  *     in this file owns all znodes. Without a user file, the znodes are open to any client that can

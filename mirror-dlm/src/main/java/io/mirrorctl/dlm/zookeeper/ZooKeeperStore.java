@@ -107,8 +107,8 @@ public final class ZooKeeperStore implements Store {
    *
    * @param loop the event loop on which all results and events are delivered
    * @return a future for the store. It fails with a {@link StoreException} whose kind and message
-   *     identify the problem: the servers are unreachable, have no quorum, or refuse the user or
-   *     the certificate, or the root is not a mirrorctl store.
+   *     identify the problem. The possible problems are unreachable servers, a lack of quorum, a
+   *     rejected user or certificate, and a root that is not a mirrorctl store.
    */
   public static CompletableFuture<ZooKeeperStore> connect(ZooKeeperOptions options, Loop loop) {
     return ZooKeeperConnector.start(options, loop);

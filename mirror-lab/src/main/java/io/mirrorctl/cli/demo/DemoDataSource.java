@@ -43,9 +43,9 @@ interface DemoDataSource {
   @FunctionalInterface
   interface PieceConsumer {
     /**
-     * Accepts one piece.
+     * Accepts one buffer of data.
      *
-     * @param piece the piece, from its position to its limit
+     * @param piece the data, between the buffer's position and its limit
      */
     void accept(long offset, ByteBuffer piece) throws IOException;
   }

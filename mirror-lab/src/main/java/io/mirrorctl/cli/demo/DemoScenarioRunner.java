@@ -26,8 +26,8 @@ import java.util.concurrent.CountDownLatch;
  * A runner that sets up the disks and nodes for a demo scenario, and removes them afterwards. A
  * failed check in the scenario causes an exception.
  *
- * @param keep the directory in which the disks and the nodes' logs are kept; if empty, they are
- *     temporary
+ * @param keep the directory in which the disks and the nodes' logs are kept; if empty, these files
+ *     are deleted after the run
  */
 record DemoScenarioRunner(DemoInputFile input, Optional<Path> keep, Console console) {
   private static final long MIB = 1 << 20;

@@ -111,7 +111,7 @@ final class DemoSteps {
   /**
    * Starts the nodes, which assemble the mirror.
    *
-   * @param coherent whether the nodes order the writes of clients of different nodes
+   * @param coherent whether overlapping requests from different nodes are serialized
    */
   void startNodes(Options options, boolean coherent) throws IOException, InterruptedException {
     String zookeeper = servers.startZooKeeper();

@@ -12,7 +12,7 @@ import java.util.HexFormat;
  *
  * @param sha256 the hash of all data that was read
  * @param firstBadOffset the offset of the first unit that violates these rules, or -1
- * @param unacknowledgedNewBytes the number of bytes that were in flight and are new
+ * @param unacknowledgedNewBytes the number of bytes that were in flight and read back as new data
  */
 record DemoVerificationResult(String sha256, long firstBadOffset, long unacknowledgedNewBytes) {
 

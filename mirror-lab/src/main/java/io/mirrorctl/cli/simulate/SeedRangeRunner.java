@@ -27,7 +27,7 @@ final class SeedRangeRunner {
   /**
    * Starts the simulations.
    *
-   * @param profile the profile for all runs; if empty, each seed selects its own
+   * @param profile the profile for all runs; if empty, the seed of each run determines its profile
    */
   SeedRangeRunner(Optional<SimulationProfile> profile, long first, long count) {
     this.profile = profile;

@@ -43,7 +43,7 @@ final class ClusterSoakRunner {
    * @param faults how often each fault was injected
    * @param writes the number of acknowledged writes
    * @param reads the number of 64 KiB reads that were compared with the written data
-   * @param takeovers how often a node was taken over and then rejoined
+   * @param takeovers the number of times that a node rejoined after a takeover of its slot
    */
   record Outcome(
       Optional<String> violation,

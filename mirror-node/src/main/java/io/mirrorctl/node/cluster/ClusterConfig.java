@@ -22,13 +22,14 @@ import java.util.regex.Pattern;
  * @param servers how to reach ZooKeeper, with a root derived from the cluster's name as in {@link
  *     #root}; empty if {@code embedded} is set
  * @param embedded the ZooKeeper server to run in this process
- * @param sessionTimeout the time after which an unresponsive node counts as dead; applies if this
+ * @param sessionTimeout the time after which an unresponsive node counts as dead; used only if this
  *     node creates the cluster
  * @param fence a shell command that ensures that a dead node can no longer write
- * @param reservations whether the disks fence dead nodes with persistent reservations; must be the
- *     same on all nodes
- * @param arbiter a shell command that decides whether this node continues when nodes are lost
- * @param paths the policy for members that only this node cannot reach
+ * @param reservations whether dead nodes are fenced with persistent reservations on the disks; must
+ *     be the same on all nodes
+ * @param arbiter a shell command that decides whether this node keeps running when other nodes die
+ *     or become unreachable
+ * @param paths the policy that applies when this node cannot reach a member but the other nodes can
  */
 public record ClusterConfig(
     String cluster,
@@ -137,7 +138,10 @@ public record ClusterConfig(
     return name;
   }
 
-  /** Returns heartbeat settings whose timeout is close to the configured session timeout. */
+  /**
+   * Returns heartbeat settings whose session timeout is as close as possible to the configured
+   * session timeout.
+   */
   Heartbeat heartbeat() {
     return heartbeat(sessionTimeout);
   }

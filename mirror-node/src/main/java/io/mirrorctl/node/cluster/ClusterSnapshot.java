@@ -52,8 +52,8 @@ public record ClusterSnapshot(
   /**
    * The state of a node that is not in the cluster.
    *
-   * @param millis how long it has been out
-   * @param rejoining whether it is trying to rejoin
+   * @param millis how long the node has been out of the cluster
+   * @param rejoining whether the node is trying to rejoin
    */
   public record Absence(String reason, long millis, boolean rejoining) {}
 
@@ -73,8 +73,8 @@ public record ClusterSnapshot(
   /**
    * The status of another node in the view.
    *
-   * @param silentMillis the time since the node may last have renewed its lease, whether the
-   *     renewal was seen or could have been missed
+   * @param silentMillis the time since the peer's latest possible lease renewal. This includes a
+   *     renewal that the observing node could have missed
    * @param isSilent whether the node has been silent for longer than expected
    * @param waiting what must happen before the node leaves the view
    * @param needsFencing whether the takeover is blocked until the node has been fenced

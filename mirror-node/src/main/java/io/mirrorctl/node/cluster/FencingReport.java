@@ -13,8 +13,8 @@ import java.util.function.IntFunction;
  *
  * @param nodes the nodes that are up and have a fence command
  * @param unknown the nodes that are up but do not report whether they have a fence command, such as
- *     nodes of the first release. A node that does not report its fence command waits for fencing
- *     only if it has a fence command of its own
+ *     nodes of the first release. Such a node waits for fencing only if it has a fence command of
+ *     its own
  */
 public record FencingReport(boolean required, List<String> nodes, List<String> unknown) {
   public FencingReport {

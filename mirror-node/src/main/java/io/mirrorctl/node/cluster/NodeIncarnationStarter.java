@@ -98,8 +98,8 @@ final class NodeIncarnationStarter {
    * Retries until the node has rejoined the cluster. Returns empty if {@code closing} completes
    * before the node has rejoined.
    *
-   * @param lostArbitration whether this node lost an arbitration, so that the arbiter must be asked
-   *     first
+   * @param lostArbitration whether this node lost an arbitration, so that the arbiter must be
+   *     consulted before rejoining
    */
   Optional<Joined> rejoin(boolean lostArbitration, CompletableFuture<?> closing) {
     Duration pause = BACKOFF.first();

@@ -81,8 +81,8 @@ public record ArrayDetail(
    *     computed in the background
    * @param verifyReads which reads are verified: {@code all}, {@code cached} or, on a shared array,
    *     {@code none}
-   * @param unresolvedBlocks how many times since assembly this node has found a 4096-byte block
-   *     with no copy that matches the checksum
+   * @param unresolvedBlocks the number of times that this node has found no copy of a 4096-byte
+   *     block that matches its checksum, counted since assembly
    */
   public record ChecksumState(long coveredBytes, String verifyReads, long unresolvedBlocks) {}
 

@@ -20,7 +20,7 @@ public final class ArrayNameValidator {
   /**
    * Validates and returns the name.
    *
-   * @throws IllegalArgumentException if it is not a valid array name
+   * @throws IllegalArgumentException if the argument is not a valid array name
    */
   public static String check(@Nullable String name) {
     if (name == null || !NAME.matcher(name).matches()) {

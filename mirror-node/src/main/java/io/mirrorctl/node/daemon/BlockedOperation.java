@@ -12,7 +12,8 @@ import java.util.OptionalLong;
  * @param array the affected array; empty if the wait concerns the node
  * @param who the waiting operation, such as "the oldest of 3 client requests"
  * @param what the resource or event that the operation is waiting for
- * @param by the party that holds the awaited resource or must perform the awaited action
+ * @param by the party that the operation is waiting for, because that party holds the resource or
+ *     has to act
  * @param millis the duration of the wait; empty if unknown
  * @param atLeast whether the duration is only a lower bound
  * @param advice what the operator can do about the wait

@@ -8,7 +8,8 @@ import java.util.Optional;
  * A report of how a node submits requests to local disks. The component names are the JSON keys.
  *
  * @param by {@code aio} or {@code threads}
- * @param reason the reason why the node does not use Linux AIO, which needs less CPU time
+ * @param reason the reason why the node uses threads instead of Linux AIO; AIO would need less CPU
+ *     time
  */
 @JsonInclude(JsonInclude.Include.NON_ABSENT)
 public record DiskIoEngineReport(String by, Optional<String> reason) {

@@ -9,8 +9,8 @@ import java.util.Optional;
  *
  * @param disks the number of disks examined
  * @param arrays the arrays that were configured or found
- * @param unreadable the disks that could not be read or that may now have another owner, each with
- *     the reason
+ * @param unreadable the disks that could not be read or that might have been reused for other data,
+ *     each with the reason
  */
 public record DiskScanResult(int disks, List<Entry> arrays, List<String> unreadable) {
 

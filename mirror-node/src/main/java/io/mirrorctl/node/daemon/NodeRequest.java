@@ -261,8 +261,8 @@ public sealed interface NodeRequest<A> {
   /**
    * Changes the kind of the array's bitmap.
    *
-   * @param chunkBytes the size that one bit covers; if omitted, the previous size or a size that
-   *     fits
+   * @param chunkBytes the size that one bit covers; if omitted, the previous size is kept or a
+   *     suitable size is chosen
    * @param slots the number of slots of a clustered bitmap; the default number if omitted
    * @param force whether to accept disks on which other nodes might not see the same data; nodes of
    *     earlier releases reject this key
@@ -310,7 +310,8 @@ public sealed interface NodeRequest<A> {
    * reject this request.
    *
    * @param on whether to enable checksums; empty to leave them unchanged
-   * @param verifyReads the reads to verify; if omitted, the previous setting or cached
+   * @param verifyReads the reads to verify; if omitted, the previous setting applies, or {@code
+   *     cached} if there is no previous setting
    */
   @JsonTypeName("change-checksums")
   record ChangeChecksums(String array, Optional<Boolean> on, Optional<Checksums.Verify> verifyReads)
@@ -327,7 +328,7 @@ public sealed interface NodeRequest<A> {
    * Compares all members and, if requested, makes them identical. The operation stops when its
    * client disconnects. Progress is reported as {@link SyncState}.
    *
-   * @param from the member to copy from; only with {@code repair}
+   * @param from the member to copy from; valid only if {@code repair} is set
    * @param mend whether a check rewrites data that checksums prove incorrect; nodes of earlier
    *     releases reject this key
    */
@@ -372,7 +373,7 @@ public sealed interface NodeRequest<A> {
    * Checks an array like {@link Scrub}, but resumes where an interrupted check stopped. The result
    * also includes damage that was recorded earlier.
    *
-   * @param restart whether to start at the beginning in any case
+   * @param restart whether to start at the beginning even if an interrupted check could be resumed
    */
   @JsonTypeName("check")
   record Check(String array, boolean mend, boolean restart)
@@ -385,7 +386,8 @@ public sealed interface NodeRequest<A> {
   /**
    * Queries the damage that is recorded for an array.
    *
-   * @param acknowledge whether to clear the uncertain sectors and delete the saved copies first
+   * @param acknowledge whether to clear the list of uncertain sectors and delete the saved copies
+   *     before reporting
    */
   @JsonTypeName("damage")
   record Damage(String array, boolean acknowledge) implements NodeRequest<DamageReport> {

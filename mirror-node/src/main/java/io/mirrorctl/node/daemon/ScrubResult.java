@@ -11,10 +11,10 @@ import java.util.List;
  * @param complete whether the operation reached the end of the array
  * @param mismatchBytes the number of bytes in which the members differed
  * @param mismatches the first 100000 ranges, in ascending order
- * @param checksumErrorBytes the number of bytes that matched their checksums on no member
+ * @param checksumErrorBytes the number of bytes for which no member matched the checksums
  * @param provenBytes the part of {@code mismatchBytes} for which checksums identified the correct
  *     member
- * @param mendedBytes the part of {@code provenBytes} that was repaired from that member
+ * @param mendedBytes the part of {@code provenBytes} that was repaired from the correct member
  */
 public record ScrubResult(
     String action,

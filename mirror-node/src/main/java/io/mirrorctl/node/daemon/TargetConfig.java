@@ -11,7 +11,7 @@ import java.util.OptionalInt;
 /**
  * The iSCSI configuration of a node.
  *
- * @param portals the addresses at which initiators log in; none if empty
+ * @param portals the addresses at which initiators log in; empty if the node accepts no initiators
  * @param directory the directory in which the node stores its targets; without it, the node cannot
  *     have targets
  * @param interlink the connection over which this node and another node execute commands for each

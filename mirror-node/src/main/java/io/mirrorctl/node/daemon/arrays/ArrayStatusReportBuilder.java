@@ -32,8 +32,8 @@ public final class ArrayStatusReportBuilder {
   /**
    * Returns the current details of an array.
    *
-   * @param configNotice a warning to include if the node could not find the array's current disks
-   *     from its configuration after a restart
+   * @param configNotice a warning that the node's configuration would not find the array's current
+   *     disks after a restart, if that is the case
    */
   public static ArrayDetail detail(
       RunningArray array, SlotOwnerLookup slots, Optional<String> configNotice) {
@@ -103,7 +103,7 @@ public final class ArrayStatusReportBuilder {
   /**
    * Returns the state of the array as one word, choosing the worst state that applies.
    *
-   * @param sync the copy operation of this or another node
+   * @param sync the sync operation that is running on this node or on another node
    */
   public static String state(ArrayStatus status, Optional<SyncState> sync) {
     List<MemberState> states =

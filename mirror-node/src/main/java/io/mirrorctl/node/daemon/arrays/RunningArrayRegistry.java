@@ -196,7 +196,7 @@ public final class RunningArrayRegistry implements ClusterMembership.MembershipL
   /**
    * Assembles an array.
    *
-   * @param expectedUuid the UUID of the array, if it is known in addition to the name and the disks
+   * @param expectedUuid the UUID of the array, if the caller knows it
    */
   public RunningArray assemble(NodeRequest.Assemble request, Optional<UUID> expectedUuid)
       throws IOException, InterruptedException {

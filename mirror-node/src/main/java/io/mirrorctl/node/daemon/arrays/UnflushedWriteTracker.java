@@ -38,8 +38,8 @@ final class UnflushedWriteTracker<T> {
    *
    * @param wasFlushedOnStop tests whether a replaced device was flushed when it stopped. A flushed
    *     device has lost no writes
-   * @param deviceLossCount returns how often a device lost writes during its use. The device itself
-   *     reports these losses
+   * @param deviceLossCount returns the number of times that a device lost writes while it was in
+   *     use. The device itself reports these losses
    */
   UnflushedWriteTracker(Predicate<T> wasFlushedOnStop, ToLongFunction<T> deviceLossCount) {
     this.wasFlushedOnStop = wasFlushedOnStop;

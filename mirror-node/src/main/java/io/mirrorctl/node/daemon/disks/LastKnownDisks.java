@@ -53,7 +53,7 @@ public final class LastKnownDisks {
    * The last known state of an array.
    *
    * @param array the array's UUID
-   * @param disks the members and spares, under all names that may refer to them
+   * @param disks the members and spares, under every name that might refer to them
    * @param holders the device UUIDs of the disks that held all data; empty if an earlier version
    *     wrote the entry
    */

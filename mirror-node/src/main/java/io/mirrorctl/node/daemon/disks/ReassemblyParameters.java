@@ -40,8 +40,8 @@ public record ReassemblyParameters(
    * belong to it. An unreadable disk is omitted if the superblocks of the other disks do not
    * require it. This method blocks.
    *
-   * @throws IOException if an unreadable disk is expected or was a spare; the message says why the
-   *     disk cannot be read
+   * @throws IOException if a required member or one of the {@link #spares} is unreadable; the
+   *     message says why the disk cannot be read
    */
   public NodeRequest.Assemble resolveRequest(MemberDiskScanner scanner) throws IOException {
     Map<UUID, String> present = new LinkedHashMap<>();

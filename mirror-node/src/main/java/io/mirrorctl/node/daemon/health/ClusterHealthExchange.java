@@ -43,7 +43,7 @@ final class ClusterHealthExchange {
   /**
    * The entry of one node.
    *
-   * @param shared the names of its shared arrays
+   * @param shared the names of the node's shared arrays
    */
   record NodeReport(List<String> shared, List<Problem> problems) {
     NodeReport {
@@ -75,7 +75,7 @@ final class ClusterHealthExchange {
   /**
    * The information that this node has about the other nodes.
    *
-   * @param reports their reports, by incarnation
+   * @param reports the reports of the other nodes, by incarnation
    */
   record PeerReports(Map<Long, NodeReport> reports, List<OfflineNode> away) {
     static final PeerReports NONE = new PeerReports(Map.of(), List.of());

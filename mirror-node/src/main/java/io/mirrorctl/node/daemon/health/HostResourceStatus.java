@@ -28,7 +28,7 @@ import tools.jackson.databind.json.JsonMapper;
  * servers send this record to nodes as JSON (docs/reference/formats.md), so new keys can be added
  * but existing keys must not change.
  *
- * @param member the space of the disk, if it is a writable file
+ * @param member the space available to the member disk, if that disk is a writable file
  * @param state the state directory with the least free space
  * @param certificate the certificate that expires first
  */

@@ -101,7 +101,7 @@ final class ClusterIscsiTargetService implements ClusterMembership.MembershipLis
    * or another node is serving the targets.
    *
    * @param cancelled polled periodically; if it returns true, this method fails
-   * @throws IOException if this node has to serve but cannot
+   * @throws IOException if this node is responsible for the targets but cannot serve them
    */
   void start(ClusterNode node, BooleanSupplier cancelled) throws IOException {
     var store = new ClusterTargetStore(node.lockspaceContext());

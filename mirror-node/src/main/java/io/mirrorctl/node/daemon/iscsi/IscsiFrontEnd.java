@@ -115,7 +115,8 @@ public final class IscsiFrontEnd implements ProtocolFrontEnd {
   /**
    * Validates the iSCSI settings of a configuration, with the same checks as at startup.
    *
-   * @throws IOException if no node could start with the configuration; the message gives the reason
+   * @throws IOException if the settings would prevent a node from starting; the message gives the
+   *     reason
    */
   public static void check(NodeConfig config) throws IOException {
     TargetConfig targets = config.targets();

@@ -47,7 +47,7 @@ final class LunDevice extends RestartTolerantArrayDevice {
    * isTakeoverComplete} both return true for that array. These predicates are not evaluated again
    * while the array remains in use.
    *
-   * @param isEligible whether the LUN may use an array
+   * @param isEligible whether the LUN is allowed to use an array
    * @param isTakeoverComplete whether the array is safe from late I/O by dead nodes; a false result
    *     is temporary
    * @param onClose called when this device is closed

@@ -44,9 +44,9 @@ public final class NbdFrontEnd implements ProtocolFrontEnd {
   /**
    * Creates the front end.
    *
-   * @param controlSocket the node's control socket, next to which a node without NBD addresses
-   *     opens a private NBD socket
-   * @param attachLocks creates the lock that admits one attached host to an array
+   * @param controlSocket the node's control socket. A node without NBD addresses opens a private
+   *     NBD socket in the same directory
+   * @param attachLocks creates the lock that lets only one host attach an array
    * @param nodeNames returns the name of a node of the cluster
    * @param onServing receives the {@link #addresses} as soon as clients can connect
    */

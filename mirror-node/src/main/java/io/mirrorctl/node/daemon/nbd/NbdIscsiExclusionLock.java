@@ -175,7 +175,7 @@ final class NbdIscsiExclusionLock implements ExportWriteAccessLock {
   /**
    * Waits briefly until {@link #isReserved} is true.
    *
-   * @return the nodes whose clients can write; empty if none can
+   * @return the nodes whose NBD clients can still write; empty if there are no such nodes
    * @throws IOException if the cluster does not respond
    */
   List<String> awaitReserved() throws IOException {

@@ -354,7 +354,7 @@ public final class NodeDaemon implements Closeable {
   /**
    * Exports all current and future arrays over NBD.
    *
-   * @return the listening addresses, with the ports that the system chose
+   * @return the listening addresses, including any port numbers that the operating system assigned
    */
   public synchronized List<Endpoint> export(Endpoint... addresses) throws IOException {
     if (closed) {

@@ -31,7 +31,7 @@ record HttpRequest(String method, String path, String accept) {
   /**
    * Reads a request up to the end of its header.
    *
-   * @throws IOException if the client disconnects before that
+   * @throws IOException if the client disconnects before the header is complete
    */
   static HttpRequest read(InputStream in) throws IOException, MalformedRequestException {
     byte[] head = new byte[MAX_BYTES];

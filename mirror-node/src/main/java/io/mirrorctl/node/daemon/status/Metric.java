@@ -227,7 +227,7 @@ public final class Metric {
     /**
      * Creates the metrics.
      *
-     * @param where the phrase that completes the help texts
+     * @param where a phrase such as "by clients", which is inserted into each metric's help text
      */
     private RequestMetrics(String name, String where, String... labels) {
       reads = counter(name + "_reads", "Successful reads %s.".formatted(where), labels);

@@ -41,7 +41,7 @@ record StatusPageModel(
    * A running array.
    *
    * @param traffic the recent traffic of its clients
-   * @param disks the recent traffic of its disks, in the same order as in the detail
+   * @param disks the recent traffic of its disks, in the order of the members in {@code detail}
    * @param maps the dirty maps of the slots in use
    * @param windows the ranges that other nodes are copying
    * @param state the state that {@code status} shows
