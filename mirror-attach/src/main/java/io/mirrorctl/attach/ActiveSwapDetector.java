@@ -31,7 +31,10 @@ final class ActiveSwapDetector {
     return swapAreasUnder(table, paths);
   }
 
-  /** Returns the entries of {@code /proc/swaps} that are at or below one of the given paths. */
+  /**
+   * Returns the entries of {@code /proc/swaps} whose path equals one of the given paths or is
+   * located under one of them.
+   */
   static List<Path> swapAreasUnder(List<String> table, List<Path> paths) {
     return table.stream()
         .filter(line -> line.startsWith("/"))

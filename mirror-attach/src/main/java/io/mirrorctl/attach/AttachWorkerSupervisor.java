@@ -25,9 +25,10 @@ import org.jspecify.annotations.Nullable;
  * that descriptor open, so requests wait while no worker is running. The descriptor is the
  * supervisor's standard input, because Java passes only the standard streams to a child process.
  *
- * <p>A new worker must not serve requests until the previous worker has exited. A reload starts the
- * new worker before it stops the old one. The new worker runs the currently installed version. If
- * it fails to start, the old worker keeps serving the device.
+ * <p>A new worker must not serve requests until the previous worker has exited. A reload replaces
+ * the worker with one that runs the currently installed version of mirrorctl. The new worker is
+ * started before the old one is stopped. If the new worker fails to start, the old worker keeps
+ * serving the device.
  *
  * <p>Threading: any thread.
  */
@@ -37,7 +38,7 @@ final class AttachWorkerSupervisor implements Closeable {
   private static final Backoff RESTART_BACKOFF =
       new Backoff(Duration.ofMillis(50), Duration.ofSeconds(2));
 
-  /** A worker that has run for this long is restarted without a delay. */
+  /** If a worker exits after running for at least this long, it is restarted without a delay. */
   private static final long STABLE_MILLIS = 2_000;
 
   /** Callbacks to the code that manages the block device. */
@@ -60,7 +61,7 @@ final class AttachWorkerSupervisor implements Closeable {
   private final CompletableFuture<Boolean> firstReport = new CompletableFuture<>();
   private final CompletableFuture<Boolean> detachRequested = new CompletableFuture<>();
 
-  /** Completes when no more workers are needed, with the result of the final flush. */
+  /** Completes when no more workers are needed. The value is the result of the final flush. */
   private final CompletableFuture<Boolean> finished = new CompletableFuture<>();
 
   private volatile @Nullable WorkerProcess current;
@@ -81,7 +82,8 @@ final class AttachWorkerSupervisor implements Closeable {
   }
 
   /**
-   * Takes ownership of the kernel's descriptor and starts the first worker.
+   * Takes ownership of the descriptor on which the kernel sends requests, and starts the first
+   * worker.
    *
    * @param beforeServing runs when the worker is ready to connect to a node
    */
@@ -219,7 +221,10 @@ final class AttachWorkerSupervisor implements Closeable {
     return current == null || finished.join();
   }
 
-  /** Stops the worker and closes the kernel's descriptor, which fails all remaining requests. */
+  /**
+   * Stops the worker and closes the descriptor on which the kernel sends requests. All remaining
+   * requests then fail.
+   */
   @Override
   public synchronized void close() throws IOException {
     finished.complete(false);

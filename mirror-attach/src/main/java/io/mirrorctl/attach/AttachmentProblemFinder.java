@@ -14,8 +14,8 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * Finds the problems of this host's attachments. Attachments run in separate processes, so the node
- * reads their state files.
+ * Finds problems with the arrays that are attached on this host. Each attachment runs in a separate
+ * process, so the node learns its state by reading its state file.
  */
 public final class AttachmentProblemFinder {
   private AttachmentProblemFinder() {}

@@ -40,7 +40,8 @@ public final class AttachmentProcessLauncher {
    * in the meantime, the background process is terminated too.
    *
    * @param notes receives the reason if the background process has to wait
-   * @throws CommandException if the background process fails, with its error message
+   * @throws CommandException if the background process fails; the exception carries that process's
+   *     error message
    */
   public static void start(BlockDeviceAttachment.Request request, Consumer<String> notes)
       throws IOException, InterruptedException {
@@ -93,8 +94,8 @@ public final class AttachmentProcessLauncher {
   }
 
   /**
-   * Returns the JVM options for a process of an attachment, followed by the options that the user
-   * has set.
+   * Returns the JVM options for a process of an attachment, followed by the user's options from
+   * {@code MIRRORCTL_JAVA_OPTS}.
    */
   static List<String> javaOptions(List<String> specific) {
     List<String> options = new ArrayList<>(List.of(JavaCommandLine.SERIAL_GC, "-Xlog:disable"));
@@ -108,8 +109,8 @@ public final class AttachmentProcessLauncher {
   }
 
   /**
-   * Returns the command line, which starts the process in its own session so that it outlives the
-   * terminal.
+   * Returns the command line for the background process. The process runs in its own session, so it
+   * keeps running after the terminal is closed.
    */
   private static List<String> command(BlockDeviceAttachment.Request request) {
     List<String> command =

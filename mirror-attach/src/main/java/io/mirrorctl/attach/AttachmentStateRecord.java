@@ -95,7 +95,10 @@ public record AttachmentStateRecord(
     return all;
   }
 
-  /** Returns the names of the arrays that this host has attached now or had attached before. */
+  /**
+   * Returns the names of the arrays that are currently attached, or were previously attached, on
+   * this host.
+   */
   static List<String> names() throws IOException {
     if (!Files.isDirectory(ATTACHMENTS_DIRECTORY)) {
       return List.of();
@@ -150,8 +153,8 @@ public record AttachmentStateRecord(
 
   /**
    * Returns a copy of this record. The copy omits the block device if another program has
-   * disconnected it. After a disconnect, the kernel may have given the same device to a different
-   * user.
+   * disconnected it. After a disconnect, the kernel may have given the same device to another
+   * program.
    */
   AttachmentStateRecord withoutLostDevice() {
     Optional<Path> owned = device.filter(path -> via.owns(directory(name), path));
@@ -301,7 +304,8 @@ public record AttachmentStateRecord(
 
   /**
    * Flushes the kernel's cached data for the device to durable storage. The sync runs in child
-   * processes. If this process waited for its own device, it could not be killed.
+   * processes. This process must not run the sync itself, because it could not be killed while it
+   * waited for its own device.
    */
   void sync() throws IOException {
     if (device.isEmpty()) {
@@ -329,8 +333,8 @@ public record AttachmentStateRecord(
   /**
    * Removes the device.
    *
-   * @param force whether to remove the device even if it is in use, in which case its users receive
-   *     errors from then on
+   * @param force whether to remove the device even if it is in use, in which case the programs that
+   *     use it receive I/O errors from then on
    */
   void disconnect(boolean force, Env env) throws IOException {
     via.disconnect(directory(name), device, force, env);
@@ -394,7 +398,8 @@ public record AttachmentStateRecord(
   }
 
   /**
-   * Waits for the attachment's process to exit. It keeps running as long as the device is in use.
+   * Waits for the attachment's process to exit. That process keeps running as long as the device is
+   * in use.
    */
   private void awaitExit(ProcessHandle process, Consumer<String> notes)
       throws IOException, InterruptedException {

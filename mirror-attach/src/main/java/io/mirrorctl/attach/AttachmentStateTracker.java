@@ -15,14 +15,14 @@ import java.util.function.Consumer;
 final class AttachmentStateTracker {
   private static final System.Logger LOG = System.getLogger(AttachmentStateTracker.class.getName());
 
-  /** The limit on distinct error messages in the log during one outage. */
+  /** The maximum number of distinct error messages that are logged during one outage. */
   private static final int MAX_LOGGED = 20;
 
   /**
-   * The state at one moment.
+   * A snapshot of the attachment's state.
    *
-   * @param node the address of the current node, or of the last one
-   * @param reason the reason for the state; empty if all is well
+   * @param node the address of the current node, or of the most recently used node
+   * @param reason the reason for the state; empty if there is no problem
    */
   record Snapshot(AttachmentStatus.State state, String node, String reason) {}
 

@@ -10,7 +10,8 @@ import java.util.List;
 /**
  * The state of an array that is attached to this host.
  *
- * @param since when the state began; for a dead attachment, when its last state began
+ * @param since the time at which the state began; for a dead attachment, the time at which its last
+ *     recorded state began
  * @param detail the reason for the state; empty if there is none
  */
 public record AttachmentStatus(String array, State state, Instant since, String detail) {
@@ -22,7 +23,7 @@ public record AttachmentStatus(String array, State state, Instant since, String 
     RELOAD_FAILED,
     /** Requests wait because no node serves the array. */
     WAITING_FOR_NODE,
-    /** Writes wait because the file systems under the members are full. */
+    /** Writes wait because the file systems that store the array's members are full. */
     WAITING_FOR_SPACE,
     /** Requests wait for a new worker process. */
     RESTARTING,

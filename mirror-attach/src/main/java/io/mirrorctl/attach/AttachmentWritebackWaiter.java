@@ -20,10 +20,10 @@ public final class AttachmentWritebackWaiter {
   private AttachmentWritebackWaiter() {}
 
   /**
-   * Waits until every attachment on this host has written back its cached data or has stalled. This
-   * method asks all attachments, because an attachment can depend on this process without a direct
-   * connection. For example, an attachment may rely on this process for a disk, an embedded
-   * ZooKeeper server or its next failover path.
+   * Waits until every attachment on this host has written back its cached data or has stalled.
+   * Every attachment is asked to write back, because it can depend on this process even without
+   * being connected to it. For example, an attachment may rely on this process for a disk, an
+   * embedded ZooKeeper server or its next failover path.
    */
   public static void awaitWriteback(Env env) {
     List<String> names;

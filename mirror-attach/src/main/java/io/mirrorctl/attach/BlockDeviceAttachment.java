@@ -107,7 +107,7 @@ public final class BlockDeviceAttachment implements Closeable {
   private List<Path> reportedSwap = List.of();
   private Optional<Future<?>> deviceCheckTask = Optional.empty();
 
-  /** The target size of the most recent resize that the kernel refused. */
+  /** The device size that was requested the last time the kernel refused a resize. */
   private long refusedSize;
 
   private volatile AttachmentStateTracker.Snapshot state =
@@ -393,8 +393,8 @@ public final class BlockDeviceAttachment implements Closeable {
   }
 
   /**
-   * Announces that {@link #close} is about to be called. If a node or disk server is shutting down,
-   * it then waits until the array is detached.
+   * Announces that {@link #close} is about to be called. After this announcement, a node or disk
+   * server that is shutting down waits until the array is detached.
    */
   public void announceDetach() {
     detachAnnounced = true;
@@ -455,7 +455,7 @@ public final class BlockDeviceAttachment implements Closeable {
   }
 
   /**
-   * Grows the device after the array has grown. The device never shrinks, because that would
+   * Extends the device to the array's new size. The device never shrinks, because that would
    * silently truncate its file system. If the array has shrunk, the file system gets I/O errors
    * beyond the new end instead.
    */
@@ -571,8 +571,8 @@ public final class BlockDeviceAttachment implements Closeable {
   }
 
   /**
-   * Deletes the attachment's files. The {@code detach} command concludes from their absence that no
-   * data was lost. After this call, state changes are no longer written to the state file.
+   * Deletes the attachment's files. When the files are gone, the {@code detach} command concludes
+   * that no data was lost. After this call, state changes are no longer written to the state file.
    */
   private synchronized void deleteFiles() throws IOException {
     listed = false;
@@ -601,8 +601,8 @@ public final class BlockDeviceAttachment implements Closeable {
   }
 
   /**
-   * Unmounts and detaches the array, after which all written data is durable. Waits for as long as
-   * the device is in use.
+   * Unmounts and detaches the array. This method waits for as long as the device is in use. When it
+   * returns, all written data is durable.
    */
   @Override
   public void close() throws IOException {

@@ -272,15 +272,16 @@ public enum BlockDeviceBackend {
    * Removes the device, or any parts of the device that still exist.
    *
    * @param device the device, or empty if it is unknown
-   * @param force whether to proceed without waiting for the device's users
+   * @param force whether to proceed without waiting for programs to stop using the device
    * @throws CommandException if a process keeps using the device
    */
   abstract void disconnect(Path directory, Optional<Path> device, boolean force, Env env)
       throws IOException;
 
   /**
-   * Fails all current and future requests of the device, even if a process still has its request
-   * descriptor open. That process might be suspended, or might be blocked on the device itself.
+   * Fails all current and future requests of the device, even if a process still holds the
+   * descriptor on which those requests arrive. Such a process might be suspended, or might be
+   * blocked on the device itself.
    */
   abstract void abort(Path directory, Optional<Path> device, Env env) throws IOException;
 

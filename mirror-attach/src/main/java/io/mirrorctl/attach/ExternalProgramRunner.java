@@ -19,7 +19,7 @@ public final class ExternalProgramRunner {
 
   /**
    * The systemd variables that are removed from a child's environment. If the child inherited them,
-   * systemd would attribute its status reports to the calling service.
+   * systemd would attribute the child's status reports to the service that started it.
    */
   private static final List<String> SERVICE_VARIABLES =
       List.of("NOTIFY_SOCKET", "WATCHDOG_USEC", "WATCHDOG_PID");

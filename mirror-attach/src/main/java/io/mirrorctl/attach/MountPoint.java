@@ -58,8 +58,8 @@ record MountPoint(Path path, String device, String type, String source) {
 
   /**
    * Returns whether the mount's major and minor numbers identify a block device. All other mounts
-   * have anonymous device numbers. Even some disk-based file systems, such as btrfs, have anonymous
-   * numbers.
+   * have anonymous device numbers. Some disk-based file systems, such as btrfs, are among those
+   * other mounts.
    */
   private boolean hasBlockDeviceNumbers() {
     return !device.startsWith("0:");

@@ -29,8 +29,8 @@ final class OpenFileProcessFinder {
   private static final Duration POLL_INTERVAL = Duration.ofMillis(50);
 
   /**
-   * The NBD client program, which keeps its own device open and is therefore not counted as a user
-   * of the device.
+   * The name of the NBD client program. This program keeps its own device open, so it is not
+   * counted as a user of the device.
    */
   private static final String NBD_CLIENT = "nbd-client";
 

@@ -19,8 +19,8 @@ import java.util.List;
  * Sets the {@code PR_SET_IO_FLUSHER} flag on threads; see {@code prctl(2)}. The flag is for threads
  * that handle the I/O of a local block device. When a flagged thread allocates memory, the kernel
  * does not make the thread wait for writeback. Waiting for writeback could deadlock, because the
- * writeback may depend on the waiting thread. New threads and processes inherit the flag, and it
- * survives {@code exec}. Setting the flag requires {@code CAP_SYS_RESOURCE}.
+ * writeback may depend on the waiting thread. The flag is inherited by new threads and processes,
+ * and is preserved across {@code exec}. Setting the flag requires {@code CAP_SYS_RESOURCE}.
  */
 public final class PrctlIoFlusherFlag {
   private static final int F_SETFD = 2;

@@ -30,12 +30,15 @@ import java.util.function.Consumer;
  * input.
  */
 final class WorkerProcess {
-  /** The name of the socket in the attachment's directory to which a new worker connects. */
+  /**
+   * The name of the socket to which a new worker connects. The socket is in the attachment's
+   * directory.
+   */
   static final String SOCKET = "ctl";
 
   /**
-   * How long a worker may take to start. The timeout is long because, in a source checkout, the
-   * launcher may have to build the program first.
+   * The timeout for starting a worker. The timeout is long because, in a source checkout, the
+   * launcher script might have to build the program first.
    */
   private static final Duration START_TIMEOUT = Duration.ofMinutes(2);
 
@@ -60,8 +63,8 @@ final class WorkerProcess {
   }
 
   /**
-   * Returns a command that starts a worker with whichever version of mirrorctl is installed when it
-   * runs.
+   * Returns a command that starts a worker. The worker runs whichever version of mirrorctl is
+   * installed at the time the command is executed.
    */
   static List<String> installedCommand(Path socket) {
     String launcher = System.getenv("MIRRORCTL_LAUNCHER");
@@ -147,7 +150,7 @@ final class WorkerProcess {
 
   /**
    * Returns the command that starts another worker with the same program version as this worker.
-   * The command bypasses the launcher.
+   * The command bypasses the launcher script.
    */
   List<String> command() {
     return command;
@@ -177,8 +180,8 @@ final class WorkerProcess {
   }
 
   /**
-   * Stops the worker and waits until it has exited. This method first asks the worker to exit, and
-   * kills it if it does not.
+   * Stops the worker and waits until it has exited. The worker is first asked to exit, and is
+   * killed if it does not comply.
    */
   void stop() {
     channel.send(SupervisorWorkerChannel.Type.STOP, "");

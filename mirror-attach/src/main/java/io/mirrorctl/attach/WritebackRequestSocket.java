@@ -25,8 +25,8 @@ import java.util.function.Supplier;
  * <p>The server requests a writeback simply by connecting. The attach process sends one byte per
  * second as a heartbeat, and closes the connection when the writeback has finished or stalled. The
  * server cannot call {@code sync} itself, because that call hangs uninterruptibly while the array
- * is stalled. Ending the stall may require a restart of the server, which is impossible while it
- * hangs.
+ * is stalled. Ending the stall might require restarting the server, and a server that hangs in
+ * {@code sync} cannot be restarted.
  */
 final class WritebackRequestSocket implements Closeable {
   private static final System.Logger LOG = System.getLogger(WritebackRequestSocket.class.getName());
@@ -52,7 +52,7 @@ final class WritebackRequestSocket implements Closeable {
   /**
    * Starts to accept requests.
    *
-   * @param writeback runs for each request, and returns when the server may stop
+   * @param writeback runs for each request, and returns when it is safe for the server to stop
    * @param progress creates one check per request; the check returns whether the server should keep
    *     waiting
    */

@@ -9,10 +9,10 @@ import org.jspecify.annotations.Nullable;
 import org.slf4j.jdk.platform.logging.SLF4JSystemLoggerFinder;
 
 /**
- * A provider of Java platform loggers that initializes SLF4J and Logback lazily. The initialization
- * happens at the first message that may have to be logged. Most commands log nothing, and the
- * initialization would take a tenth of their run time. Even a command that logs nothing creates a
- * logger, because the JVM requests one whenever a process exits.
+ * A provider of Java platform loggers that initializes SLF4J and Logback lazily. They are
+ * initialized when the first message arrives that might have to be logged. Most commands log
+ * nothing, and the initialization would take a tenth of their run time. Even a command that logs
+ * nothing creates a logger, because the JVM requests one whenever a process exits.
  *
  * <p>This program's jar is first on the class path, so Java's service loader finds this class
  * before the provider of SLF4J. This class forwards all messages to the SLF4J provider.

@@ -13,8 +13,8 @@ import io.mirrorctl.node.daemon.events.EventFeed;
 /**
  * The Logback configuration of mirrorctl. The log goes to standard error. The minimum level is read
  * from the system property {@value #LEVEL_PROPERTY} when the first logger is created. {@link Main}
- * sets that property. If the property is not set, the process belongs to another application, whose
- * logging is left unchanged.
+ * sets that property. If the property is not set, this code is running inside another application,
+ * and that application's logging is left unchanged.
  *
  * <p>Logback finds this class as a service. The configuration is in code because parsing a file
  * would add about 40 ms to every short command.

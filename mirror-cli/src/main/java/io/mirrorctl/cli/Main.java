@@ -31,7 +31,7 @@ public final class Main {
     System.exit(execute(commandLine, args));
   }
 
-  /** Returns whether the kernel may depend on this process to write back dirty pages. */
+  /** Returns whether the kernel might depend on this process to write back dirty pages. */
   static boolean servesWriteback(List<String> args) {
     return switch (args.stream().filter(word -> !word.startsWith("-")).findFirst().orElse("")) {
       case "node", "serve-disk" -> true;

@@ -16,22 +16,25 @@ import java.util.ArrayList;
 import java.util.List;
 
 /**
- * The state of the disks that were passed to {@link LocalMirror#open}, determined without writing.
+ * The state of the disks that were passed to {@link LocalMirror#open}. The state is determined
+ * without writing to the disks.
  *
  * @param members the disks that have an md superblock
- * @param problems one message for each other disk, which explains why that disk is not a member
+ * @param problems one message for each of the remaining disks, explaining why that disk is not a
+ *     member
  * @param allBlank whether every disk exists and starts with zeroes
  */
 record DiskInspectionResult(List<Path> members, List<String> problems, boolean allBlank) {
   /**
-   * The number of leading bytes that must be zero on a blank disk. This range reaches the bitmap,
-   * so a member with an erased superblock is not mistaken for a blank disk.
+   * The number of leading bytes that must be zero on a blank disk. This range extends far enough to
+   * reach a member's bitmap, so a member with an erased superblock is not mistaken for a blank
+   * disk.
    */
   private static final int BLANK_BYTES = 1 << 20;
 
   /**
    * Examines the disks. A disk that exists but cannot be opened is an error, because another
-   * process may be using it.
+   * process might be using it.
    */
   static DiskInspectionResult of(String array, List<Path> disks) throws IOException {
     List<Path> members = new ArrayList<>();

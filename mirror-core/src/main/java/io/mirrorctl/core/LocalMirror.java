@@ -119,9 +119,9 @@ public final class LocalMirror implements Mirror {
   }
 
   /**
-   * Returns whether the path does not exist and may be created as a regular file. Paths in /dev do
-   * not qualify, unless they are in /dev/shm. A file that was created in /dev in place of a missing
-   * device would exist only in memory.
+   * Returns whether the path does not exist and is a suitable location for a new regular file.
+   * Paths in /dev do not qualify, unless they are in /dev/shm. A file that was created in /dev in
+   * place of a missing device would exist only in memory.
    */
   private static boolean isNewFile(Path disk) {
     Path path = disk.toAbsolutePath().normalize();
@@ -258,13 +258,14 @@ public final class LocalMirror implements Mirror {
   }
 
   /**
-   * Writes the whole buffer. The data is readable immediately, and durable after {@link #flush}.
+   * Writes the whole buffer. The data can be read back immediately, and is durable after the next
+   * {@link #flush}.
    */
   public void write(long offset, ByteBuffer from) throws IOException {
     unaligned.write(offset, from, WriteOption.NONE);
   }
 
-  /** Returns when all completed writes are on the stable storage of every member. */
+  /** Waits until all completed writes are on the stable storage of every member. */
   public void flush() throws IOException {
     device.flush();
   }
@@ -278,8 +279,8 @@ public final class LocalMirror implements Mirror {
   }
 
   /**
-   * Adds a blank file or block device. If a member is missing, the disk is rebuilt in the
-   * background; otherwise it becomes a spare.
+   * Adds a blank file or block device. If the array lacks a member, the new disk takes the vacant
+   * role and is rebuilt in the background. Otherwise, the new disk becomes a spare.
    *
    * @throws ArrayException if the disk holds other data or is too small
    */

@@ -19,8 +19,8 @@ public interface Mirror extends Closeable {
   BlockDevice device();
 
   /**
-   * Stops the array on this node: waits for requests in flight, flushes, and closes the disks even
-   * if the flush fails.
+   * Stops the array on this node. This method waits for requests in flight, flushes the disks and
+   * then closes them. The disks are closed even if the flush fails.
    */
   @Override
   void close() throws IOException;

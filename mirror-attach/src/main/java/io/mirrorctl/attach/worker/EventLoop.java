@@ -18,9 +18,9 @@ import java.util.concurrent.ConcurrentLinkedQueue;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The worker's I/O thread. The loop drives the {@link RequestForwarder}, replaces lost connections
- * and reports to the supervisor. Blocking work runs on other threads, which pass their results back
- * as tasks.
+ * The worker's I/O thread. The loop drives the {@link RequestForwarder}, reconnects when the
+ * connection to the node is lost, and reports to the supervisor. Blocking work runs on other
+ * threads, which pass their results back as tasks.
  */
 final class EventLoop {
   private static final System.Logger LOG = System.getLogger(EventLoop.class.getName());

@@ -15,11 +15,11 @@ import org.jspecify.annotations.Nullable;
 /**
  * Flushes the array on request, and also in the background when the request log is half full.
  *
- * <p>A node reports a possible loss of writes by failing one flush; the next flush succeeds. This
- * class keeps at most one flush in flight, because a concurrent flush could succeed although writes
- * were lost. After every failed flush, the connection is replaced and the unflushed writes are
- * replayed. A failed flush is retried until the number of failures exceeds the number of nodes. The
- * failure is reported only after the last retry.
+ * <p>If a node might have lost writes, it fails a single flush, and the next flush succeeds. With
+ * two concurrent flushes, one could therefore succeed even though writes were lost. For this
+ * reason, this class keeps at most one flush in flight. After every failed flush, the connection is
+ * replaced and the unflushed writes are replayed. A failed flush is retried until the number of
+ * failures exceeds the number of nodes. The failure is reported only after the last retry.
  */
 final class FlushCoordinator {
   private static final Duration MAX_TIMEOUT = Duration.ofHours(12);
@@ -35,7 +35,7 @@ final class FlushCoordinator {
 
   /**
    * The flush requests that arrived after the current flush started. They must wait for the next
-   * one.
+   * flush.
    */
   private final List<Waiter> nextWaiters = new ArrayList<>();
 
@@ -60,7 +60,7 @@ final class FlushCoordinator {
   /**
    * Sends a flush if one is due.
    *
-   * @throws DeviceException if the last flush failed, so that the connection must be replaced
+   * @throws DeviceException if the last flush failed, in which case the connection must be replaced
    */
   void dispatch(@Nullable NodeConnection node) throws DeviceException {
     if (replayReason != null) {

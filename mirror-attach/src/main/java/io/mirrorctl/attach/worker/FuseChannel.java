@@ -202,11 +202,11 @@ public final class FuseChannel implements KernelBlockRequestChannel {
   }
 
   /**
-   * Raises the file size that the kernel has cached, because a loop device fails reads beyond that
-   * size. Calling {@code stat} would not be reliable, because the kernel discards the reported size
-   * if a write completes during the call. This method instead stores a byte in the page cache at
-   * the file's new end, which always extends the file. The stored byte never reaches the array, and
-   * direct I/O does not read it.
+   * Increases the size that the kernel has cached for the FUSE file, because a loop device fails
+   * reads beyond the cached size. Calling {@code stat} would not be reliable, because the kernel
+   * discards the reported size if a write completes during the call. This method instead stores a
+   * byte in the page cache at the file's new end, which always extends the file. The stored byte
+   * never reaches the array, and direct I/O does not read it.
    */
   @Override
   public void growTo(long bytes) throws IOException {
@@ -225,7 +225,7 @@ public final class FuseChannel implements KernelBlockRequestChannel {
   }
 
   /**
-   * Sends the message in the reply buffer, followed by the given data. It is not an error if the
+   * Sends the message in the reply buffer, followed by the given data. No error is reported if the
    * request or the mount no longer exists.
    *
    * @param code the negated errno of a reply, or the code of a notification

@@ -14,7 +14,7 @@ interface KernelBlockRequestChannel {
     REQUEST,
     /** The kernel has nothing more to send at the moment. */
     NOTHING,
-    /** The log has no room for the request. */
+    /** The request log has no room for the request. */
     NO_ROOM,
     /** The device has been removed. */
     CLOSED

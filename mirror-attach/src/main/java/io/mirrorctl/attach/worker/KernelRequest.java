@@ -22,17 +22,17 @@ final class KernelRequest {
     /** The slot is unused. */
     FREE,
     /**
-     * The slot is receiving a message from the kernel. The message may be complete, partial or not
-     * yet started.
+     * The slot is receiving a message from the kernel. So far, the slot may contain all, part or
+     * none of the message.
      */
     RECEIVING,
     /** The request must be executed and answered. */
     PENDING,
-    /** The write has succeeded but is not durable, and its reply may not have been sent. */
+    /** The write has succeeded but is not yet durable. Its reply might not have been sent yet. */
     ACKNOWLEDGING,
     /** The write has been answered but is not durable. */
     ACKNOWLEDGED,
-    /** The request is finished, but its reply may not have been sent. */
+    /** The request is finished, but its reply might not have been sent yet. */
     REPLYING
   }
 
@@ -68,14 +68,17 @@ final class KernelRequest {
   final List<KernelRequest> waiters = new ArrayList<>();
 
   /**
-   * Whether this acknowledged write has been queued for replay. If so, its data may have been
-   * missing from the array until the replay.
+   * Whether this acknowledged write has been queued for replay. If so, the array might not have
+   * contained its data before the replay.
    */
   boolean replayed;
 
   long firstRefusalMillis = NEVER;
 
-  /** How many times this request has hung for several seconds and then lost its connection. */
+  /**
+   * The number of times that a connection was lost after this request had been in flight on it for
+   * several seconds.
+   */
   int stalls;
 
   long stalledMillis;
@@ -84,8 +87,8 @@ final class KernelRequest {
   long generation;
 
   /**
-   * Whether this read has already failed once. The retry takes what data it can from the request
-   * log, and reads only the rest from the server.
+   * Whether this read has already failed once. The retry copies as much data as possible from the
+   * request log, and reads only the remaining ranges from the node.
    */
   boolean gapsOnly;
 

@@ -17,7 +17,7 @@ import java.util.List;
  * only once.
  */
 public record NativeFileDescriptor(int descriptor) implements Closeable {
-  /** The descriptor through which a worker inherits the kernel's requests. */
+  /** Standard input. A worker inherits this descriptor and reads the kernel's requests from it. */
   public static final NativeFileDescriptor STANDARD_INPUT = new NativeFileDescriptor(0);
 
   private static final int O_RDWR = 2;
@@ -123,7 +123,7 @@ public record NativeFileDescriptor(int descriptor) implements Closeable {
         LibcFunction.READ.call(descriptor, into.address(), into.byteSize()));
   }
 
-  /** Sends the first bytes of a segment as one message. */
+  /** Sends the first {@code length} bytes of a memory segment as one message. */
   public void send(MemorySegment from, int length) throws IOException {
     LibcFunction.check(
         "writing to the kernel", LibcFunction.WRITE.call(descriptor, from.address(), length));

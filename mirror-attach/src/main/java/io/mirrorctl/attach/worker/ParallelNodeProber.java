@@ -19,7 +19,7 @@ import org.jspecify.annotations.Nullable;
  * <p>Threading: one thread.
  */
 final class ParallelNodeProber {
-  /** How long to wait for a preferred node's probe before trying the next node. */
+  /** The time to wait for a preferred node's probe before the next node is tried. */
   private static final Duration HEAD_START = Duration.ofMillis(500);
 
   /** A check that the node with the given index serves the array. */

@@ -37,17 +37,17 @@ final class RequestForwarder {
   private static final int MAX_BYTES_IN_FLIGHT = 8 << 20;
 
   /**
-   * The batch size at which requests are sent to the node. The node can start to execute one batch
-   * while more requests are still arriving.
+   * The size in bytes at which a batch of requests is sent to the node. The node can start to
+   * execute one batch while more requests are still arriving.
    */
   private static final int BATCH_BYTES = 1 << 20;
 
   private static final long RETRY_DELAY_MILLIS = 500;
 
   /**
-   * How long to keep retrying a failing request. This limit applies when the array refuses a write
-   * that is being replayed. It also applies to a request that hangs every time it is sent on a new
-   * connection.
+   * The time limit for retrying a failing request. This limit applies when the array refuses a
+   * write that is being replayed. It also applies to a request that hangs every time it is sent on
+   * a new connection.
    */
   private static final long RETRY_TIMEOUT_MILLIS = 60_000;
 
@@ -228,8 +228,9 @@ final class RequestForwarder {
   }
 
   /**
-   * Fills a read from earlier writes in the request log, and advances past the filled bytes.
-   * Returns the end offset of the next range that must be read from the node.
+   * Copies the data of earlier writes from the request log into a read's buffer, and advances the
+   * read's position past the copied bytes. Returns the end offset of the next range that must be
+   * read from the node.
    */
   private long skipLoggedData(KernelRequest read) {
     List<KernelRequest> writes = changes.overlay(read);
@@ -323,8 +324,8 @@ final class RequestForwarder {
   }
 
   /**
-   * Queues all requests to be resent after a lost connection. The old connection must not complete
-   * any more requests.
+   * Handles a lost connection by queueing all requests to be sent again. The old connection must
+   * not complete any more requests.
    */
   void onDisconnected(IOException cause) {
     node = null;
@@ -351,7 +352,8 @@ final class RequestForwarder {
 
   /**
    * Records that a connection was lost with this request in flight. Returns whether the request
-   * seems to cause the repeated connection failures, as a read of a bad sector can.
+   * appears to be causing repeated connection failures. A read of a bad sector, for example, can
+   * have that effect.
    */
   private boolean recordStall(KernelRequest request) {
     long waited = env.millis() - request.sentMillis;
@@ -372,8 +374,8 @@ final class RequestForwarder {
   }
 
   /**
-   * Reports the device's size to the kernel. This is the largest size that the array has had. This
-   * method must be called before the block device is resized.
+   * Reports the device's size to the kernel. The device's size is the largest size that the array
+   * has had. This method must be called before the block device is resized.
    */
   void announceSize() throws IOException {
     kernel.growTo(log.deviceBytes());

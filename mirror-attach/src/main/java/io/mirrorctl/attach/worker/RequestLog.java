@@ -34,7 +34,10 @@ import org.jspecify.annotations.Nullable;
 public final class RequestLog {
   static final int PAGE_BYTES = 4096;
 
-  /** The number of pages, and of slots, that may hold acknowledged writes. */
+  /**
+   * The maximum number of data pages that can hold acknowledged writes. The same limit applies to
+   * slots.
+   */
   static final int CAPACITY = 8192;
 
   private static final int TOTAL_CAPACITY = CAPACITY + 1024;
@@ -160,7 +163,7 @@ public final class RequestLog {
     return request;
   }
 
-  /** Returns a zeroed slot for the next message, or null if none is free. */
+  /** Returns a zeroed slot for the kernel's next message, or null if no slot is free. */
   @Nullable KernelRequest allocate() {
     int slot = usedSlots.nextClearBit(0);
     if (slot == TOTAL_CAPACITY) {
@@ -224,7 +227,9 @@ public final class RequestLog {
     return request.slot >= CAPACITY || request.page + request.pages() > CAPACITY;
   }
 
-  /** Returns the part of a request's data that belongs to a range of the device. */
+  /**
+   * Returns the part of a request's data that corresponds to the given byte range of the device.
+   */
   ByteBuffer data(KernelRequest request, long offset, int length) {
     return memory.slice(dataStart(request) + (int) (offset - request.offset), length);
   }

@@ -15,8 +15,8 @@ import java.nio.channels.SocketChannel;
  */
 public final class SupervisorWorkerChannel implements Closeable {
   /**
-   * The type of a message, which is sent by name. The supervisor sends the first four types, and
-   * the worker sends the others.
+   * The type of a message. The type is transmitted as the name of its constant. The supervisor
+   * sends the first four types, and the worker sends the others.
    */
   public enum Type {
     /** Configures the worker. The message text is the {@link WorkerConfig}. */
@@ -26,16 +26,16 @@ public final class SupervisorWorkerChannel implements Closeable {
      * is the index of the preferred node.
      */
     SERVE,
-    /** The worker must exit and leave its requests to the next worker. */
+    /** Tells the worker to exit and leave its requests to the next worker. */
     STOP,
-    /** The worker must flush the array and release it. */
+    /** Tells the worker to flush the array and release it. */
     DETACH,
     /**
      * Reports that the worker can take over. The message text lists the files that the worker
      * needs, one per line.
      */
     READY,
-    /** The worker cannot take over. The text is the reason. */
+    /** Reports that the worker cannot take over. The message text is the reason. */
     UNABLE,
     /**
      * Reports that the worker is connected to a node and is serving requests. The message text is
@@ -53,7 +53,7 @@ public final class SupervisorWorkerChannel implements Closeable {
     REVOKED,
     /** Reports the array's size. The message text is the size that the device should have. */
     SIZE,
-    /** The kernel has closed the device. */
+    /** Reports that the kernel has closed the device. */
     CLOSED,
     /**
      * Reports that the worker has released the array. The message text states whether the final

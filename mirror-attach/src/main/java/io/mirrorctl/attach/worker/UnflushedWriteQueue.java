@@ -19,7 +19,7 @@ import java.util.function.Consumer;
  *   <li>Changes are removed from the request log oldest first. However, a change may be removed
  *       early if a newer change in the log overwrites it completely.
  *   <li>If the array refuses a write, newer changes do not have to wait for that write. Instead,
- *       they copy their data into the overlapping part of the refused write.
+ *       their data is copied into the overlapping part of the refused write's data in the log.
  * </ol>
  */
 final class UnflushedWriteQueue {
@@ -68,8 +68,8 @@ final class UnflushedWriteQueue {
   }
 
   /**
-   * Returns whether a write, discard or zeroing request may be sent now. If an overlapping request
-   * blocks it, it is queued again when the blocking request completes.
+   * Returns whether a write, discard or zeroing request can be sent now. If the change has to wait
+   * for an overlapping request, it is queued again when that request completes.
    */
   boolean tryStart(KernelRequest change) {
     List<KernelRequest> others = index.overlapping(change);
@@ -193,8 +193,8 @@ final class UnflushedWriteQueue {
 
   /**
    * Copies the data of overlapping acknowledged writes into a read's buffer, and returns those
-   * writes. The disks alone may return stale data, because a loss of unflushed writes stays
-   * undetected until the next flush.
+   * writes. The data from the disks might be stale, because the array can lose unflushed writes,
+   * and such a loss is not detected until the next flush.
    */
   List<KernelRequest> overlay(KernelRequest read) {
     List<KernelRequest> writes = all.isEmpty() ? List.of() : index.overlapping(read);

@@ -29,7 +29,7 @@ import java.util.function.Consumer;
 public final class UsableNodeFinder {
   private static final Backoff BACKOFF = new Backoff(Duration.ofMillis(50), Duration.ofMillis(500));
 
-  /** How long a connection must last before the reconnect backoff is reset. */
+  /** The time for which a connection must stay up before the reconnect backoff is reset. */
   private static final long STABLE_MILLIS = 5_000;
 
   /** A connection and the index of its node. */
@@ -56,7 +56,7 @@ public final class UsableNodeFinder {
   /**
    * Attaches an array for a new client, trying each node once.
    *
-   * @throws IOException with the first node's error, if no node admits the client
+   * @throws IOException if no node admits the client; the exception reports the first node's error
    */
   public static Found<NbdDevice> attach(
       List<NbdUri> nodes, NbdClientTls tls, ExclusiveClientAttachLock.Client self, Env env)

@@ -39,7 +39,7 @@ public final class Worker {
 
   private Worker() {}
 
-  /** Runs the worker and ends the process. */
+  /** Runs the worker and then exits the process. */
   public static void run(Path socket) {
     Thread.setDefaultUncaughtExceptionHandler((_, error) -> crash(error));
     // Ignore these signals. They may be sent to a whole login session, but the supervisor still

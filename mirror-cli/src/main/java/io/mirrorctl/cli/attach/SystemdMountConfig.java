@@ -82,7 +82,7 @@ record SystemdMountConfig(HostSystem host, String array) {
   }
 
   /**
-   * Checks that a plan replaces no existing configuration.
+   * Checks that a plan would not overwrite any existing configuration.
    *
    * @return whether the plan's files are already installed
    */
@@ -123,7 +123,7 @@ record SystemdMountConfig(HostSystem host, String array) {
     return host.read("/etc/fstab").orElse("").lines().anyMatch(line -> line.matches(entry));
   }
 
-  /** Installs and starts the units. The array must not be attached manually. */
+  /** Installs and starts the units. The array must not already have been attached manually. */
   void install(Plan plan, Consumer<String> notes) throws IOException {
     if (!check(plan)) {
       plan.directory().ifPresent(directory -> protect(directory, notes));
@@ -149,7 +149,7 @@ record SystemdMountConfig(HostSystem host, String array) {
     }
   }
 
-  /** Returns whether the array is attached at the next boot. */
+  /** Returns whether the array will be attached at the next boot. */
   boolean isEnabled() {
     return Files.isSymbolicLink(host.path(UNIT_DIRECTORY + "multi-user.target.wants/" + service()));
   }

@@ -21,8 +21,8 @@ import picocli.CommandLine.Model.PositionalParamSpec;
 
 /**
  * The generator of the shell completion script. The script consists of picocli's completion for
- * commands and options, followed by code that queries the node for names. A parameter's label
- * determines whether array, disk or node names are completed for it.
+ * commands and options, followed by code that queries the node for the names of arrays, disks and
+ * nodes. A parameter's label determines which kind of name is offered for that parameter.
  */
 final class CompletionScript {
   private static final ImmutableSet<String> ARRAY_LABELS = ImmutableSet.of("NAME", "ARRAY");
@@ -42,7 +42,10 @@ final class CompletionScript {
     this.root = root;
   }
 
-  /** Returns the script, which works in bash, and in zsh with its emulation of bash completion. */
+  /**
+   * Returns the completion script. It works in bash, and also in zsh through zsh's emulation of
+   * bash completion.
+   */
   String text() throws IOException {
     return AutoComplete.bash("mirrorctl", root)
         + Resources.toString(Resources.getResource(getClass(), "live-completion.sh"), UTF_8)

@@ -90,8 +90,8 @@ final class UsageErrors {
   }
 
   /**
-   * Guesses the intended command or option. Users of mdadm may type a command as an option, because
-   * mdadm selects its commands with options.
+   * Guesses the intended command or option. Users of mdadm might type a command in the form of an
+   * option, because mdadm selects its commands with options.
    */
   private static Optional<String> guess(UnmatchedArgumentException e) {
     String typed = e.getUnmatched().getFirst();

@@ -61,7 +61,7 @@ public record HostSystem(Path root, ProgramRunner programs) {
     }
   }
 
-  /** Returns the text of a file, or nothing if the file does not exist. */
+  /** Returns the text of a file, or empty if the file does not exist. */
   public Optional<String> read(String file) throws IOException {
     try {
       return Optional.of(new String(SizeLimitedFileIo.read(path(file)), UTF_8));

@@ -9,7 +9,7 @@ import java.util.UUID;
 
 /**
  * The mdadm configuration that keeps Linux md from assembling a new array at boot. If md assembled
- * the array, mirrorctl could not open its disks.
+ * the array, mirrorctl could not open the array's disks.
  */
 public final class MdadmAutoAssemblyExclusion {
   private static final String CONFIGURATION = "/etc/mdadm/mdadm.conf";
@@ -17,8 +17,8 @@ public final class MdadmAutoAssemblyExclusion {
   private MdadmAutoAssemblyExclusion() {}
 
   /**
-   * Adds an array to mdadm's ignore list if the array starts at boot and {@code setup} manages the
-   * host. Otherwise, this method changes nothing and returns advice.
+   * Adds an array to mdadm's ignore list if mirrorctl starts the array at boot and {@code setup}
+   * manages the host. Otherwise, this method changes nothing and returns advice.
    *
    * @return a note for the operator
    */

@@ -88,8 +88,8 @@ record CertificateAuthority(String keyStore) {
   }
 
   /**
-   * Adds a key pair to a key store. The certificate is valid for 200 years from 1970, so that it
-   * works with wrong clocks and never expires in practice.
+   * Adds a key pair to a key store. The certificate is valid for 200 years from 1970, so that it is
+   * accepted even if a host's clock is wrong, and never expires in practice.
    */
   private static String generate(String store, String... options) throws IOException {
     Path directory = Files.createTempDirectory("mirrorctl-ca");

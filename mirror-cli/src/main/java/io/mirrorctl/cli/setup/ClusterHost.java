@@ -10,8 +10,9 @@ import java.net.InetAddress;
  * A host of a cluster.
  *
  * @param name the name of the host and its node
- * @param address the numeric address on which its services listen, so that booting needs no DNS
- * @param serverId the ID of its ZooKeeper server, or 0 if it runs none
+ * @param address the numeric address on which the host's services listen. The address is numeric so
+ *     that booting does not depend on DNS
+ * @param serverId the ID of the host's ZooKeeper server, or 0 if the host runs no ZooKeeper server
  */
 record ClusterHost(String name, String address, int serverId) {
   static final int NODE_PORT = 10809;

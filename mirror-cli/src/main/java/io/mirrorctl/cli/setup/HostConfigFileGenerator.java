@@ -53,7 +53,7 @@ final class HostConfigFileGenerator {
     }
   }
 
-  /** Returns the text of each file, by path. */
+  /** Returns the contents of each configuration file, keyed by path. */
   Map<String, String> files() {
     return files;
   }
@@ -63,7 +63,7 @@ final class HostConfigFileGenerator {
     return units;
   }
 
-  /** Returns the shell commands to run instead of the systemd units if the host has no systemd. */
+  /** Returns the shell commands that replace the systemd units on a host without systemd. */
   List<String> commands() {
     return commands;
   }

@@ -11,7 +11,7 @@ import java.net.UnknownHostException;
 import java.util.Optional;
 import java.util.stream.Stream;
 
-/** The network as seen from this host. Addresses are numeric. */
+/** The network as seen from this host. All addresses are numeric IP addresses. */
 interface HostNetwork {
   /** Returns an address of a host, other than a loopback address. */
   Optional<String> resolve(String name);

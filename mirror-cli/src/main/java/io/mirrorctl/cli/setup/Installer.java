@@ -34,8 +34,8 @@ final class Installer {
   private static final String START_TIMEOUT = "5m";
 
   /**
-   * An installation step that is performed, or that a dry run would perform. A step with the action
-   * "run" is a command that the operator must run manually.
+   * An installation step. In a dry run, the step is reported but not performed. A step with the
+   * action "run" is a command that the operator must run manually.
    */
   record Step(String action, String target) {}
 
@@ -96,7 +96,10 @@ final class Installer {
     }
   }
 
-  /** Disables all units and deletes the unedited files. Disks and the data of services are kept. */
+  /**
+   * Disables all units and deletes the installed files that have not been edited manually. The
+   * disks and the services' data are kept.
+   */
   void uninstall() throws IOException {
     removeExcept(List.of(), Set.of());
     if (!dryRun) {
@@ -144,8 +147,8 @@ final class Installer {
   }
 
   /**
-   * Returns whether the file is a copy of the cluster file and may therefore be overwritten. The
-   * operator may have saved the {@code --join} file at the same path that setup writes to.
+   * Returns whether the file is a copy of the cluster file and is therefore safe to overwrite. The
+   * operator might have saved the {@code --join} file at the same path that setup writes to.
    */
   private boolean isCopyOfClusterFile(String file, HostSetupSettings settings) throws IOException {
     Optional<ClusterDefinition> cluster = settings.cluster().filter(own -> own.file().equals(file));
@@ -206,7 +209,8 @@ final class Installer {
   }
 
   /**
-   * Writes all files and the setup state. If a write fails, this method restores the earlier files.
+   * Writes all files and the setup state. If a write fails, this method restores the previous
+   * versions of the files.
    */
   private void write(Map<String, String> files, SetupState state) throws IOException {
     Map<String, Optional<String>> replaced = new HashMap<>();

@@ -44,7 +44,7 @@ record ServiceRemovalGuard(HostSystem host, HostNetwork network, NodeClient node
     }
   }
 
-  /** Checks that no array of the cluster has one of these disks as a working member. */
+  /** Checks that none of the given disks is a working member of an array in the cluster. */
   void checkUnused(HostSetupSettings settings, List<HostSetupSettings.Export> disks)
       throws IOException, InterruptedException {
     if (disks.isEmpty()) {

@@ -5,7 +5,7 @@ import io.mirrorctl.node.answer.ByteSize;
 import java.util.concurrent.TimeUnit;
 
 /**
- * A progress display for work that is measured in bytes, which also shows the speed and the
+ * A progress display for work that is measured in bytes. The display also shows the speed and the
  * remaining time.
  *
  * <p>Threading: one thread at a time.

@@ -26,7 +26,8 @@ public record CommandOutputReport(ImmutableList<Part> parts) {
   /** A part of a report. */
   public sealed interface Part {
     /**
-     * Returns the key in machine-readable output, or an empty string if the part is omitted there.
+     * Returns the part's key, or an empty string if the part is omitted from machine-readable
+     * output.
      */
     String key();
   }
@@ -83,15 +84,15 @@ public record CommandOutputReport(ImmutableList<Part> parts) {
   }
 
   /**
-   * A builder that collects the parts of a {@link CommandOutputReport}. A field's value may be an
-   * {@code Optional}, which becomes null if it is empty.
+   * A builder that collects the parts of a {@link CommandOutputReport}. A field's value can be an
+   * {@code Optional}. An empty {@code Optional} is output as null.
    */
   public static final class Builder {
     private final ImmutableList.Builder<Part> parts = ImmutableList.builder();
 
     private Builder() {}
 
-    /** Adds a field whose value is printed as it is. */
+    /** Adds a field whose value is printed unchanged. */
     @CanIgnoreReturnValue
     public Builder field(String key, String label, Object value) {
       return field(key, label, value, Objects.toString(unwrap(value), "none"));

@@ -35,7 +35,7 @@ public record Console(
 
   /**
    * Returns whether standard output is a terminal that supports colours, and the user has not
-   * disabled them.
+   * disabled colours.
    */
   public static boolean standardOutputHasColours(Map<String, String> environment) {
     return environment.getOrDefault("NO_COLOR", "").isEmpty()
@@ -57,7 +57,10 @@ public record Console(
     print(List.of(report));
   }
 
-  /** Prints reports. In JSON, one report is an object and several are an array. */
+  /**
+   * Prints reports. In JSON, a single report is printed as an object, and several reports are
+   * printed as an array.
+   */
   public void print(List<CommandOutputReport> reports) {
     out.print(
         colours && isHumanReadable() ? TextRenderer.render(reports, true) : format.render(reports));

@@ -7,8 +7,8 @@ import java.util.Locale;
 import java.util.regex.Pattern;
 
 /**
- * A renderer that prints reports as shell variables. Keys are joined by underscores, and list
- * elements are numbered: {@code MD_MEMBERS_0_PATH=/dev/sda}. An unknown value becomes an empty
+ * A renderer that prints reports as shell variables. Nested keys are joined by underscores, and
+ * list elements are numbered: {@code MD_MEMBERS_0_PATH=/dev/sda}. An unknown value becomes an empty
  * variable.
  */
 final class KeyValueOutputRenderer {

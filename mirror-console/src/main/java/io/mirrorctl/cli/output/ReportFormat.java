@@ -11,7 +11,7 @@ public enum ReportFormat {
   /** Shell variables: one {@code MD_KEY=value} per line, quoted for use with {@code eval}. */
   EXPORT;
 
-  /** Returns the text of the reports, which ends with a line break unless it is empty. */
+  /** Renders the reports as text. Non-empty text ends with a line break. */
   public String render(List<CommandOutputReport> reports) {
     return switch (this) {
       case TEXT -> TextRenderer.render(reports, false);

@@ -27,7 +27,8 @@ final class TextRenderer {
   }
 
   /**
-   * Prints reports one below the other, separated by a blank line unless both have only one line.
+   * Prints reports one below the other. Adjacent reports are separated by a blank line, unless each
+   * of the two is a single line.
    */
   private void printAll(List<CommandOutputReport> reports, String indent) {
     long linesBefore = 0;

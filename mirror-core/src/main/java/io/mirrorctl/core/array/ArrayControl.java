@@ -18,7 +18,8 @@ import java.util.UUID;
  * <p>Threading: {@link #halt}, {@link #expect}, {@link #diskWithOutstandingRequests} and {@link
  * #mayChange} may be called from any thread at any time. Unless documented otherwise, the other
  * methods are called one at a time, in the order in which the corresponding messages arrived. All
- * methods may block. Only {@link #adopt} may wait for anything other than this node's own I/O.
+ * methods can block, but only {@link #adopt} is allowed to wait for anything other than this node's
+ * own I/O.
  */
 public interface ArrayControl {
 
@@ -33,8 +34,8 @@ public interface ArrayControl {
 
   /**
    * Prepares for a disk that another node is about to add as a member. The disk becomes a member on
-   * this node when {@link #settle} finds that it was added. The array owns the device once this
-   * method returns.
+   * this node when {@link #settle} finds that the other node has added it. The array owns the
+   * device once this method returns.
    *
    * @param disk the open device
    * @throws IOException if the device is not the expected disk
@@ -88,9 +89,9 @@ public interface ArrayControl {
   void probe(int number) throws IOException;
 
   /**
-   * Returns whether a member has recovered from a timeout on this node. The timeout must be the
-   * only reason for its failure, and all its requests must have completed. The call may take
-   * several seconds.
+   * Returns whether a member has recovered from a timeout on this node. The result is true only if
+   * the member failed solely because of the timeout, and all requests to the member have since
+   * completed. The call can take several seconds.
    */
   boolean isBack(int number);
 
@@ -110,9 +111,9 @@ public interface ArrayControl {
   boolean canDoWithout(Set<Integer> numbers);
 
   /**
-   * Returns the numbers of the members that this node has stopped waiting for, although writes to
-   * them are still in flight. Only members that still receive writes are included, because other
-   * nodes may rely on their data.
+   * Returns the numbers of the members that have abandoned writes. A write is abandoned if it is
+   * still in flight but this node has stopped waiting for it. Only members that still receive
+   * writes are included, because other nodes might rely on the data on those members.
    */
   Set<Integer> withAbandonedWrites();
 
@@ -122,7 +123,9 @@ public interface ArrayControl {
    */
   Set<Integer> receiving();
 
-  /** Stops new member I/O from starting, and returns when none is in flight. */
+  /**
+   * Prevents new member I/O from starting, and waits until all member I/O in flight has completed.
+   */
   void quiesce();
 
   /**
@@ -138,11 +141,11 @@ public interface ArrayControl {
    *
    * <p>If a member has failed only on this node, this method is called twice. The first call does
    * not wait for the requests in flight to the failed member. Between the two calls, the other node
-   * decides whether the failed member stays in the array. If it does, the second call waits for its
-   * requests to complete.
+   * decides whether the failed member stays in the array. If the member stays, the second call
+   * waits for the requests to that member to complete.
    *
-   * @param failing the numbers of the members that are being failed, to which no more requests are
-   *     sent
+   * @param failing the numbers of the members that are being failed; no more requests are sent to
+   *     these members
    * @param again whether this is a repeated call, made after the other node received the previous
    *     response
    * @return this node's I/O state, which the membership change must take into account
@@ -186,7 +189,7 @@ public interface ArrayControl {
   Optional<ClusterPort.Committed> agree(Set<Integer> failing) throws IOException;
 
   /**
-   * Finishes an interrupted change of member disks. It records the excluded disks in the
+   * Finishes an interrupted change of member disks. This method records the excluded disks in the
    * superblocks, like {@link ClusterPort.SetChange#conclude}. Call this method after {@link
    * #agree}.
    */
@@ -194,8 +197,8 @@ public interface ArrayControl {
 
   /**
    * Suspends writes to the ranges that another node is about to copy. The copying node is
-   * identified by its slot, and the new ranges replace its previous ranges. This method returns
-   * when no write to the new ranges is in flight.
+   * identified by its slot. The new ranges replace the ranges that were previously suspended for
+   * that node. This method returns when no write to the new ranges is in flight.
    */
   void suspend(int slot, List<SectorRange> windows);
 
@@ -226,9 +229,9 @@ public interface ArrayControl {
   void expect();
 
   /**
-   * Rewrites this node's bitmap slot durably on all members. Their metadata may have been
-   * overwritten by a delayed write from a node that was declared dead. No node changes the set of
-   * members during the call.
+   * Rewrites this node's bitmap slot durably on all members. The rewrite is needed because a late
+   * write from a node that was declared dead might have overwritten the members' metadata. No node
+   * changes the set of members during the call.
    *
    * @param superblockWriterSlot the slot of the node that must also rewrite the superblocks,
    *     without changing them
@@ -242,6 +245,6 @@ public interface ArrayControl {
    */
   void halt(String reason);
 
-  /** Returns the handler of requests about checksums. */
+  /** Returns the handler for other nodes' requests about checksums. */
   PeerChecksumRequestHandler checksums();
 }

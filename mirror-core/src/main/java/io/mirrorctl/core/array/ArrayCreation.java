@@ -53,7 +53,7 @@ public final class ArrayCreation {
    * @param members the disks that have a role, in role order
    * @param vacant the roles that have no disk yet, as with mdadm's keyword {@code missing}
    * @param spares the disks that have no role
-   * @param writeMostly the members that are read only when no other member can be read
+   * @param writeMostly the members that serve reads only if no other member can be read
    * @param bitmap the kind of bitmap
    * @param slots the number of bitmap slots of a clustered array; ignored otherwise
    * @param clusterName the cluster name for a clustered array; empty otherwise
@@ -61,11 +61,12 @@ public final class ArrayCreation {
    * @param sizeSectors the number of sectors to use on each member, or 0 for as many as possible
    * @param assumeClean whether to assume that the members are identical and skip the resync
    * @param force whether to use disks that contain other data
-   * @param badBlockLog whether the members of a clustered array log the sectors that they cannot
-   *     write instead of being failed. Other arrays always have such a log, as with mdadm
-   * @param logicalBlockSize the size in bytes of the smallest request that the array accepts, which
-   *     is also recorded for Linux 6.19 and later: a power of two from 512 to 4096, or 0 to use the
-   *     block size of the disks
+   * @param badBlockLog whether the members of a clustered array have a bad-block log. A member with
+   *     such a log records the sectors that it cannot write, instead of being failed. Other arrays
+   *     always have such a log, as with mdadm
+   * @param logicalBlockSize the size in bytes of the smallest request that the array accepts. The
+   *     value is a power of two from 512 to 4096, or 0 to use the block size of the disks. The size
+   *     is also recorded for Linux 6.19 and later
    * @param checksums which reads are verified, or empty for an array without checksums
    */
   public record Request(
@@ -147,7 +148,10 @@ public final class ArrayCreation {
       return members.size() + vacant.size();
     }
 
-    /** Returns the device number of each disk, members first. A member's number equals its role. */
+    /**
+     * Returns the device number of each disk. The members are listed before the spares. A member's
+     * number equals its role.
+     */
     public ImmutableIntArray numbers() {
       var numbers = ImmutableIntArray.builder();
       for (int role = 0; role < raidDisks(); role++) {
@@ -162,7 +166,8 @@ public final class ArrayCreation {
     }
 
     /**
-     * Creates a request with a disk for every role, and with the logical block size of the disks.
+     * Creates a request for an array that has a disk for every role and that adopts the logical
+     * block size of its disks.
      */
     public Request(
         String setName,
@@ -353,7 +358,7 @@ public final class ArrayCreation {
   }
 
   /**
-   * Writes the array like {@link #write}, on disks that may already have superblocks. The old
+   * Writes the array like {@link #write}, on disks that might already have superblocks. The old
    * superblocks are erased first, so that an interruption cannot leave a disk with an old
    * superblock and part of the new bitmap. If this method fails, no disk is a member of the new
    * array.

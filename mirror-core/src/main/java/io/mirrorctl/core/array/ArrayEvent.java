@@ -44,8 +44,8 @@ public sealed interface ArrayEvent {
   record UnflushedWritesLost(String disk) implements ArrayEvent {}
 
   /**
-   * A different disk responds in place of a member. The member is treated as unreachable, and
-   * nothing is written to the other disk.
+   * A different disk is responding at a member's address. The member is treated as unreachable, and
+   * nothing is written to the responding disk.
    *
    * @param found a human-readable description of the other disk's content
    */
@@ -54,12 +54,15 @@ public sealed interface ArrayEvent {
   /** A disk's data did not match its checksum, and was rewritten from a disk whose data matches. */
   record WrongDataCorrected(String disk, SectorRange range) implements ArrayEvent {}
 
-  /** The disks differ, and none matches its checksum. Clients receive an error for this range. */
+  /**
+   * The disks hold different data, and no copy matches its checksum. Clients receive an error for
+   * this range.
+   */
   record WrongData(SectorRange range) implements ArrayEvent {}
 
   /**
    * All disks hold the same data, but that data does not match its checksum. Either the data or the
-   * checksum is wrong. Clients receive the data.
+   * checksum is wrong. Reads still return the data to clients.
    */
   record ChecksumMismatch(SectorRange range) implements ArrayEvent {}
 

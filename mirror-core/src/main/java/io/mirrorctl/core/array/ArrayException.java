@@ -15,7 +15,7 @@ public final class ArrayException extends IOException {
   public enum Reason {
     /**
      * The operation is impossible, for example because a disk is unreadable, the member does not
-     * exist, or the state does not allow it.
+     * exist, or the array's state does not allow the operation.
      */
     FAILED,
     /** The operation is possible but might destroy data. The message says what is at risk. */
@@ -26,7 +26,7 @@ public final class ArrayException extends IOException {
   public enum Remedy {
     /** No specific remedy is indicated; the exception's message explains what to do. */
     UNSPECIFIED,
-    /** Members are missing, but the array can be started without them in degraded mode. */
+    /** Members are missing, but the array can be started in degraded mode without them. */
     DEGRADED_START,
     /**
      * Starting the array degraded would not help, so an operator has to intervene, usually by

@@ -29,8 +29,8 @@ import java.util.UUID;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
- * A short text, such as a LUN label, that the array's user stores on the member disks. The note
- * moves with the disks, and is also copied to disks that are added later. Linux md and earlier
+ * A short text, such as a LUN label, that the code using the array stores on the member disks. The
+ * note moves with the disks, and is also copied to disks that are added later. Linux md and earlier
  * releases of mirrorctl do not modify the note.
  *
  * <p>The note can become obsolete if the array is used by a program that does not update notes. To
@@ -83,9 +83,9 @@ public final class ArrayNote {
   }
 
   /**
-   * Returns whether the note may be obsolete. A clean stop seals the note by recording the array's
-   * event count in it. A sealed note becomes stale when a program uses the array without updating
-   * the note.
+   * Returns whether the note might be obsolete. A clean stop seals the note by recording the
+   * array's event count in it. A sealed note becomes stale when a program uses the array without
+   * updating the note.
    */
   public boolean isStale(Note note) {
     return note.seal() != 0 && note.seal() != eventsAtAssembly;
@@ -93,8 +93,8 @@ public final class ArrayNote {
 
   /**
    * Removes the event count that the last clean stop stored in the note. Call this method after
-   * assembly. Otherwise, the outdated count would make the note look stale after a crash. A note
-   * that is already stale remains so until it is replaced.
+   * assembly. If the count stayed in the note, it would become outdated and make the note appear
+   * stale after a crash. A note that is already stale remains so until it is replaced.
    */
   public void maintain() throws IOException {
     if (access.isReadOnly()) {
@@ -144,8 +144,8 @@ public final class ArrayNote {
   }
 
   /**
-   * Returns the most recently written note, whose text is empty if the note was cleared. Disks that
-   * have an older note are updated.
+   * Returns the most recently written note, and copies it to any disks that have an older note. If
+   * the note was cleared, its text is empty.
    *
    * @return the note, or empty if none was ever written
    * @throws IOException if no in-sync disk could be read
@@ -237,7 +237,7 @@ public final class ArrayNote {
         .runUntilAcknowledgeable();
   }
 
-  /** Copies the note to a disk whose rebuild has started or that has become in sync. */
+  /** Copies the note to a disk when the disk starts to be rebuilt or becomes in sync. */
   void onEvent(ArrayEvent event) {
     boolean isNewDisk =
         event instanceof ArrayEvent.RecoveryStarted || event instanceof ArrayEvent.MemberInSync;
@@ -265,9 +265,9 @@ public final class ArrayNote {
   }
 
   /**
-   * Returns the area of the member that stores the note, if there is one. A caller that writes the
-   * note must have entered the {@code MemberIoQuiesceGate}. Without the gate, the bitmap could be
-   * resized concurrently, which would move the note area.
+   * Returns the area in which the given member stores the note, if the member has such an area. A
+   * caller that writes the note must have entered the {@code MemberIoQuiesceGate}. Without the
+   * gate, the bitmap could be resized concurrently, which would move the note area.
    */
   private Optional<ArrayNoteArea> area(Member member) {
     Superblock superblock = member.superblock();

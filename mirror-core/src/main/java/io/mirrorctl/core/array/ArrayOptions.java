@@ -11,10 +11,10 @@ import java.util.Optional;
  * @param readOnly whether to write nothing at all, neither data nor metadata
  * @param run whether to start the array even if some members listed in the most recent superblock
  *     are missing
- * @param force whether to override safety checks. With force, disks are used even if they may hold
- *     content that is newer than their superblocks, and that content is erased. Force also lets
- *     this node use a clustered array alone, provided that no other node is using it, and take over
- *     a shared array whose recorded owner is inactive.
+ * @param force whether to override safety checks. With force, disks are used even if they might
+ *     hold content that is newer than their superblocks, and that content is erased. Force also
+ *     lets this node use a clustered array alone, provided that no other node is using it. Finally,
+ *     force lets this node take over a shared array whose recorded owner is inactive.
  * @param readPolicy the policy that selects the member for each read
  * @param maxReadErrors the maximum number of read errors since assembly; a member with more errors
  *     is failed
@@ -22,8 +22,9 @@ import java.util.Optional;
  *     uses the array alone. If a name is given and other nodes claim the array, assembly is refused
  *     even with force. If the name is empty, no ownership record is written or checked. A shared
  *     array gets the name from its {@link ClusterPort}.
- * @param diskTimeout how long a member may be unresponsive before the array continues without it,
- *     as after an error; zero means no timeout. The array always waits for the last in-sync member.
+ * @param diskTimeout the time after which the array continues without an unresponsive member, as it
+ *     does after an I/O error; zero means no timeout. The array always waits for the last in-sync
+ *     member.
  */
 public record ArrayOptions(
     boolean readOnly,
@@ -38,8 +39,8 @@ public record ArrayOptions(
   public static final Duration DISK_TIMEOUT = Duration.ofSeconds(30);
 
   /**
-   * The default options: read-write access, complete arrays only, and md's own limit of 20 read
-   * errors.
+   * The default options. The array is writable, is started only if all members are present, and has
+   * the same limit of 20 read errors as Linux md.
    */
   public static final ArrayOptions DEFAULT =
       new ArrayOptions(false, false, false, ReadPolicy.LOCAL, 20, Optional.empty());

@@ -12,8 +12,8 @@ public final class ArrayRedo {
   }
 
   /**
-   * Returns whether the end of the array is reserved for atomic writes, even if none are in
-   * progress.
+   * Returns whether the end of the array is reserved for atomic writes. The result does not depend
+   * on whether an atomic write is in progress.
    */
   public boolean isReserved() {
     return reservation.isReserved();

@@ -11,10 +11,10 @@ import java.util.UUID;
  * @param setName the name in the superblock
  * @param sizeSectors the size of the array
  * @param logicalBlockBytes the smallest unit that clients read or write, as recorded in the
- *     superblocks, or 0 if they record none
+ *     superblocks, or 0 if the superblocks record no size
  * @param bitmapChunkBytes the bitmap chunk size, or 0 if there is no bitmap
  * @param dirtyChunks the number of bits set in this node's slot
- * @param neededChunks the number of chunks in which in-sync members may differ
+ * @param neededChunks the number of chunks in which in-sync members might differ
  * @param degraded whether any role has no in-sync member
  */
 public record ArrayStatus(
@@ -40,8 +40,8 @@ public record ArrayStatus(
    * @param role the member's role, or -1 for spares and faulty members
    * @param state the member's state; see {@link MemberState}
    * @param readErrors the number of read errors since assembly
-   * @param badSectors the number of sectors in the member's bad-block log, which are read from
-   *     other members
+   * @param badSectors the number of sectors in the member's bad-block log; these sectors are read
+   *     from other members
    * @param deviceUuid the disk's own UUID
    */
   public record MemberStatus(

@@ -3,8 +3,8 @@ package io.mirrorctl.core.array;
 import com.google.common.collect.ImmutableList;
 
 /**
- * A condition that currently prevents an array from executing requests, whether or not any are
- * waiting. Times are in milliseconds since the condition began.
+ * A condition that currently prevents an array from executing requests. The condition is reported
+ * even if no request is waiting. Times are in milliseconds since the condition began.
  */
 public sealed interface ArrayWait {
 
@@ -29,8 +29,8 @@ public sealed interface ArrayWait {
   record Suspended(int slot, int requests, long millis) implements ArrayWait {}
 
   /**
-   * Members have failed, and no write is acknowledged until the superblocks of the other members
-   * record the failure.
+   * One or more members have failed. No write is acknowledged until the failure has been recorded
+   * in the superblocks of the remaining members.
    *
    * @param disks the disks that failed
    */

@@ -13,7 +13,7 @@ import java.util.Optional;
  * <p>Threading: any thread.
  */
 public final class Checksums {
-  /** Selects the client reads that are verified. */
+  /** The setting that determines which client reads are verified against their checksums. */
   public enum Verify {
     /** Verifies reads of whole blocks whose checksums are in memory or cheap to load. */
     CACHED,
@@ -53,7 +53,7 @@ public final class Checksums {
     return checksums.isEnabled();
   }
 
-  /** Returns the status of the checksums, or empty if the array has none. */
+  /** Returns the status of the checksums, or empty if the array has no checksums. */
   public Optional<Status> status() {
     return checksums.status();
   }

@@ -39,8 +39,8 @@ public interface ClusterPort {
 
   /**
    * Returns the slots of the other nodes that use the array; the set may be empty. No node can join
-   * during assembly or during {@link SetChange#commit}, so the result stays valid until that
-   * operation ends.
+   * during assembly or during {@link SetChange#commit}. A result that is obtained during either
+   * operation therefore stays valid until the operation ends.
    */
   Set<Integer> otherSlots();
 
@@ -53,18 +53,19 @@ public interface ClusterPort {
   long deaths();
 
   /**
-   * Returns whether the cluster probes a member disk before failing it on all nodes. An error on
-   * one node may only mean that this node has lost its path to the disk. The member is listed in
-   * {@link SetChange#suspects} until its failure is {@link SetChange#confirm confirmed}.
+   * Returns whether the cluster probes a member disk before failing it on all nodes. The probe is
+   * needed because an error on one node might only mean that the node has lost its path to the
+   * disk. The member is listed in {@link SetChange#suspects} until its failure is {@link
+   * SetChange#confirm confirmed}.
    */
   default boolean checksPaths() {
     return false;
   }
 
   /**
-   * Reports that a client request failed on every in-sync member. The array marks none of them
-   * faulty. The cause may be that this node has lost its paths to the disks. This method returns
-   * immediately.
+   * Reports that a client request failed on every in-sync member. The array does not mark any of
+   * those members as faulty. This node might simply have lost its paths to the disks. This method
+   * returns immediately.
    */
   default void allFailed() {}
 
@@ -103,8 +104,9 @@ public interface ClusterPort {
   void transact(SetChange change) throws IOException;
 
   /**
-   * Prevents the first node from starting the array if all available disks are known to be stale.
-   * This method is called before anything is written to the disks.
+   * Refuses to start the array if all available disks are known to be stale. The check applies to
+   * the first node that starts the array. This method is called before anything is written to the
+   * disks.
    *
    * @throws ArrayException if the cluster knows that none of the disks is current
    */
@@ -151,7 +153,7 @@ public interface ClusterPort {
 
   /**
    * Declares to the cluster the state of the redo area, which is the journal for atomic writes.
-   * After this call, another node can start the array only if it agrees with the declared state. No
+   * After this call, another node can start the array only if that node declares the same state. No
    * node can start the array as long as the state is {@link RedoUse#CHANGING}.
    *
    * @throws IOException if another node is using the array, or if the caller wants to change the
@@ -185,15 +187,15 @@ public interface ClusterPort {
 
   /**
    * Declares to the cluster whether the array has checksums. After this call, another node can
-   * start the array only if it agrees with this setting.
+   * start the array only if that node declares the same setting.
    *
    * @throws ArrayException if other nodes are using the array with a different setting
    */
   default void keepsChecksums(boolean value) throws IOException {}
 
   /**
-   * Acquires the resync permit, waiting until this node is the only node that may copy data.
-   * Closing the permit releases it.
+   * Acquires the resync permit, which is the exclusive right to copy data between members. This
+   * method waits until no other node holds the permit. Closing the permit releases it.
    */
   Permit beginResync() throws IOException, InterruptedException;
 
@@ -235,9 +237,9 @@ public interface ClusterPort {
   }
 
   /**
-   * Returns what this node's delayed writes may have damaged. Writes issued before the node
-   * rejoined may have reached a disk after the node was declared dead. This method is called during
-   * assembly.
+   * Returns the damage that this node's late writes might have caused. These are writes that the
+   * node issued before it rejoined the cluster, and that might have reached a disk after the node
+   * was declared dead. This method is called during assembly.
    */
   default Optional<LateWriteImpact> late() {
     return Optional.empty();
@@ -293,8 +295,8 @@ public interface ClusterPort {
     Set<Integer> failing();
 
     /**
-     * Returns the numbers of the suspect members, which failed on this node but may work on other
-     * nodes. Suspect members exist only if {@link ClusterPort#checksPaths path checking} is
+     * Returns the numbers of the suspect members, which failed on this node but might still work on
+     * other nodes. Suspect members exist only if {@link ClusterPort#checksPaths path checking} is
      * enabled. Before the change, the cluster decides whether each fault is in the disk itself or
      * only in this node's path.
      */
@@ -315,8 +317,8 @@ public interface ClusterPort {
     List<Incoming> incoming();
 
     /**
-     * Returns the numbers of the members that leave the array with this change. Any node may refuse
-     * the removal of these members.
+     * Returns the numbers of the members that leave the array with this change. Any node is allowed
+     * to refuse the removal of these members.
      */
     Set<Integer> leaving();
 
@@ -344,7 +346,7 @@ public interface ClusterPort {
      */
     void unseen(int slot);
 
-    /** Stops this node's member I/O and waits until none is in flight. */
+    /** Pauses this node's member I/O, and waits until all member I/O in flight has completed. */
     void hold();
 
     /**
@@ -355,10 +357,10 @@ public interface ClusterPort {
 
     /**
      * Reports that another node has had a write error on a member disk since the last change of
-     * members. The other node may be marking the affected member as faulty, or may have returned
-     * the error to its client. After this call, the change in progress must not mark any member as
-     * in sync, because that member might lack the failed write. This method is called between
-     * {@link #hold} and {@link #commit}.
+     * members. The other node might be marking the affected member as faulty, or might have
+     * returned the error to its client. After this call, the change in progress must not mark any
+     * member as in sync, because that member might lack the failed write. This method is called
+     * between {@link #hold} and {@link #commit}.
      */
     void missed();
 
@@ -374,8 +376,8 @@ public interface ClusterPort {
     /**
      * Records in the superblocks which members are excluded. This method is called after all nodes
      * have adopted the change and before they resume I/O. Until this method has run, the
-     * superblocks indicate that the excluded members may have newer data. Starting the array
-     * without them would then produce a warning about missing data.
+     * superblocks indicate that the excluded members might have newer data. In that state, starting
+     * the array without the excluded members would produce a warning about missing data.
      *
      * @return empty on success. If a member failed in the meantime, the result is a new state. All
      *     nodes must adopt the new state before this method is called again
@@ -399,7 +401,7 @@ public interface ClusterPort {
   /**
    * The members that hold all data of an array at a given event count.
    *
-   * @param disks the members' names, by device UUID. Each node may have its own name for a disk
+   * @param disks the members' names, by device UUID. Each node can have its own name for a disk
    */
   record InSyncMembers(long events, ImmutableMap<UUID, String> disks) {}
 
@@ -413,7 +415,7 @@ public interface ClusterPort {
   record AvailableDisks(
       Map<UUID, Long> events, Map<String, Superblock> inSync, boolean membersMissing) {}
 
-  /** An action with which other nodes must not interfere. */
+  /** An action that must run without interference from other nodes. */
   @FunctionalInterface
   interface Work {
     void run() throws IOException;
@@ -472,7 +474,7 @@ public interface ClusterPort {
      *
      * @param windows at most two windows, which must not overlap. If there are two windows, an
      *     earlier call must have announced the first window
-     * @throws IOException if some nodes may not have received the announcement. After this
+     * @throws IOException if some nodes might not have received the announcement. After this
      *     exception, the caller may copy only previously announced ranges
      */
     void announce(List<Window> windows) throws IOException;
@@ -482,8 +484,8 @@ public interface ClusterPort {
 
     /**
      * Returns whether a repair on any node is waiting for this permit, which is the right to copy
-     * data between members. A running resync soon yields to a waiting repair: it releases the
-     * permit and then requests it again.
+     * data between members. A running resync soon yields to a waiting repair by releasing the
+     * permit and then requesting the permit again.
      */
     boolean isWanted();
 

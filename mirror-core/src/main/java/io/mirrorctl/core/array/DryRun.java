@@ -15,10 +15,10 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * A dry run of changes to an array's members. It shows whether a change would currently be refused,
- * and why. It performs the same checks as the real change, but writes nothing and does not consult
- * the other nodes that use the array. Each method throws the same exception as the corresponding
- * {@link Members} method.
+ * A dry run of changes to an array's members. A dry run shows whether a change would currently be
+ * refused, and why. It performs the same checks as the real change, but writes nothing and does not
+ * consult the other nodes that use the array. Each method throws the same exception as the
+ * corresponding {@link Members} method.
  *
  * <p>Threading: thread-safe; the methods read from disks.
  */
@@ -42,7 +42,7 @@ public final class DryRun {
     this.access = access;
   }
 
-  /** How a disk would join the array. */
+  /** The ways in which a disk can join the array. */
   public enum Entry {
     /** The disk joins as a new disk and is overwritten. */
     NEW,

@@ -13,7 +13,7 @@ import java.util.UUID;
  * @param metadata whether a superblock, a bitmap or checksums may have been overwritten with older
  *     contents
  * @param takenOver whether another node has taken over from the writing node. After a takeover, the
- *     late writes may have overwritten newer data
+ *     late writes might have overwritten newer data
  */
 public record LateWriteImpact(
     ImmutableListMultimap<UUID, SectorRange> data, boolean metadata, boolean takenOver) {}

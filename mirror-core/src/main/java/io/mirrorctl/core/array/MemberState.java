@@ -31,7 +31,7 @@ public sealed interface MemberState {
    * @param cause a human-readable reason
    */
   record Faulty(String cause) implements MemberState {
-    /** The state of an old member after its replacement disk has been rebuilt. */
+    /** The state of a replaced member once its replacement disk has been rebuilt. */
     public static final Faulty REPLACED = new Faulty("replaced");
 
     /**

@@ -50,9 +50,9 @@ import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.atomic.AtomicReference;
 
 /**
- * The disk management of one array: add, fail, remove, re-add, replace and grow. Disks are
- * identified by {@link BlockDevice#name}. Each call returns when the change is durable; any rebuild
- * continues in the background.
+ * The operations that add, fail, remove, re-add and replace the disks of one array, and that grow
+ * the array. Disks are identified by {@link BlockDevice#name}. Each call returns when the change is
+ * durable; any rebuild continues in the background.
  *
  * <p>Threading: thread-safe; calls execute one at a time. Failure: after an {@link ArrayException},
  * nothing has been changed.
@@ -109,7 +109,7 @@ public final class Members {
     this.env = env;
   }
 
-  /** Returns an object that checks whether a change would be refused, without making it. */
+  /** Returns an object that checks whether a change would be refused, without making the change. */
   public DryRun dryRun() {
     return new DryRun(this, diskInitializer, reAddEligibility, access, members);
   }
@@ -196,8 +196,9 @@ public final class Members {
   }
 
   /**
-   * Checks that another in-sync member responds before the given one is failed. Otherwise, the
-   * array could lose its only working disk and be left with one that hangs.
+   * Checks that at least one other in-sync member is responding. This check precedes failing the
+   * given member. Without it, the array could lose its only working disk and be left with a hung
+   * disk.
    */
   private void checkOthersRespond(Member failing) throws IOException {
     List<Member> others =
@@ -221,8 +222,8 @@ public final class Members {
   }
 
   /**
-   * Returns whether any of the disks responds. Each disk is probed, because only a request reveals
-   * that a disk hangs.
+   * Returns whether any of the disks responds. Each disk is probed, because a hung disk can only be
+   * detected by sending it a request.
    */
   private boolean isAnyResponding(List<Member> disks) throws InterruptedIOException {
     var responded = new AtomicBoolean();
@@ -320,8 +321,8 @@ public final class Members {
 
   /**
    * Adds a disk as a member if a role is vacant, and as a spare otherwise. A former member of the
-   * array is re-added instead. On success the array owns the device; on failure the caller still
-   * does.
+   * array is re-added instead. On success, the array takes ownership of the device. On failure, the
+   * caller keeps ownership.
    *
    * @param force whether to overwrite a disk that holds other data
    */
@@ -501,7 +502,10 @@ public final class Members {
     }
   }
 
-  /** Applies a change, and retries for as long as any node cannot find the disk. */
+  /**
+   * Applies a change that adds a disk. While another node refuses the change because it cannot find
+   * that disk, this method retries according to {@code retryPolicy}.
+   */
   private void retryUntilFound(SearchTime retryPolicy, IoTask change) throws IOException {
     boolean applied = false;
     while (!applied) {
@@ -618,8 +622,8 @@ public final class Members {
   }
 
   /**
-   * Returns the largest size that the members allow, in sectors. Devices that have grown are
-   * measured again.
+   * Returns the largest array size that the members allow, in sectors. The size of each disk is
+   * measured again, in case the disk has grown.
    */
   public long largestSize() throws IOException {
     return resizer.maxSizeSectors();
@@ -641,7 +645,7 @@ public final class Members {
     return resizer;
   }
 
-  /** Refuses a disk that already belongs to the array under any name. */
+  /** Throws an exception if the disk already belongs to the array, even under a different name. */
   void checkNotInArray(BlockDevice device) throws IOException {
     checkNotInArray(device, members.current());
   }

@@ -516,7 +516,10 @@ public final class MirrorArray implements Closeable {
     return access.name();
   }
 
-  /** Returns the assembly notices that still apply, such as a notice that a disk is stale. */
+  /**
+   * Returns the notices that were raised during assembly and still apply, such as a notice that a
+   * disk is stale.
+   */
   public ImmutableList<String> notices() {
     ImmutableList.Builder<String> notices =
         ImmutableList.<String>builder().addAll(lifecycle.notices());
@@ -578,8 +581,8 @@ public final class MirrorArray implements Closeable {
   }
 
   /**
-   * Returns the interface for accessing the array's note. The note is a small record that the
-   * array's user stores on the disks.
+   * Returns the interface for accessing the array's note. The note is a small record that the code
+   * using the array stores on the disks.
    */
   public ArrayNote note() {
     return note;
@@ -602,7 +605,8 @@ public final class MirrorArray implements Closeable {
   }
 
   /**
-   * Returns whether a write has failed in the last 10 seconds because no in-sync member had space.
+   * Returns whether, in the last 10 seconds, a write has failed because no in-sync member had free
+   * space.
    */
   public boolean isOutOfSpace() {
     return writes.isOutOfSpace();
@@ -655,8 +659,8 @@ public final class MirrorArray implements Closeable {
   }
 
   /**
-   * Returns, by slot, the ranges that other nodes are currently copying. This node suspends its
-   * writes to those ranges.
+   * Returns the ranges that other nodes are currently copying, keyed by the slot of the copying
+   * node. This node suspends its writes to those ranges.
    */
   public Map<Integer, List<SectorRange>> windows() {
     return suspended.windows();
@@ -722,11 +726,12 @@ public final class MirrorArray implements Closeable {
   }
 
   /**
-   * Schedules a bitmap change for the time when the array stops. The change is skipped if other
+   * Schedules a bitmap change, which is made when the array stops. The change is skipped if other
    * nodes are using the array when it stops. The change takes effect at the next assembly. An
    * existing bitmap can only be removed; an array without a bitmap can get any kind of bitmap.
    *
-   * @throws ArrayException if the array cannot have this bitmap, either at all or at the moment
+   * @throws ArrayException if the array can never have this bitmap, or cannot have it in its
+   *     current state
    */
   public void changeBitmapAtStop(NextBitmap next) throws IOException {
     shutdownWriter.changeBitmap(next);
@@ -809,9 +814,9 @@ public final class MirrorArray implements Closeable {
   }
 
   /**
-   * Computes the checksums of recently written blocks, for at most a few seconds. For an unshared
-   * array, {@link #close} calls this method. For a shared array, call this method before acquiring
-   * the cluster lock that serializes changes to the array (the token).
+   * Computes the checksums of recently written blocks, and stops after a few seconds at most. For
+   * an unshared array, {@link #close} calls this method. For a shared array, call this method
+   * before acquiring the cluster lock that serializes changes to the array (the token).
    */
   public void finishChecksums() {
     new ShutdownChecksumUpdater(checksums.updater(), scrubbing, cluster, env.ticker()).run();

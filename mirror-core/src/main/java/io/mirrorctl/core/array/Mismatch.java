@@ -31,8 +31,8 @@ public record Mismatch(
   }
 
   /**
-   * Merges this mismatch with the next. Returns empty unless the next mismatch is adjacent and has
-   * the same findings.
+   * Merges this mismatch with the next one if the two are adjacent and have the same findings.
+   * Otherwise, returns empty.
    */
   public Optional<Mismatch> joinedWith(Mismatch next) {
     return range.end() == next.range.start()

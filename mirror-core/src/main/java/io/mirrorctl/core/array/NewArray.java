@@ -17,7 +17,7 @@ import java.util.stream.Stream;
 
 /**
  * The specification of a new array, for programs that create an array the way {@code mirrorctl
- * create} does. Creation refuses disks that contain data, unless {@link #withForce} is set.
+ * create} does. Disks that contain data are rejected, unless {@link #withForce} is set.
  *
  * @param name at most 31 letters, digits and {@code _ . -}
  * @param disks the members, which are existing files or block devices
@@ -80,7 +80,7 @@ public record NewArray(
     this(name, disks, spares, sizeBytes, nodes, assumeClean, force, Optional.empty());
   }
 
-  /** Returns the specification of an array that uses all of the given disks' space. */
+  /** Returns the specification of an array that uses all the space on the given disks. */
   public static NewArray of(String name, String... disks) {
     return new NewArray(
         name, List.of(disks), List.of(), 0, MemberLayout.DEFAULT_NODES, false, false);
@@ -143,7 +143,7 @@ public record NewArray(
   }
 
   /**
-   * Returns the request that creates this array on open disks.
+   * Returns a request to create this array on the given disks, which are already open.
    *
    * @param open the devices of {@link #allDisks}, in the same order
    * @param cluster the cluster whose nodes will share the array; empty for an array of this host

@@ -27,7 +27,7 @@ public record NewFiles(List<Path> files, long fileBytes, long arrayBytes, long c
     files = List.copyOf(files);
   }
 
-  /** Creates the specification of an array that uses all of the files' space. */
+  /** Creates the specification of an array that uses all the space in the files. */
   public NewFiles(List<Path> files, long fileBytes, long chunkBytes) {
     this(files, fileBytes, 0, chunkBytes);
   }

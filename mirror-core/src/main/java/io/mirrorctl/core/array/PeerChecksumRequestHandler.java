@@ -17,8 +17,8 @@ public interface PeerChecksumRequestHandler {
   boolean isEnabled();
 
   /**
-   * Returns the blocks whose stored checksums may be outdated because this node has written to
-   * them. The result covers both completed writes and writes in flight.
+   * Returns the blocks whose stored checksums might be outdated because this node has written to
+   * those blocks. The result covers both completed writes and writes in flight.
    *
    * @param first the number of the 4 KiB block that corresponds to bit 0 of the result
    */

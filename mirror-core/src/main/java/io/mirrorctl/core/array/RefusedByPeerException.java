@@ -22,7 +22,10 @@ public final class RefusedByPeerException extends IOException {
     this(slot, reason, false);
   }
 
-  /** Creates an exception for a node that has not found the disk. */
+  /**
+   * Creates an exception for a node that refused because it has not found the disk that is being
+   * added.
+   */
   public RefusedByPeerException(int slot) {
     this(slot, "it cannot find the disk", true);
   }
@@ -45,7 +48,7 @@ public final class RefusedByPeerException extends IOException {
   }
 
   /**
-   * Returns whether the other node refused because it has not found the disk. A retry may succeed
+   * Returns whether the other node refused because it has not found the disk. A retry might succeed
    * after such a refusal.
    */
   boolean isDiskNotFound() {

@@ -34,10 +34,10 @@ import java.util.SortedMap;
 import java.util.TreeMap;
 
 /**
- * The scrubber of an array, which compares a range across all in-sync members and verifies its
- * checksums. On request, it repairs the differences. It also computes the missing checksums of
- * blocks that are identical on all members. The range is locked during the comparison, so the
- * comparison never sees a partial write.
+ * The scrubber of an array, which compares a range across all in-sync members and verifies the
+ * range's checksums. On request, the scrubber repairs the differences. It also computes a checksum
+ * for each block that has no checksum and is identical on all members. The range is locked during
+ * the comparison, so the comparison never sees a partial write.
  *
  * <p>Threading: thread-safe.
  */
@@ -76,9 +76,9 @@ public final class Scrubbing {
     this.checksums = checksums;
   }
 
-  /** A choice of which copy, if any, is used to repair a mismatch. */
+  /** The policy that determines whether a mismatch is repaired, and from which copy. */
   public sealed interface Correction {
-    /** Only compares, and repairs nothing. */
+    /** Compares the members without repairing anything. */
     record Off() implements Correction {}
 
     /**
@@ -89,7 +89,8 @@ public final class Scrubbing {
 
     /**
      * Repairs a block like {@link Mend} if the checksums identify the correct copy. Otherwise, the
-     * block is repaired from the member that serves reads, so that readers see no change.
+     * block is repaired from the member that serves reads of that block, so that readers see no
+     * change.
      */
     record FromReader() implements Correction {}
 
@@ -128,8 +129,8 @@ public final class Scrubbing {
   }
 
   /**
-   * Returns an upcoming range to check. It may be longer than requested, because its end is rounded
-   * up as in {@link #next}.
+   * Returns a range that will be checked soon, which starts at {@code from}. The range can be
+   * longer than {@code sectors}, because its end is rounded up as in {@link #next}.
    */
   public Optional<SectorRange> ahead(long from, long sectors) {
     long size = sizeSectors();
@@ -173,8 +174,8 @@ public final class Scrubbing {
   }
 
   /**
-   * Computes the missing checksums of a range. Blocks that differ or cannot be read get no
-   * checksum, and are not retried until the next check.
+   * Computes checksums for the blocks in a range that have no checksum. Blocks that differ or
+   * cannot be read get no checksum, and are not retried until the next check.
    *
    * @return the mismatches, as for {@link #check}
    */

@@ -13,10 +13,10 @@ import java.util.concurrent.TimeUnit;
 /**
  * A final pass that recomputes out-of-date checksums before a node stops. On disk, a flag marks
  * each checksum page that contains out-of-date checksums. The flag covers the whole page, and only
- * this node knows which checksums in it are out of date. Without this pass, all checksums in a
- * flagged page would be lost when the node stops.
+ * this node knows which of the page's checksums are out of date. Without this pass, all checksums
+ * in a flagged page would be lost when the node stops.
  *
- * <p>Threading: one thread, after the clients have stopped.
+ * <p>Threading: a single thread uses this class, after client I/O has stopped.
  */
 final class ShutdownChecksumUpdater {
   private static final System.Logger LOG =

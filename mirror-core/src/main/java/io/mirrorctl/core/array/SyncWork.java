@@ -19,7 +19,7 @@ import java.util.Optional;
  * The pending resync and rebuild work of an array. The data is copied one range at a time. The
  * {@code resync} package decides when and how fast to copy.
  *
- * <p>A single pass handles both resync and rebuild. If the in-sync members may differ in a chunk,
+ * <p>A single pass handles both resync and rebuild. If the in-sync members might differ in a chunk,
  * that chunk is copied to every member that receives writes. A member that is being rebuilt
  * receives all data above its {@code recovery_offset}. After a bitmap-based re-add, the member
  * receives only the chunks that are marked in the bitmap.
@@ -67,18 +67,21 @@ public final class SyncWork {
     this.cluster = cluster;
   }
 
-  /** Registers a callback that runs whenever there may be new work. */
+  /** Registers a callback that runs whenever there might be new work. */
   public void onWork(Runnable wake) {
     resyncCoordinator.onWork(wake);
   }
 
-  /** Returns whether all members are identical and none is being rebuilt. */
+  /** Returns whether all members are identical and no member is being rebuilt. */
   public boolean isIdle() {
     MemberSet set = members.current();
     return set.recovering().isEmpty() && (bitmap.neededChunks() == 0 || set.inSync().size() < 2);
   }
 
-  /** Returns whether a spare may be about to replace a lost member, which would start a rebuild. */
+  /**
+   * Returns whether a spare might be about to replace a failed or missing member, which would start
+   * a rebuild.
+   */
   public boolean awaitsSpare() {
     return members.spareAssigner().isActivationPending();
   }
@@ -129,9 +132,9 @@ public final class SyncWork {
   }
 
   /**
-   * Collects the bits of all bitmap slots. A rebuild must copy every chunk that any node may have
-   * written during the member's absence. The rebuild must also copy every chunk that a node may
-   * have left partly written.
+   * Collects the bits of all bitmap slots. A rebuild must copy every chunk that any node might have
+   * written while the member being rebuilt was absent. The rebuild must also copy every chunk that
+   * a node might have left partly written.
    */
   private void collectAllSlots() throws IOException {
     if (!cluster.isShared()) {

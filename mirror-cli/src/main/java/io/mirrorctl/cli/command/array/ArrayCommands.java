@@ -78,7 +78,9 @@ public final class ArrayCommands {
     @ArgGroup(multiplicity = "1", exclusive = false)
     private SyncOptions options;
 
-    /** The options, of which at least one is required. */
+    /**
+     * The options that control background copying and checking. At least one of them is required.
+     */
     private static final class SyncOptions {
       @Option(
           names = "--pause",

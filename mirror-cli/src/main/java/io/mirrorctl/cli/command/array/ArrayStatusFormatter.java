@@ -104,7 +104,7 @@ final class ArrayStatusFormatter {
     return "%d wrong %s".formatted(count, count == 1 ? "block" : "blocks");
   }
 
-  /** Returns the node of each slot, such as {@code 0 n1, 1 n2}. */
+  /** Returns a list of the bitmap slots and their nodes, such as {@code 0 n1, 1 n2}. */
   static String slots(List<ArrayDetail.Slot> slots) {
     return slots.stream()
         .map(slot ->
@@ -189,7 +189,7 @@ final class ArrayStatusFormatter {
    * Prints the state of an array after a change.
    *
    * @param describeChange returns a human-readable description of the change; null if the array's
-   *     state already shows it
+   *     state already shows the change
    */
   static ExitCode printOutcome(
       Console console, ArrayDetail array, @Nullable Function<ArrayDetail, String> describeChange) {

@@ -58,7 +58,8 @@ abstract class ArraySubcommand extends NodeSubcommand {
   }
 
   /**
-   * Waits for the condition without a timeout, and returns the state of the array at that point.
+   * Waits, without a timeout, until the array meets the given condition, and then returns the
+   * array's state.
    */
   final ArrayDetail await(Console console, NodeRequest.Wait.Until until)
       throws IOException, InterruptedException {
@@ -69,8 +70,8 @@ abstract class ArraySubcommand extends NodeSubcommand {
    * Requests a change and prints the resulting state of the array.
    *
    * @param wait whether to wait until no data remains to be copied
-   * @param describeChange returns a human-readable description of what was done; null if the state
-   *     of the array makes that clear
+   * @param describeChange returns a human-readable description of what was done; null if the
+   *     array's state already shows the change
    */
   final ExitCode change(
       Console console,

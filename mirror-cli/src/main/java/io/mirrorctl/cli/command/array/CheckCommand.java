@@ -176,8 +176,8 @@ public final class CheckCommand extends NodeSubcommand {
   }
 
   /**
-   * Runs the check with a request type that older nodes understand. The node may still run an old
-   * release, because the monthly check can start between an upgrade and the node's restart.
+   * Runs the check with a request type that older nodes understand. The node might still be running
+   * an old release, because the monthly check can start between an upgrade and the node's restart.
    */
   private ScrubResult legacyCheck(Console console, NodeRequest.Scrub request)
       throws IOException, InterruptedException {

@@ -148,8 +148,8 @@ final class DataDamageReportFormatter {
   }
 
   /**
-   * Returns whether the report justifies exit status 1. Uncertainty about which copy of a sector is
-   * correct does not count as a fault.
+   * Returns whether the report contains a fault, which makes the command exit with status 1. An
+   * entry is not a fault if it only records uncertainty about which copy of a sector is correct.
    */
   static boolean hasFaults(DamageReport recorded) {
     return recorded.entries().stream().anyMatch(entry -> entry.kind() != Kind.UNCERTAIN);

@@ -32,8 +32,8 @@ public final class GrowCommand extends ArraySubcommand {
   private static final int MIN_ARRAY_BYTES = 4096;
 
   /**
-   * The largest factor by which the array may shrink if {@code --size} is given without a unit. A
-   * larger shrink is refused even with --force.
+   * The largest factor by which {@code --force} allows the array to shrink when {@code --size} has
+   * no unit. Shrinking by a larger factor is refused.
    */
   private static final int IMPLAUSIBLE_SHRINK_FACTOR = 64;
 
@@ -300,8 +300,8 @@ public final class GrowCommand extends ArraySubcommand {
   }
 
   /**
-   * Reports options that have no effect on a change. They remain accepted because existing scripts
-   * may pass them.
+   * Prints a note for each option that has no effect on the requested change. Such options are
+   * still accepted, because existing scripts might pass them.
    */
   private void reportIgnored(Console console, String change, String... options) {
     for (String option : options) {

@@ -74,8 +74,8 @@ public final class RepairCommand extends ArraySubcommand {
   }
 
   /**
-   * Returns whether the array has checksums and the disk is one of its members. If the disk is not
-   * a member, the node rejects the repair immediately.
+   * Returns whether the array has checksums and the disk is one of its members. If the given disk
+   * is not a member, the node rejects the repair immediately.
    */
   private boolean hasChecksums(Console console, String disk)
       throws IOException, InterruptedException {

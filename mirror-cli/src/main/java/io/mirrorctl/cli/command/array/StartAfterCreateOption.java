@@ -21,7 +21,10 @@ record StartAfterCreateOption(NodeClient node, String name, KnownServerAddresses
    */
   private static final int MIN_SLOTS = 8;
 
-  /** Checks, before any disk is written, that the node is running and that the name is free. */
+  /**
+   * Checks, before any disk is written, that the node is running and that the array's name is not
+   * in use.
+   */
   static StartAfterCreateOption prepare(NodeClient node, String name, Console console)
       throws IOException, InterruptedException {
     try (var _ = WaitReasonPrinter.start(console, node)) {

@@ -93,7 +93,7 @@ public final class StatusCommand extends NodeSubcommand {
 
   /**
    * Returns whether a problem makes {@code --test} fail. A problem on another node counts only if
-   * it is critical and concerns an array that both nodes use.
+   * it is critical and concerns an array that the affected node shares with the queried node.
    */
   private static boolean failsTest(Problem problem, String node, List<ArraySummary> arrays) {
     boolean critical = problem.severity() == Severity.CRITICAL;
@@ -188,7 +188,10 @@ public final class StatusCommand extends NodeSubcommand {
     return text.isEmpty() ? "" : "  " + text;
   }
 
-  /** Returns a remark that shows the array's on-disk name, if this node uses a different name. */
+  /**
+   * Returns a remark that shows the array's on-disk name, if this node runs the array under a
+   * different name.
+   */
   private static String alias(ArraySummary array) {
     String superblockName =
         array.setName().map(full -> full.substring(full.indexOf(':') + 1)).orElse("");

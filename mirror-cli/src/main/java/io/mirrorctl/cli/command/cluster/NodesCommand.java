@@ -35,8 +35,8 @@ public class NodesCommand extends NodeSubcommand {
   }
 
   /**
-   * Sends a request and returns the response. Returns empty if the node is out of its cluster or
-   * its release is too old to know the request.
+   * Sends a request and returns the response. Returns empty if the node is out of its cluster, or
+   * if it runs a release that is too old to support the request.
    */
   private <A> Optional<A> sendIfAvailable(NodeRequest<A> request)
       throws IOException, InterruptedException {

@@ -77,8 +77,8 @@ public final class ArrayConfigParser {
   }
 
   /**
-   * Returns the positions in the file of the arrays that have no {@code coherent} key, by array
-   * name.
+   * Returns the file location of each array entry that has no {@code coherent} key. The map is
+   * keyed by array name.
    */
   Map<String, ConfigValue.Location> arraysWithoutCoherentKey() {
     return withoutCoherentKey;

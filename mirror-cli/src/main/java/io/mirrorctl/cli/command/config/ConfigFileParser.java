@@ -45,10 +45,10 @@ final class ConfigFileParser {
   }
 
   /**
-   * Reads the top-level table of the file.
+   * Reads the top-level mapping of the file.
    *
-   * @throws CommandException if the file does not contain a valid table; the message names the file
-   *     and the line
+   * @throws CommandException if the file does not contain a valid mapping; the message names the
+   *     file and the line
    */
   static ConfigValue.Mapping read(Path file) throws IOException {
     try (YAMLParser parser =
@@ -88,8 +88,8 @@ final class ConfigFileParser {
   }
 
   /**
-   * Returns the line that caused the parse error, which is not always the parser's current
-   * position.
+   * Returns the number of the line that caused the parse error. This is not always the line that
+   * the parser has reached.
    */
   private static int line(JacksonException e) {
     Matcher location = ERROR_LOCATION.matcher(e.getOriginalMessage());

@@ -82,7 +82,10 @@ public sealed interface ConfigValue {
 
   /** A scalar value (a string, a number, {@code true} or {@code false}) as it was written. */
   record Scalar(Location location, String text) implements ConfigValue {
-    /** Returns the value as a boolean, if any version of YAML treats its spelling as a boolean. */
+    /**
+     * Returns the boolean that the text represents, or empty if no version of YAML treats the text
+     * as a boolean.
+     */
     Optional<Boolean> asBoolean() {
       return switch (text) {
         case "true", "True", "TRUE", "yes", "Yes", "YES", "on", "On", "ON" -> Optional.of(true);

@@ -181,7 +181,8 @@ public record NodeConfigFile(
   }
 
   /**
-   * Returns the arguments for the options in the file that the command line does not override.
+   * Converts the file's options to command-line arguments, omitting the options that the actual
+   * command line overrides.
    *
    * @param isOnCommandLine tests whether the option with the given name is on the command line
    */
@@ -198,9 +199,9 @@ public record NodeConfigFile(
 
   /**
    * Returns a warning for each given array whose entry has no {@code coherent} key. The {@code
-   * --coherent} option does not apply to arrays in the configuration file, although a user may
-   * expect it to. Earlier releases ignore the option for those arrays. If this release applied it,
-   * old and new nodes could disagree on a setting that must match across the cluster.
+   * --coherent} option does not apply to arrays in the configuration file, although a user might
+   * expect it to. Earlier releases also ignore the option for those arrays. If this release applied
+   * the option, old and new nodes could disagree on a setting that must match across the cluster.
    */
   public List<String> coherentKeyWarnings(List<WantedArray> arrays) {
     return arrays.stream()

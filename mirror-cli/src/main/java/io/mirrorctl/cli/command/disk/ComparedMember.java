@@ -78,7 +78,10 @@ record ComparedMember(BlockDevice device, MemberMetadata metadata, Superblock su
     return superblock.has(SuperblockFeature.RECOVERY_OFFSET);
   }
 
-  /** Adds the array sectors that are marked dirty in any slot of this member's bitmap. */
+  /**
+   * Adds to {@code dirty} the array sectors that are marked dirty in any slot of this member's
+   * bitmap.
+   */
   void addDirtySectors(RangeSet<Long> dirty) throws IOException {
     for (int slot = 0; slot < metadata.bitmapHeaders().size(); slot++) {
       if (metadata.bitmapHeaders().get(slot) instanceof BitmapHeaderReadResult.Valid) {

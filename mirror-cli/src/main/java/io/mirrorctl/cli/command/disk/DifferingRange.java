@@ -7,8 +7,8 @@ import java.util.List;
 import java.util.stream.IntStream;
 
 /**
- * A range of array sectors in which the members differ or cannot all be read. Members with
- * identical content form a group, and the groups are the same throughout the range.
+ * A range of array sectors in which the members differ or cannot all be read. The members are
+ * grouped by identical content, and the grouping is the same for every sector in the range.
  *
  * @param sectors the array sectors
  * @param groups the group of each member. A group is identified by the index of its first member.

@@ -28,7 +28,10 @@ final class DiskComparison {
   private static final int PIECE_BYTES = 4 << 20;
   private static final int READ_AHEAD_PIECES = 3;
 
-  /** The maximum number of ranges that are retained. Further ranges are only counted. */
+  /**
+   * The maximum number of differing ranges that are listed in the result. Further ranges are only
+   * counted.
+   */
   static final int MAX_RANGES = 10_000;
 
   private final ImmutableList<MemberDataReader> members;

@@ -91,7 +91,7 @@ public final class ExamineCommand extends ExamineSubcommand {
   }
 
   /**
-   * Adds the state of the array's data checksums to the report, as recorded on this member. mdadm
+   * Adds to the report the state that this member records for the array's data checksums. mdadm
    * does not show checksums.
    */
   private static void addChecksums(

@@ -18,15 +18,17 @@ import java.util.concurrent.atomic.AtomicInteger;
 /**
  * A reader for the data area of one member, addressed by offsets in the array.
  *
- * <p>Threading: {@link #read} may be called from any thread, and {@link #zeroesFrom} from only one.
+ * <p>Threading: {@link #read} may be called from any thread, but {@link #zeroesFrom} must always be
+ * called from the same thread.
  */
 final class MemberDataReader {
   private static final int SECTOR = SectorRange.SECTOR_BYTES;
   private static final long MAX_EXTENT_QUERY_BYTES = 1L << 40;
 
   /**
-   * The number of unreadable blocks after which the disk is considered to be failing. Further read
-   * errors are no longer narrowed down to single blocks.
+   * The number of unreadable blocks after which the disk is considered to be failing. After this
+   * limit is reached, the reader no longer tries to find the individual blocks that caused a read
+   * error.
    */
   private static final int MAX_SINGLE_BLOCK_FAILURES = 4096;
 
@@ -107,7 +109,7 @@ final class MemberDataReader {
   }
 
   /**
-   * Reads a piece of the array into a pooled buffer, and records which sectors are unreadable.
+   * Reads a byte range of the array into a pooled buffer, and records which sectors are unreadable.
    *
    * @throws IOException if the whole device fails
    */
@@ -187,16 +189,16 @@ final class MemberDataReader {
   private record BlockSpan(long start, long length, int block) {}
 
   /**
-   * The result of reading one piece.
+   * The result of reading one byte range of the array from this member.
    *
    * @param buffer the pooled buffer, which must be released
    * @param data the requested bytes
-   * @param failed the sectors of the piece that the device cannot read
-   * @param bad the sectors of the piece that are in the bad-block log
+   * @param failed the sectors of the range that the device cannot read
+   * @param bad the sectors of the range that are in the bad-block log
    */
   record Piece(ByteBuffer buffer, ByteBuffer data, BitSet failed, BitSet bad) {
 
-    /** Returns whether the piece contains the member's valid data for this sector. */
+    /** Returns whether this result contains the member's valid data for this sector. */
     boolean hasData(int sector) {
       return !failed.get(sector) && !bad.get(sector);
     }

@@ -240,7 +240,7 @@ final class SuperblockReport {
    * Describes the unused space before and after the data area. The unused space in front of the
    * data area begins where the superblock area ends. As in mdadm, the first 36 KiB after the
    * superblock never count as free. Like mdadm, this method counts only one bitmap slot and
-   * measures its offset from the start of the disk.
+   * measures the bitmap's offset from the start of the disk.
    */
   private String unusedSpace() {
     long used = s.superOffset() + 72;

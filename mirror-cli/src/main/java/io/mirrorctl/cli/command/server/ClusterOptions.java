@@ -22,7 +22,10 @@ final class ClusterOptions {
   private static final String EXEC_PREFIX = "exec:";
   private static final String RESERVATIONS = "reservations";
 
-  /** The number of ticks per session timeout. ZooKeeper allows 2 to 20. */
+  /**
+   * The length of the session timeout in ZooKeeper ticks. ZooKeeper allows session timeouts of 2 to
+   * 20 ticks.
+   */
   private static final int TICKS_PER_SESSION = 5;
 
   private static final Duration MAX_TICK = Duration.ofSeconds(2);

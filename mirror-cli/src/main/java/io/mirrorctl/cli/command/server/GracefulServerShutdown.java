@@ -13,8 +13,8 @@ import java.time.Duration;
  */
 final class GracefulServerShutdown {
   /**
-   * The time limit for closing the server, after which the server counts as hung. A fixed limit is
-   * needed because the final flushes report no progress.
+   * The timeout for closing the server. A server that takes longer is considered hung. A fixed
+   * limit is needed because the final flushes report no progress.
    */
   private static final Duration CLOSE_TIMEOUT = Duration.ofMinutes(10);
 

@@ -80,7 +80,7 @@ final class NbdListenOptions {
   }
 
   /**
-   * Returns the addresses that may connect. An empty list allows all addresses.
+   * Returns the client addresses that are allowed to connect. An empty list allows all addresses.
    *
    * @throws IllegalArgumentException if an address is invalid
    */
@@ -97,8 +97,8 @@ final class NbdListenOptions {
   }
 
   /**
-   * Returns the addresses from the command line or, if there are none, the address of the socket
-   * that this process inherited.
+   * Returns the listen addresses from the command line. If the command line gives no address, this
+   * method returns the address of the socket that this process inherited.
    */
   static List<Endpoint> addresses(List<String> typed) throws IOException {
     return typed.isEmpty()

@@ -22,7 +22,7 @@ import java.util.concurrent.TimeoutException;
 /**
  * Starts the node in this process, and stops it when a signal terminates the process. If a signal
  * arrives during startup, the node finishes assembling the current array and then stops. The wait
- * for that array has a time limit, because assembling it may depend on other nodes and may never
+ * for that array has a time limit, because its assembly can depend on other nodes and might never
  * finish.
  */
 final class NodeLifecycle {
@@ -57,7 +57,7 @@ final class NodeLifecycle {
 
   /**
    * Starts the node, and retries while ZooKeeper is unavailable. Hosts boot in any order, so
-   * ZooKeeper may come up long after this node.
+   * ZooKeeper might start long after this node.
    */
   private NodeDaemon startWhenZooKeeperIsUp(NodeConfig config)
       throws IOException, InterruptedException {

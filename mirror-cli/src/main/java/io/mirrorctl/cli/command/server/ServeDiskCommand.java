@@ -162,7 +162,7 @@ public final class ServeDiskCommand extends Subcommand {
 
   /**
    * Returns the state file of a block device. The file is named after the path that the operator
-   * typed. That path may stay valid across a reboot even if the kernel's device name changes.
+   * typed. Such a path can stay valid across a reboot even if the kernel's device name changes.
    */
   static Path stateFile(Path diskPath, Path fences) throws CommandException {
     Path path = realPath(diskPath);
@@ -176,8 +176,8 @@ public final class ServeDiskCommand extends Subcommand {
   }
 
   /**
-   * Copies a state file from the location that the first releases used. The first releases derived
-   * the file name from the kernel's device name.
+   * Copies a state file from the location that early releases of mirrorctl used. Those releases
+   * derived the file name from the kernel's device name.
    */
   private static void migrateLegacyState(Path legacyFile, Path state) throws CommandException {
     if (Files.notExists(state) && Files.exists(legacyFile)) {

@@ -28,9 +28,9 @@ final class StateDirectory {
   }
 
   /**
-   * Returns the state directory that is actually in use. Container images of earlier releases used
-   * the given directory as their home directory, so their state is in its subdirectory {@code
-   * .local/state/mirrorctl}.
+   * Returns the state directory that is actually in use. This is normally {@code standard}.
+   * However, container images of earlier releases used {@code standard} as their home directory,
+   * and therefore stored their state in the subdirectory {@code .local/state/mirrorctl}.
    */
   static Path inUse(Path standard) {
     Path legacy = standard.resolve(HOME_SUBDIRECTORY).resolve("mirrorctl");

@@ -25,7 +25,8 @@ import org.jspecify.annotations.Nullable;
  * order, and each command receives its event on standard input. Commands run asynchronously,
  * because a node disconnects a listener that blocks the event stream. When the queue is full, the
  * runner drops and counts further events. Once the queue is empty, the command receives one event
- * that says how many were dropped. A command's failure is reported and has no other effect.
+ * that reports the number of dropped events. A command's failure is reported and has no other
+ * effect.
  *
  * <p>Threading: thread-safe.
  */
@@ -64,7 +65,7 @@ final class EventHookRunner implements AutoCloseable {
     this.env = env;
   }
 
-  /** Queues the command for an event and returns immediately. */
+  /** Queues an event for the command, and returns immediately. */
   void submit(NodeEvent event) {
     lock.lock();
     try {
@@ -117,8 +118,9 @@ final class EventHookRunner implements AutoCloseable {
   }
 
   /**
-   * Signals that this thread has stopped running commands. Only an abnormal stop marks the runner
-   * as idle here. After a normal stop, another thread may already have taken over.
+   * Signals that this thread has stopped running commands. This method marks the runner as idle
+   * only if the thread stopped abnormally. After a normal stop, another thread might already be
+   * running commands.
    */
   private void signalIdle(boolean aborted) {
     lock.lock();
@@ -156,7 +158,8 @@ final class EventHookRunner implements AutoCloseable {
   }
 
   /**
-   * Writes the event to the command's standard input, which may block until the command reads it.
+   * Writes the event to the command's standard input. The write can block until the command reads
+   * the event.
    */
   private static void writeInput(Process process, NodeEvent event) {
     try (OutputStream input = process.getOutputStream()) {

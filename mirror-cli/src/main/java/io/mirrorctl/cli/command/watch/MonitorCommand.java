@@ -231,8 +231,8 @@ public final class MonitorCommand extends NodeSubcommand {
   }
 
   /**
-   * The problems that have already been shown, so that they are not reported again after a
-   * reconnect.
+   * A record of the problems that have already been shown. It prevents them from being reported
+   * again after a reconnect.
    *
    * <p>Threading: not thread-safe.
    */

@@ -17,8 +17,8 @@ import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.Consumer;
 
 /**
- * A watchdog that reports when the monitored node has died or hangs, because the node cannot report
- * those conditions itself.
+ * A watchdog that reports when the monitored node has died or is hung, because the node cannot
+ * report those conditions itself.
  *
  * <p>Threading: any thread.
  */
@@ -48,7 +48,10 @@ final class NodeWatchdog implements AutoCloseable {
     timer = env.repeat("check that the node responds", PING_INTERVAL, this::check);
   }
 
-  /** Reports the node if it has been silent for too long, and then pings it. The ping can block. */
+  /**
+   * Reports the node as unresponsive if it has been silent for too long, and then pings the node.
+   * The ping can block.
+   */
   void check() {
     checkSilence();
     if (pinging.compareAndSet(false, true)) {

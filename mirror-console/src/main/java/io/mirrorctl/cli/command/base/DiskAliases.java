@@ -30,8 +30,8 @@ final class DiskAliases {
   }
 
   /**
-   * Returns whether the text is the short name of a disk. An existing file of the same name takes
-   * precedence.
+   * Returns whether the text is the short name of a disk. If a file with that name exists, the text
+   * is treated as a file name instead.
    */
   static boolean isAlias(String argument) {
     return ALIAS.matcher(argument).matches() && !new File(argument).exists();

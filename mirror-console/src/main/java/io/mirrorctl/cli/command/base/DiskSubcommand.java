@@ -37,8 +37,8 @@ public abstract class DiskSubcommand extends Subcommand {
 
   /**
    * Returns a disk opener that uses the certificates from the command line. If the command line
-   * gives no certificates and a disk has a short name, the opener uses the local node's
-   * certificates.
+   * gives no certificates and a disk is specified by its short name ({@code NODE:EXPORT}), the
+   * opener uses the local node's certificates.
    */
   protected final DiskOpener disks() throws IOException {
     NbdClientTls given = diskTls();

@@ -26,7 +26,7 @@ public abstract class NodeRequestCommandGroup implements Callable<Integer> {
   /**
    * Creates a group.
    *
-   * @param subject what its subcommands act on, such as "a target"
+   * @param subject the kind of object on which the group's subcommands act, such as "a target"
    */
   protected NodeRequestCommandGroup(String subject) {
     this.subject = subject;

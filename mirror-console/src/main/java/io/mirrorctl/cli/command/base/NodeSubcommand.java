@@ -66,7 +66,7 @@ public abstract class NodeSubcommand extends Subcommand {
     return sendIfSupported(new NodeRequest.Targets()).orElse(List.of());
   }
 
-  /** Validates the name or number of a node from the command line. */
+  /** Validates a node name or node number that was given on the command line. */
   protected final String nodeName(String argument) {
     if (argument.isBlank()) {
       throw usage("the name of the node is empty");

@@ -76,8 +76,8 @@ public final class ServerLifecycle {
 
   /**
    * Makes a class loader open all its JAR files and keep them open. Java normally opens a JAR file
-   * only when a class from that file is first needed. An upgrade may remove a JAR file before Java
-   * has opened it.
+   * only when a class from that file is first needed. By that time, an upgrade might have removed
+   * the file.
    */
   static void openJars(ClassLoader classes) {
     long _ = classes.resources("in none of them").count(); // The search opens every file.

@@ -9,7 +9,10 @@ public final class SpellingSuggester {
 
   private SpellingSuggester() {}
 
-  /** Returns the word with the smallest edit distance, or empty if that distance is too large. */
+  /**
+   * Returns the candidate with the smallest edit distance from the typed word, or empty if that
+   * distance is too large.
+   */
   public static Optional<String> suggest(String typed, Collection<String> words) {
     int maxDistance = Math.max(1, typed.length() / 3);
     return words.stream()

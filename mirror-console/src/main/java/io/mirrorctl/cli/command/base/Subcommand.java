@@ -108,12 +108,17 @@ public abstract class Subcommand implements Callable<Integer> {
     return parseArgument(() -> DurationOptionParser.parse(option, input));
   }
 
-  /** Returns the canonical name of a disk, which all commands and nodes use. */
+  /**
+   * Returns the canonical name of a disk. All commands and nodes identify the disk by this name.
+   */
   protected final String disk(String input) {
     return parseArgument(() -> DiskOpener.canonicalName(aliases().resolve(input)));
   }
 
-  /** Returns the canonical names of disks, which all commands and nodes use. */
+  /**
+   * Returns the canonical names of the given disks. All commands and nodes identify the disks by
+   * these names.
+   */
   protected final List<String> disks(List<String> input) {
     return input.stream().map(this::disk).toList();
   }

@@ -13,8 +13,8 @@ public final class SyncProgressDisplay {
   private SyncProgressDisplay() {}
 
   /**
-   * Sends a request to the node and shows its progress until the response arrives. The progress
-   * display is then closed.
+   * Sends a request to the node and shows the operation's progress until the response arrives. The
+   * progress display is then closed.
    */
   public static <T> T follow(ConsoleProgressBar progress, NodeClient node, NodeRequest<T> request)
       throws IOException, InterruptedException {

@@ -15,8 +15,8 @@ import java.util.concurrent.TimeUnit;
 
 /**
  * A monitor that shows the user why a command is waiting on a node. It prints the reason after two
- * seconds, and again whenever it changes. The caller must close the monitor when the node has
- * responded.
+ * seconds, and again whenever the reason changes. The caller must close the monitor when the node
+ * has responded.
  */
 public final class WaitReasonPrinter implements AutoCloseable {
   private static final int POLL_INTERVAL_SECONDS = 2;
@@ -37,8 +37,8 @@ public final class WaitReasonPrinter implements AutoCloseable {
   }
 
   /**
-   * Starts monitoring the wait. The reason is shown only to a user at a terminal, because scripts
-   * may read standard error.
+   * Starts monitoring the wait. The reason is shown only to a user at a terminal, because a script
+   * might be reading standard error.
    */
   public static WaitReasonPrinter start(Console console, NodeClient node) {
     var printer = new WaitReasonPrinter(console, node);
@@ -64,8 +64,8 @@ public final class WaitReasonPrinter implements AutoCloseable {
   }
 
   /**
-   * Returns the reason why the most recent command is blocked. If the node does not respond, the
-   * node itself is reported as the reason.
+   * Returns the reason why the most recent command is blocked. If the node does not respond to the
+   * query, the returned reason is that the command is waiting for the node to respond.
    */
   private Optional<BlockedOperation> queryReason() throws InterruptedException {
     var query = new WaitReasonQuery();

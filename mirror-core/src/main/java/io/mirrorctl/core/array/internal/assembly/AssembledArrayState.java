@@ -37,8 +37,9 @@ import java.util.function.IntPredicate;
 
 /**
  * The state that is read from the disks when an array is assembled: which disks are members, and
- * the state of the bitmap. Bitmap bits are read from all in-sync members and from no others. An
- * unnecessary bit only causes an extra copy, whereas a missing bit can lose data.
+ * the state of the bitmap. The bitmap is read from all in-sync members, and only from those
+ * members. A bit that is set unnecessarily only causes an extra copy, whereas a bit that is wrongly
+ * clear can cause data loss.
  */
 public final class AssembledArrayState {
   private static final long DEFAULT_CHUNK_BYTES = 64L << 20;
@@ -94,8 +95,8 @@ public final class AssembledArrayState {
   /**
    * Reads the array's metadata from the disks, for the node that {@code port} represents. If no
    * other node is using the array, this node is responsible for all bitmap slots. Otherwise it is
-   * responsible only for its own slot. A standalone node refuses a clustered array unless the
-   * options permit clustered arrays.
+   * responsible only for its own slot. A standalone node refuses to assemble a clustered array
+   * unless the options explicitly allow it.
    *
    * @param name the name of the array. If the array may start with missing members, the name is
    *     used to exclude the disks of other arrays
@@ -185,7 +186,7 @@ public final class AssembledArrayState {
 
   /**
    * Refuses an on-disk layout that is ambiguous. A layout is also refused if writing to the array
-   * would damage metadata from a newer program.
+   * would damage metadata that a newer program has written.
    */
   private static void checkSupported(AssemblyPlan plan, BitmapKind kind, boolean readOnly)
       throws ArrayException {
@@ -250,7 +251,7 @@ public final class AssembledArrayState {
 
   /**
    * Returns the bitmap type according to the newest superblocks. After a crash during a change of
-   * the type, the members may record different types.
+   * the type, the members might record different types.
    */
   private static BitmapKind kind(AssemblyPlan plan) {
     BitmapKind kind = BitmapKind.NONE;
@@ -268,8 +269,8 @@ public final class AssembledArrayState {
   }
 
   /**
-   * Returns whether the disk has a bitmap that its superblock does not mention. A bitmap is left
-   * unrecorded if a node dies before it updates the superblock.
+   * Returns whether the disk has a bitmap that is not recorded in the disk's superblock. This
+   * happens if a node dies after writing the bitmap but before updating the superblock.
    */
   private static boolean hasUnrecordedBitmap(CandidateDisk candidate, Superblock freshest) {
     Superblock superblock = candidate.superblock();
@@ -338,9 +339,9 @@ public final class AssembledArrayState {
   }
 
   /**
-   * Returns whether a member's copy of a bitmap slot can be trusted. A bitmap with a lower event
-   * count than its superblock has missed updates. Clustered slots are exempt from this rule,
-   * because their event counts lag by design.
+   * Returns whether a member's copy of a bitmap slot can be trusted. If the bitmap's event count is
+   * lower than the superblock's, the bitmap has missed updates. Clustered slots are exempt from
+   * this rule, because their event counts lag by design.
    */
   private static boolean isSlotUsable(CandidateDisk candidate, int slot, BitmapKind kind) {
     List<BitmapHeaderReadResult> headers = candidate.metadata().bitmapHeaders();
@@ -479,7 +480,7 @@ public final class AssembledArrayState {
 
   /**
    * Returns whether any disk needs a rebuild although its own superblock looks current. For
-   * example, a disk may have been rolled back to a snapshot.
+   * example, a disk might have been rolled back to a snapshot.
    */
   public boolean hasOutdatedDisk() {
     return hasOutdatedDisk;

@@ -37,7 +37,7 @@ public record AssemblyPlan(
     ImmutableList<CandidateDisk> superseded,
     ImmutableList<String> notices) {
 
-  /** A disk with its role and state in the array. The role is -1 if the disk has none. */
+  /** A disk with its role and state in the array. The role is -1 if the disk has no role. */
   public record Placement(CandidateDisk candidate, int role, MemberState state) {
     public boolean isInSync() {
       return state instanceof MemberState.InSync;
@@ -60,8 +60,8 @@ public record AssemblyPlan(
    * Returns whether the superblocks still record that {@linkplain Superblock#keepsChecksums
    * checksums are maintained}. Unlike {@link #keepsRedo}, this method returns true only if all
    * in-sync members have the flag. The flag on a single member is not enough, because that member
-   * may have been rolled back to an older state. At worst, the checksums are recomputed
-   * unnecessarily, which does no harm.
+   * might have been rolled back to an older state. At worst, this stricter rule causes the
+   * checksums to be recomputed unnecessarily, which does no harm.
    */
   public boolean keepsChecksums() {
     return placements.stream()
@@ -73,9 +73,10 @@ public record AssemblyPlan(
    * Determines the role and state of each disk.
    *
    * @param candidates the disks, of which there must be at least one
-   * @param options whether the array may start although members are missing
+   * @param options the options that determine whether the array is allowed to start with missing
+   *     members
    * @param alone whether no other node is using the array, so that no node writes to the members
-   *     that are missing here
+   *     that are missing on this node
    */
   public static AssemblyPlan of(List<CandidateDisk> candidates, ArrayOptions options, boolean alone)
       throws ArrayException {
@@ -118,8 +119,8 @@ public record AssemblyPlan(
 
   /**
    * Returns a copy of this plan with the given disk states and notices. If no disk would remain in
-   * sync, this method returns the plan unchanged. Such a result is implausible, and would leave no
-   * disk to rebuild from.
+   * sync, this method returns the plan unchanged. A plan without an in-sync disk is implausible,
+   * and would leave no disk to rebuild from.
    */
   AssemblyPlan with(List<Placement> next, List<String> newNotices) {
     return next.stream().anyMatch(Placement::isInSync)
@@ -199,11 +200,11 @@ public record AssemblyPlan(
 
   /**
    * Determines the state of a disk whose own superblock records no role. When a disk is removed,
-   * the other superblocks record its device number as faulty. However, Linux erases that entry and
-   * may reuse the device number for another disk. If the number is no longer recorded as faulty,
-   * the event counts determine the disk's state. Linux does not keep the event counts of spares up
-   * to date. In a non-clustered array, a disk without a role therefore remains a spare even if its
-   * event count is old.
+   * the other superblocks record its device number as faulty. However, Linux erases that faulty
+   * entry and can reuse the device number for another disk. If the number is no longer recorded as
+   * faulty, the event counts determine the disk's state. Linux does not keep the event counts of
+   * spares up to date. In a non-clustered array, a disk without a role therefore remains a spare
+   * even if its event count is old.
    */
   private static Placement placeWithoutRole(CandidateDisk candidate, Superblock freshest) {
     Superblock superblock = candidate.superblock();
@@ -233,8 +234,8 @@ public record AssemblyPlan(
   }
 
   /**
-   * Returns the state of a spare that has just been given a role, before its own superblock records
-   * that role. The spare holds no data yet.
+   * Returns the state of a spare that has just been given a role, but whose own superblock does not
+   * record that role yet. The spare holds no data yet.
    */
   public static MemberState activatedSpareState(int role, Superblock freshest) {
     return new MemberState.Recovering(0, false, freshest.holders(role).count() > 1);

@@ -15,7 +15,7 @@ import java.util.Set;
 import java.util.UUID;
 
 /**
- * The opened disks from which an array may be assembled, together with the disks that were
+ * The open disks that are candidates for assembling an array, together with the disks that were
  * excluded. Unusable disks are excluded only if the array is allowed to start without them. This
  * class reads the disks, and {@link AssemblyPlan} determines the role and state of each.
  */
@@ -56,7 +56,7 @@ final class CandidateDisks {
    * @param name the name of the array. If disks of several arrays are present, the method selects
    *     the disks whose superblocks have this name
    * @param run whether to exclude disks that cannot be members, instead of failing with an error
-   * @param force whether to accept former members that may have been reused for another purpose.
+   * @param force whether to accept former members that might have been reused for another purpose.
    *     With {@code run}, possibly reused disks are still excluded unless no other disk remains
    */
   static CandidateDisks read(
@@ -106,8 +106,9 @@ final class CandidateDisks {
   }
 
   /**
-   * Excludes the disks of other arrays if the name identifies exactly one array. If the name is
-   * ambiguous, {@link AssemblyPlan} later refuses the mix of disks.
+   * Excludes the disks that do not belong to the named array, provided that exactly one array on
+   * the disks has that name. If the name is ambiguous, {@link AssemblyPlan} later refuses the mix
+   * of disks.
    */
   private void excludeOtherArrays(String name) {
     Set<UUID> matchingUuids =
@@ -131,7 +132,7 @@ final class CandidateDisks {
   /**
    * Schedules a rebuild of each disk that has a partition with data that no other member has. Only
    * a forced assembly accepts such a disk. Nothing is scheduled if no in-sync member would remain
-   * as the source. No node may write to the array during this call.
+   * as the source for the rebuild. No node may write to the array during this call.
    */
   static AssemblyPlan rebuildReusedDisks(AssemblyPlan plan) throws IOException {
     List<CandidateDisk> all =

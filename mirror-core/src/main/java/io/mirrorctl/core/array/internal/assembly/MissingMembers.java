@@ -16,8 +16,8 @@ import java.util.Set;
 import java.util.TreeSet;
 
 /**
- * The members that the freshest superblock expects but that are unavailable or unusable. This class
- * decides whether the array may start without these members.
+ * The members that are listed in the newest superblock but are unavailable or unusable. This class
+ * decides whether the array is allowed to start without these members.
  *
  * @param placements the available disks
  * @param numbers the numbers of the missing members, as in {@link Superblock#devNumber}
@@ -37,11 +37,11 @@ public record MissingMembers(
   }
 
   /**
-   * Checks that the array may start without the missing members, and returns notices for the
-   * operator.
+   * Checks that the array is allowed to start without the missing members, and returns notices for
+   * the operator.
    *
    * @param alone whether no other node is using the array, so that no node writes to the members
-   *     that are missing here
+   *     that are missing on this node
    * @throws ArrayException if the array must not start
    */
   List<String> check(ArrayOptions options, boolean alone) throws ArrayException {
@@ -98,9 +98,9 @@ public record MissingMembers(
   /**
    * Returns whether the array has at least two roles and an in-sync member for each of them.
    * Replacement disks are not counted. If every role has an in-sync member, no missing disk can
-   * hold newer data. A missing disk could be newer only if the array had removed all of these
-   * members and kept running. The array records every removal in the superblocks of the remaining
-   * members, and never removes its last in-sync member.
+   * hold newer data. A missing disk could be newer only if the array had removed all of the
+   * available in-sync members and kept running. The array records every removal in the superblocks
+   * of the remaining members, and never removes its last in-sync member.
    */
   private boolean areAllRolesInSync() {
     long inSyncRoles =
@@ -115,7 +115,7 @@ public record MissingMembers(
   }
 
   /**
-   * Returns a description of each old disk that is still available while its replacement is
+   * Returns a description of each available disk that has been replaced by a disk that is now
    * missing.
    */
   private List<String> describeReplacedDisks() {
@@ -134,9 +134,9 @@ public record MissingMembers(
   }
 
   /**
-   * Returns an available member whose replacement disk is missing. The replacement may have
-   * finished, in which case the missing disk has taken the member's place. The old member's
-   * superblock would still show it as in sync.
+   * Returns an available member whose replacement disk is missing. The replacement might have
+   * completed, in which case the missing disk has taken the old member's place. Even then, the old
+   * member's own superblock would still show the old member as in sync.
    */
   private Optional<Placement> findMemberBeingReplaced() {
     return placements.stream()

@@ -20,9 +20,9 @@ import java.util.stream.IntStream;
  * array is written ({@link RollbackDetectionCounter}).
  *
  * <p>A rollback goes undetected if the snapshot was taken between the last trace update and a
- * crash. That interval lasts at most 5 s. Chunks written in that interval are dirty and are
- * resynced, but their writes since the snapshot may be lost. An array without a bitmap has no
- * traces.
+ * crash. That interval lasts at most 5 s. The chunks that were written in that interval are dirty
+ * and are resynced, but data that was written to them after the snapshot might be lost. An array
+ * without a bitmap has no traces.
  */
 public final class RollbackDetection {
   private final Map<CandidateDisk, List<RollbackDetectionCounter>> tracesByDisk = new HashMap<>();
@@ -141,9 +141,9 @@ public final class RollbackDetection {
   }
 
   /**
-   * Returns whether a bitmap-based rebuild is enough to bring the older disk up to date. This
-   * requires that the current member's bitmap still marks every chunk in which the two disks
-   * differ.
+   * Returns whether a bitmap-based rebuild is enough to bring the older disk up to date. Such a
+   * rebuild is enough only if the up-to-date member's bitmap still marks every chunk in which the
+   * two disks differ.
    */
   private boolean isCoveredByBitmap(CandidateDisk older, CandidateDisk current) {
     List<RollbackDetectionCounter> own = tracesByDisk.get(older);

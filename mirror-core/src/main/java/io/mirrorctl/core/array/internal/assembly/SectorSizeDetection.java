@@ -16,9 +16,7 @@ import java.util.Optional;
 import java.util.concurrent.TimeUnit;
 import java.util.stream.Stream;
 
-/**
- * The detection of an array's {@link SectorSize} from the disks that the array is assembled from.
- */
+/** Determines an array's {@link SectorSize} from its disks during assembly. */
 final class SectorSizeDetection {
   private SectorSizeDetection() {}
 
@@ -43,7 +41,8 @@ final class SectorSizeDetection {
   }
 
   /**
-   * Infers the sector size that clients have seen so far, for an array that records no sector size.
+   * Infers the sector size of an array that does not record one. The result is the sector size that
+   * clients have seen so far.
    *
    * <p>Linux gives an array the largest sector size of its members. Earlier releases of mirrorctl
    * used the members' largest sector size for clustered arrays, and 512 bytes for all other arrays.

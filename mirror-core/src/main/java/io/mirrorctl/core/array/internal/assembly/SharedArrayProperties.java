@@ -45,8 +45,8 @@ public record SharedArrayProperties(
   }
 
   /**
-   * Checks that the disks form a complete array, which can start without the operator's consent to
-   * run degraded.
+   * Checks that the disks form a complete array. A complete array can start without the operator's
+   * permission to run degraded.
    *
    * @throws ArrayException with a message that names the missing members
    */

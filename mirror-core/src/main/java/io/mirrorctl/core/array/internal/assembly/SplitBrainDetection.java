@@ -21,8 +21,8 @@ public final class SplitBrainDetection {
   private SplitBrainDetection() {}
 
   /**
-   * Refuses the assembly if two groups of members each continued without the other. Both groups may
-   * hold acknowledged writes, and no counter shows which writes should be kept.
+   * Refuses the assembly if two groups of members each continued without the other. Both groups
+   * might hold acknowledged writes, and no counter shows which writes should be kept.
    */
   static void check(List<AssemblyPlan.Placement> placements, Superblock freshest)
       throws ArrayException {
@@ -69,10 +69,11 @@ public final class SplitBrainDetection {
 
   /**
    * Returns the disks that have not diverged from the array. The result always includes the members
-   * in use. A former member's superblock lists its last peers, and only they can have recorded its
-   * removal. The former member is therefore included if one of those peers is. It is also included
-   * if a peer is unavailable, because that peer may have recorded the removal. Any other former
-   * member must have been used separately.
+   * in use. A former member's superblock lists the other members that the array had when this disk
+   * was last in use. Only those peers can have recorded the former member's removal. The former
+   * member is therefore included in the result if one of its peers is included. It is also included
+   * if one of its peers is unavailable, because that peer might have recorded the removal. Any
+   * other former member must have been used separately.
    */
   private static Set<CandidateDisk> connected(List<AssemblyPlan.Placement> placements) {
     Set<CandidateDisk> connected = new HashSet<>();
@@ -97,11 +98,11 @@ public final class SplitBrainDetection {
   }
 
   /**
-   * Returns whether this disk and the freshest disk each record the other as removed from the
-   * array. The freshest disk's superblock must show that the removal of this disk began but did not
-   * finish. This disk's own superblock must assign no role to the freshest disk. A lower event
-   * count on this disk does not rule out a mutual removal, because a member change can take several
-   * attempts.
+   * Returns whether a disk and the most up-to-date disk each record the other as removed from the
+   * array. Two conditions must hold. First, the superblock {@code freshest} shows that the removal
+   * of the disk began but did not finish. Second, the disk's own superblock, {@code own}, assigns
+   * no role to the most up-to-date disk. A lower event count in {@code own} does not rule out a
+   * mutual removal, because a member change can take several attempts.
    */
   private static boolean removedEachOther(Superblock own, Superblock freshest) {
     return freshest.isLeaving(own.devNumber())
@@ -115,7 +116,7 @@ public final class SplitBrainDetection {
   }
 
   /**
-   * Returns whether a disk may have been used on its own after leaving the array. The result is
+   * Returns whether a disk might have been used on its own after leaving the array. The result is
    * true if the disk's superblock lists no other member. It is also true if none of the roles in
    * that superblock, including the disk's own, is currently in sync ({@code inSyncRoles}).
    */

@@ -17,8 +17,8 @@ import java.util.Optional;
 
 /**
  * The recovery step that replays interrupted atomic writes after a crash. The replay runs when an
- * array starts and no other node is using the array. Since the crash, the array may have been used
- * by a program that does not support atomic writes. Such a program may have overwritten the
+ * array starts and no other node is using the array. Since the crash, the array might have been
+ * used by a program that does not support atomic writes. Such a program might have overwritten the
  * interrupted writes with newer data, or stored ordinary data in the redo area. If such a program
  * has used the array, this class replays nothing and only reports any partly applied write.
  */
@@ -126,8 +126,8 @@ public final class AtomicWriteCrashRecovery {
   }
 
   /**
-   * Handles an unreadable redo record, which may belong to a partly applied write. Fails unless the
-   * assembly is forced.
+   * Handles an unreadable redo record, which might belong to a partly applied write. Fails unless
+   * the assembly is forced.
    */
   private void handleUnreadable(DeviceException cause) throws IOException {
     if (cause.failure() != IoFailure.MEDIUM) {
@@ -147,8 +147,9 @@ public final class AtomicWriteCrashRecovery {
   }
 
   /**
-   * Clears the redo area and returns whether it can be used. If it cannot, this node stops hiding
-   * its sectors from clients. Nodes that join later do not hide an unusable redo area either.
+   * Clears the redo area and returns whether it can be used. If the area cannot be used, this node
+   * stops hiding the area's sectors from clients. Nodes that join later do not hide an unusable
+   * redo area either.
    */
   private boolean tryPrepareArea(RedoArea area) throws IOException {
     boolean ready = tryClearSlots(area) && isLargeEnough(area);
@@ -171,7 +172,7 @@ public final class AtomicWriteCrashRecovery {
   }
 
   /**
-   * Clears all redo slots, because a member that was not read may still hold a record. Returns
+   * Clears all redo slots, because a member that was not read might still hold a record. Returns
    * false if clearing fails, in which case the area must be treated as invalid.
    */
   private boolean tryClearSlots(RedoArea area) throws IOException {
@@ -234,7 +235,10 @@ public final class AtomicWriteCrashRecovery {
     }
   }
 
-  /** Leaves the data of the range unchanged, and reports the write if it is only partly applied. */
+  /**
+   * Reports an interrupted write if only part of its data has reached the array. This method does
+   * not modify the array's data.
+   */
   private void reportIfPartial(long offset, ByteBuffer written) throws IOException {
     ByteBuffer onDisk = data.readLocked(offset, written.remaining());
     int matchingBytes = 0;
@@ -268,7 +272,8 @@ public final class AtomicWriteCrashRecovery {
     }
 
     /**
-     * Overlays this write on data that was read.
+     * Copies this write's data over the overlapping part of the data that was read from the
+     * members.
      *
      * @param read the data that was read at this array offset, from the buffer's position to its
      *     limit

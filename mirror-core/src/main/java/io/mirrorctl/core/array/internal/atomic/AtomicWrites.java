@@ -28,9 +28,9 @@ import java.util.Optional;
  * locked until the record is cleared, because a replay of the write could otherwise overwrite newer
  * data.
  *
- * <p>An atomic write first reads the old content, in order to restore it after a failure. The write
- * therefore fails if a block in its range is unreadable on all members. An ordinary write to the
- * unreadable block makes atomic writes possible again.
+ * <p>An atomic write first reads the old content of its range, so that the old content can be
+ * restored after a failure. The write therefore fails if a block in its range is unreadable on all
+ * members. An ordinary write to the unreadable block makes atomic writes possible again.
  */
 public final class AtomicWrites implements AtomicWriteExecutor {
   private static final System.Logger LOG = System.getLogger(AtomicWrites.class.getName());
@@ -191,7 +191,7 @@ public final class AtomicWrites implements AtomicWriteExecutor {
 
   /**
    * Returns whether the range still has its old content. A write that failed on an unwritable
-   * sector may have changed nothing at all.
+   * sector might have changed nothing at all.
    */
   private boolean hasOldContent(long start, ByteBuffer old) {
     ByteBuffer onDisk = ByteBuffer.allocate(old.limit());

@@ -16,9 +16,9 @@ import java.util.Set;
 
 /**
  * The takeover step that completes the atomic writes of dead nodes while other nodes keep using the
- * array. An interrupted write blocks all I/O to its range until it is completed, so this class must
- * never wait for another node. An operation that would have to wait fails instead, and the caller
- * retries it.
+ * array. All I/O to the range of an interrupted write is blocked until that write is completed, so
+ * this class must never wait for another node. An operation that would have to wait fails instead,
+ * and the caller retries it.
  */
 public final class DeadNodeAtomicWriteReplayer {
   private final RangeLock rangeLock;
@@ -73,7 +73,7 @@ public final class DeadNodeAtomicWriteReplayer {
 
   /**
    * Fails if another node is copying the range. Waiting for the copy could deadlock: the caller
-   * holds the array's cluster-wide lock, which the copying node may need.
+   * holds the array's cluster-wide lock, which the copying node might need.
    */
   private void checkNotBeingCopied(SectorRange range) throws DeviceException {
     for (List<SectorRange> windows : suspended.windows().values()) {

@@ -115,7 +115,7 @@ public final class RedoAreaReservation {
             ioPath.readLocked(at, RedoArea.BLOCK_BYTES), uuid, ioPath.fullSizeBytes());
   }
 
-  /** Hides the area, which contains no client data, from clients. */
+  /** Hides the redo area from clients. The area must not contain client data. */
   void hide(RedoArea found) {
     area = Optional.of(found);
     ioPath.limitClientSize(found.start());
@@ -162,7 +162,7 @@ public final class RedoAreaReservation {
 
   /**
    * Stops using the redo area. The content of the area remains valid for the next start, and
-   * nothing is written to the area until then.
+   * nothing is written to the area before that start.
    */
   void suspendUse() {
     usable = false;
@@ -170,7 +170,7 @@ public final class RedoAreaReservation {
 
   /**
    * Fills the redo area with zeroes if this is the last node that uses the array. Must be called
-   * after clients have stopped writing. Another program may use the array next and treat the redo
+   * after clients have stopped writing. Another program might use the array next and treat the redo
    * area as ordinary space. If the area is still all zeroes afterwards, it is known to hold no
    * client data.
    */

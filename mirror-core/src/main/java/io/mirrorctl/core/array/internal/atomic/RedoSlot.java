@@ -39,7 +39,7 @@ final class RedoSlot {
   }
 
   /**
-   * Stores a write durably.
+   * Stores the record of an atomic write durably in this slot.
    *
    * @param block a header of {@link RedoArea#BLOCK_BYTES}, which this method fills in, followed by
    *     the data
@@ -68,7 +68,8 @@ final class RedoSlot {
   }
 
   /**
-   * A handler for a write that is stored in the redo area and may not have reached its destination.
+   * A handler for a write that is stored in the redo area and might not have reached its
+   * destination.
    */
   @FunctionalInterface
   interface WriteHandler {

@@ -43,11 +43,11 @@ import java.util.stream.IntStream;
  * the members differ; see docs/protocols/checksums.md.
  *
  * <p>A label, stored after the array's data, records that checksums are enabled. In addition, a
- * flag in each superblock shows whether the program that wrote it maintains checksums. The
- * checksums are valid as long as all in-sync members have this superblock flag. Linux md and
- * earlier mirrorctl releases do not maintain checksums. They rewrite the superblocks before writing
- * data, which clears the flag. Using the array with Linux or an earlier release therefore
- * invalidates the checksums, and they are recomputed afterwards.
+ * flag in each superblock shows whether the program that wrote the superblock maintains checksums.
+ * The checksums are valid as long as all in-sync members have this superblock flag. Linux md and
+ * earlier mirrorctl releases do not maintain checksums. These programs rewrite the superblocks
+ * before they write data, and thereby clear the flag. Using the array with Linux or an earlier
+ * release therefore invalidates the checksums, and they are recomputed afterwards.
  *
  * <p>Threading: any thread. While a thread turns checksums on or off, it locks the whole array and
  * holds the resync permit (the exclusive right to copy data). The other nodes pause their I/O and
@@ -258,9 +258,9 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
 
   /**
    * Starts to recompute invalidated checksums, and returns a notice for the operator. Checksums
-   * stay off unless all in-sync members have the label that enables them. A disk may still have an
-   * old label if it was offline or a spare when checksums were turned off. A leftover label on one
-   * disk must not turn checksums back on.
+   * stay off unless all in-sync members have the label that enables them. A disk might still have
+   * an old label if it was offline or a spare when checksums were turned off. A leftover label on
+   * one disk must not turn checksums back on.
    */
   private String recomputeIfPossible(Label label) throws IOException {
     String cause = "another program, or an earlier release, has used the array";
@@ -419,7 +419,8 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
   }
 
   /**
-   * Runs a change while no data is being copied and no operator command can add or remove a disk.
+   * Runs a change exclusively. During the change, no data is copied, and no operator command can
+   * add or remove a disk.
    */
   private void runExclusively(IoTask change) throws IOException {
     commandLock.run(() ->
@@ -622,10 +623,10 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
   }
 
   /**
-   * Recovers from an interrupted move of the checksum area. A node may have died while a {@link
-   * ChecksumAreaRelocator} was moving the area. The move may have overwritten checksum pages, as
-   * well as the lists of outdated pages in unused slots. This method transfers any entries in those
-   * lists to this node's slot, and then recounts the blocks that have checksums.
+   * Recovers from an interrupted move of the checksum area. A node might have died while a {@link
+   * ChecksumAreaRelocator} was moving the area. The move might have overwritten checksum pages and
+   * the lists of outdated pages in unused slots. This method transfers any entries in those lists
+   * to this node's slot, and then recounts the blocks that have checksums.
    */
   private void recoverFromMove(ChecksumSubsystem active) throws IOException {
     Set<Integer> inUse = cluster.otherSlots();
@@ -666,8 +667,8 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
   }
 
   /**
-   * Discards the checksums of a range whose data may have changed without new checksums being
-   * recorded.
+   * Discards the checksums of a range whose data might have changed without its checksums being
+   * updated.
    */
   public void discardChecksums(SectorRange range) {
     subsystem.ifPresent(active -> active.table().markUnknown(range));

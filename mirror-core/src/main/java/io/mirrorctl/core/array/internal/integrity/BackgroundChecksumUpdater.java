@@ -24,7 +24,8 @@ import java.util.function.IntPredicate;
  * <em>turn</em> is the period in which a node holds the resync permit (the exclusive right to copy
  * data). A node does not release the resync permit between computing a checksum page and storing
  * it. Checksum pages are therefore stored in the order in which their data was read. If a node
- * writes data after it was read for a checksum page, that node keeps the page marked as outdated.
+ * overwrites a block after the block was read to compute a checksum page, the writing node keeps
+ * that page marked as outdated.
  *
  * <p>Threading: one thread does the work that needs the resync permit, and another calls {@link
  * #tick}. The other methods may be called from any thread.
@@ -46,8 +47,9 @@ public final class BackgroundChecksumUpdater {
   private static final long STOP_TIMEOUT_NANOS = TimeUnit.SECONDS.toNanos(10);
 
   /**
-   * How many timer ticks an outdated checksum page waits for clients to stop writing to its blocks.
-   * After one to two times this delay, the page is recomputed even if the writes continue.
+   * The number of timer ticks for which recomputing an outdated checksum page is postponed while
+   * clients keep writing to its blocks. The actual delay is between one and two times this value.
+   * After the delay, the page is recomputed even if the writes continue.
    */
   private static final int AGING_TICKS = 12;
 
@@ -72,7 +74,7 @@ public final class BackgroundChecksumUpdater {
     this.checksums = checksums;
   }
 
-  /** Registers a callback that runs whenever there may be checksums to compute. */
+  /** Registers a callback that runs whenever there might be checksums to compute. */
   public void onWork(Runnable wake) {
     workListener = wake;
   }
@@ -141,7 +143,10 @@ public final class BackgroundChecksumUpdater {
     return checksums.subsystem().filter(subsystem -> subsystem.coverage().isComplete()).isPresent();
   }
 
-  /** Returns the first sector covered by the page that contains the checksum of {@code sector}. */
+  /**
+   * Finds the checksum page that covers {@code sector}, and returns the first sector that this page
+   * covers.
+   */
   public long startOfPage(long sector) {
     return checksums
         .subsystem()
@@ -153,7 +158,7 @@ public final class BackgroundChecksumUpdater {
 
   /**
    * Called when this node acquires the exclusive right to copy or compare data. Clears the checksum
-   * cache, because other nodes may have changed the stored pages.
+   * cache, because other nodes might have changed the stored pages.
    */
   public void beginTurn() {
     checksums.subsystem().ifPresent(subsystem -> subsystem.table().clearCache());

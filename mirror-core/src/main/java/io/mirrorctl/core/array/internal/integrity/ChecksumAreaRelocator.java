@@ -35,9 +35,9 @@ import java.util.concurrent.Executor;
  * switches to the new area atomically.
  *
  * <p>If the array grows by less than the size of the checksum area, the new area overwrites the old
- * one. If the areas overlap, an interrupted move can lose checksums, which are then computed again.
- * An interruption never leaves an incorrect checksum, because every block of an area records its
- * own position.
+ * one. In that case, an interrupted move can lose checksums, which are then computed again. An
+ * interruption never leaves an incorrect checksum, because every block of an area records its own
+ * position.
  *
  * <p>Threading: the caller ensures that no node writes checksum pages during the move.
  */
@@ -55,7 +55,7 @@ final class ChecksumAreaRelocator implements SuperblockWriter.ResizeListener {
 
   /**
    * The flags that mark checksum pages as outdated, keyed by slot and by the block that stores
-   * them. The flags are read only once, because writing them to the new checksum area may overwrite
+   * them. The flags are read only once, because writing them to the new checksum area can overwrite
    * the originals.
    */
   private final Map<List<Integer>, BitSet> marks = new HashMap<>();
@@ -63,7 +63,7 @@ final class ChecksumAreaRelocator implements SuperblockWriter.ResizeListener {
   private boolean areMarksRead;
 
   /**
-   * Creates a move to a new checksum area.
+   * Creates an operation that moves the checksums to a new checksum area.
    *
    * @param label the label of the new area
    */

@@ -12,10 +12,10 @@ import java.util.concurrent.atomic.AtomicBoolean;
 
 /**
  * A tracker that measures how much of an array is covered by checksums. It periodically checks
- * which checksum pages other nodes have marked as outdated. It also scans the stored pages once for
- * blocks without a checksum, so that the missing checksums can be computed. A block lacks a
- * checksum if an earlier release of mirrorctl overwrote only part of it, or if its checksum page is
- * damaged on all members.
+ * which checksum pages other nodes have marked as outdated. It also makes a single scan of the
+ * stored pages to find blocks that have no checksum, so that their checksums can be computed. A
+ * block lacks a checksum if an earlier release of mirrorctl overwrote only part of the block, or if
+ * the block's checksum page is damaged on all members.
  *
  * <p>Threading: one thread polls and scans; any thread may call the other methods.
  */
@@ -130,7 +130,7 @@ final class ChecksumCoverageTracker {
 
   /**
    * Returns the number of bytes that have checksums. A page that another node has marked as
-   * outdated counts as uncovered.
+   * outdated counts as having no checksums.
    */
   synchronized long coveredBytes() {
     ChecksumArea area = table.area();

@@ -22,7 +22,7 @@ import java.util.Optional;
 /**
  * A hook that records checksums when clients write and verifies checksums when clients read.
  *
- * <p>On a shared array, a writer cannot know a block's final checksum, because another node may
+ * <p>On a shared array, a writer cannot know a block's final checksum, because another node might
  * write the same block concurrently. A write to a shared array therefore only marks the block's
  * checksum as stale. The checksum is marked as stale before the write starts, so that other nodes
  * can detect writes in flight. {@link ClusteredReadVerifier} explains how reads are verified.
@@ -61,8 +61,8 @@ public final class ChecksumIoInterceptor implements DataIntegrityHook {
   }
 
   /**
-   * Prepares for a write from a client's buffer, which may be modified during the write. This
-   * method may pin the buffer, so the caller must unpin it when the write has completed.
+   * Prepares for a write from a client's buffer, whose content might change during the write. This
+   * method might pin the buffer, so the caller must unpin it when the write has completed.
    */
   @Override
   public Runnable beforeWrite(ParallelMemberIo.Write write) {
@@ -96,8 +96,8 @@ public final class ChecksumIoInterceptor implements DataIntegrityHook {
   /**
    * Returns the range that a request must lock in order to read the given bytes. On an unshared
    * array, where reads can be verified, the range is extended to whole checksum blocks. The range
-   * is extended even while checksums are off, because they may be turned on before the request
-   * acquires the lock.
+   * is extended even while checksums are off, because checksums might be turned on before the
+   * request acquires the lock.
    */
   @Override
   public SectorRange rangeToLock(long offset, int length) {
@@ -131,7 +131,7 @@ public final class ChecksumIoInterceptor implements DataIntegrityHook {
     return checksums.verifiesAll() || subsystem.lookup().isCheapToLoad(range);
   }
 
-  /** Returns whether this data may be returned to a client without calling {@link #verify}. */
+  /** Returns whether it is safe to return this data to a client without calling {@link #verify}. */
   @Override
   public boolean passesQuickCheck(long offset, ByteBuffer data) {
     ChecksumSubsystem subsystem = checksums.subsystem().orElse(null);
@@ -178,7 +178,8 @@ public final class ChecksumIoInterceptor implements DataIntegrityHook {
   /**
    * Verifies data that was read from a shared array under a range lock. If the data has to be
    * repaired, this method first releases the range lock. Keeping the range lock could deadlock: a
-   * repair needs the cluster's resync lock, whose holder may be waiting for the same range.
+   * repair needs the cluster's resync lock, and the holder of the resync lock might be waiting for
+   * the same range.
    *
    * @return whether the range lock was released; if true, the caller must read again
    */
@@ -230,8 +231,8 @@ public final class ChecksumIoInterceptor implements DataIntegrityHook {
   }
 
   /**
-   * Rereads blocks whose copies appear to differ, while writes to them are suspended on all nodes.
-   * The incorrect copies are repaired.
+   * Rereads blocks whose copies appear to differ, and repairs the incorrect copies. In the
+   * meantime, writes to those blocks are suspended on all nodes.
    */
   private void resolveDisputed(
       ChecksumSubsystem subsystem, SectorRange disputed, long offset, ByteBuffer data)
@@ -252,8 +253,8 @@ public final class ChecksumIoInterceptor implements DataIntegrityHook {
   }
 
   /**
-   * Returns whether the data requires a full verification. A mismatch alone does not prove
-   * corruption, because a write may have intervened.
+   * Returns whether the data requires a full verification. A checksum mismatch alone does not prove
+   * corruption, because a concurrent write might have changed the block.
    */
   private boolean isSuspect(ChecksumSubsystem subsystem, long offset, ByteBuffer data)
       throws IOException {

@@ -30,8 +30,7 @@ import java.util.stream.LongStream;
  *
  * <p>Threading: may be called from any thread that has not entered the {@code MemberIoQuiesceGate}.
  * On a shared array, the caller must hold the resync permit (the exclusive right to copy data
- * between members). The checksum cache is cleared whenever this node acquires the right to copy
- * data.
+ * between members). The checksum cache is cleared whenever this node acquires the resync permit.
  */
 public final class ChecksumLookup {
 
@@ -83,8 +82,8 @@ public final class ChecksumLookup {
   }
 
   /**
-   * Returns whether the checksum pages for a client's read can currently be read at little cost.
-   * Does not block.
+   * Returns whether the checksum pages that a client's read needs can currently be loaded at little
+   * cost. Does not block.
    */
   boolean isCheapToLoad(SectorRange range) {
     return shouldReadAhead(range) || throttle.allowsRead();
@@ -179,10 +178,10 @@ public final class ChecksumLookup {
   }
 
   /**
-   * Removes the checksums that may no longer match their data from {@code values}. A block loses
-   * its checksum if its chunk needs a resync. After a failed flush, all blocks lose their
-   * checksums. This check must come after the checksums have been read. A resync discards a chunk's
-   * checksums first, and only then records the chunk as in sync. Checking the chunk before
+   * Removes from {@code values} the checksums that might no longer match their data. A block's
+   * checksum is removed if the block's chunk needs a resync. After a failed flush, all checksums
+   * are removed. Call this method only after the checksums have been read. A resync discards a
+   * chunk's checksums first, and only then records the chunk as in sync. Checking the chunk before
    * obtaining its checksums could therefore give a wrong result.
    */
   BlockChecksums retainValid(SectorRange range, BlockChecksums values) {

@@ -4,8 +4,8 @@ import com.google.common.base.Ticker;
 import java.util.concurrent.TimeUnit;
 
 /**
- * A throttle that limits how much time random client reads may spend loading checksum pages from
- * disk.
+ * A throttle that limits how much time random client reads are allowed to spend loading checksum
+ * pages from disk.
  *
  * <p>Threading: any thread.
  */
@@ -13,7 +13,10 @@ final class ChecksumPageReadThrottle {
   /** The number of checksum pages to read at once when the caller will need consecutive pages. */
   static final int READ_AHEAD_PAGES = 16;
 
-  /** Limits the share of time spent on reading checksum pages; 20 means one twentieth. */
+  /**
+   * Limits the share of time spent on reading checksum pages. A value of 20 allows one twentieth of
+   * the time.
+   */
   private static final int TIME_DIVISOR = 20;
 
   private static final long MIN_PAUSE_NANOS = TimeUnit.MILLISECONDS.toNanos(2);
@@ -26,7 +29,7 @@ final class ChecksumPageReadThrottle {
     this.pausedUntil = ticker.read();
   }
 
-  /** Returns whether a page may be read now. */
+  /** Returns whether the throttle allows a checksum page to be read now. */
   boolean allowsRead() {
     return ticker.read() - pausedUntil >= 0;
   }

@@ -42,7 +42,7 @@ import java.util.function.Supplier;
 
 /**
  * The component that reads and writes the {@link ChecksumArea} on the members. The area is read
- * from all in-sync members, because any one member may have lost a write. The area is written to
+ * from all in-sync members, because any one member might have lost a write. The area is written to
  * all members that receive writes.
  *
  * <p>Threading: any thread that is not inside the {@link MemberIoQuiesceGate}.
@@ -91,15 +91,16 @@ final class ChecksumStorage {
     return area.get();
   }
 
-  /** Returns a storage for another area on the same members. */
+  /** Returns a {@code ChecksumStorage} that accesses another checksum area on the same members. */
   ChecksumStorage withArea(ChecksumArea other) {
     return new ChecksumStorage(
         uuid, members, gate, writes, bitmap, identityMonitor, env, () -> other);
   }
 
   /**
-   * Discards all later writes, because the checksum area may be reused for client data. The caller
-   * must have paused all I/O with the {@link MemberIoQuiesceGate}.
+   * Closes this storage, so that all later writes to it are discarded. The checksum area might
+   * subsequently be reused for client data. The caller must have paused all I/O with the {@link
+   * MemberIoQuiesceGate}.
    */
   void close() {
     closed = true;
@@ -152,8 +153,8 @@ final class ChecksumStorage {
   /**
    * Reads checksum pages, like {@link #readPages(int, int)}.
    *
-   * @param skipSlowMembers whether slow members may be skipped, in which case the pages may be
-   *     outdated
+   * @param skipSlowMembers whether slow members may be skipped, in which case the returned pages
+   *     might be outdated
    */
   List<StoredPage> readPages(int first, int count, boolean skipSlowMembers) throws IOException {
     return read(
@@ -266,8 +267,8 @@ final class ChecksumStorage {
 
   /**
    * Returns the dirty chunks from {@code first} to {@code last}, inclusive. A chunk is dirty if any
-   * member has its bit set in the given bitmap slot. Returns all of those chunks if a member cannot
-   * read that part of the bitmap.
+   * member has its bit set in the given bitmap slot. If a member cannot read that part of the
+   * bitmap, every chunk in the range is returned.
    */
   BitSet dirtyChunks(int slot, long first, long last) throws IOException {
     BitmapGeometry geometry = bitmap.geometry();
@@ -304,7 +305,7 @@ final class ChecksumStorage {
   /**
    * Reads blocks from all in-sync members. If a member is unreachable, this method requests that it
    * be marked as failed. This method does not wait for the member's failure to be recorded, because
-   * the caller may hold the cluster's token lock.
+   * the caller might be holding the cluster's token lock.
    *
    * @param offsetOf returns the offset in bytes from the start of a member's data
    * @param skipSlowMembers whether members that are currently slow, or write-mostly, may be skipped

@@ -18,14 +18,14 @@ import java.util.UUID;
 import java.util.concurrent.locks.ReentrantReadWriteLock;
 
 /**
- * A factory that creates the {@link ChecksumSubsystem} of an array each time its checksums are
- * turned on.
+ * A factory that creates the {@link ChecksumSubsystem} of an array each time the array's checksums
+ * are turned on.
  */
 public final class ChecksumSubsystemFactory {
   /**
    * The memory budget for checksums that are not stored yet. Cached pages have a separate budget of
-   * the same size. A small heap reduces the budget. With the maximum budget, the cache covers 67 GB
-   * of data.
+   * the same size. The budget is 64 MiB or one sixteenth of the maximum heap size, whichever is
+   * smaller. With the maximum budget, the cache covers 67 GB of data.
    */
   private static final long BUDGET_BYTES =
       Math.min(64 << 20, Runtime.getRuntime().maxMemory() / 16);

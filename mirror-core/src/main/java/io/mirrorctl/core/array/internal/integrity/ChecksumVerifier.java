@@ -39,16 +39,17 @@ import java.util.function.Predicate;
 
 /**
  * A verifier that compares the members' data with valid checksums and repairs corrupt copies
- * (invariant I14). Damage that cannot be repaired is recorded in the {@link DamageLog}.
+ * (invariant I14 in docs/reference/invariants.md). Damage that cannot be repaired is recorded in
+ * the {@link DamageLog}.
  *
  * <ul>
  *   <li>If one member's copy matches the checksum, the other copies are rewritten from that member.
- *   <li>If no copy matches and all readable copies are equal, the checksum itself may be wrong.
+ *   <li>If no copy matches and all readable copies are equal, the checksum itself might be wrong.
  *       Clients receive the data, and the block is reported as damaged.
  *   <li>If no copy matches and the copies differ, clients receive an error.
  * </ul>
  *
- * <p>When no copy matches, the checksum is kept, because an offline member may hold the correct
+ * <p>When no copy matches, the checksum is kept, because an offline member might hold the correct
  * data.
  *
  * <p>Threading: any thread. The caller must hold the range lock and, if the array is shared, a
@@ -151,7 +152,7 @@ public final class ChecksumVerifier implements ReadRepairDataVerifier {
 
   /**
    * Returns a copy of the block that matches the checksum, if any member has one. Even a member
-   * that is being rebuilt may supply the copy, because a matching checksum proves that its data is
+   * that is being rebuilt can supply the copy, because a matching checksum proves that its data is
    * current.
    */
   private Optional<ByteBuffer> findCorrectCopy(
@@ -169,7 +170,10 @@ public final class ChecksumVerifier implements ReadRepairDataVerifier {
     return readBlock(block, MirrorLeg::isRecovering);
   }
 
-  /** Reads a block from the selected members, omitting those that cannot read it. */
+  /**
+   * Reads a block from the selected members, and omits from the result any member on which the read
+   * fails.
+   */
   private Map<MirrorLeg, ByteBuffer> readBlock(long block, Predicate<MirrorLeg> filter)
       throws IOException {
     Map<MirrorLeg, ByteBuffer> copies = new LinkedHashMap<>();
@@ -198,7 +202,7 @@ public final class ChecksumVerifier implements ReadRepairDataVerifier {
    * is corrupt and another member's copy matches the checksum, the data is corrected from that
    * copy.
    *
-   * @return false if the data is corrupt and cannot be corrected; the unreadable copy may then be
+   * @return false if the data is corrupt and cannot be corrected; the unreadable copy might then be
    *     the only correct one
    */
   @Override
@@ -275,9 +279,10 @@ public final class ChecksumVerifier implements ReadRepairDataVerifier {
   }
 
   /**
-   * Overwrites a member's corrupt copy, and returns whether that succeeded. The write is not
-   * recorded in the write-intent bitmap: if the write is interrupted, the checksum still identifies
-   * the corrupt member. A member that does not retain the written data is failed.
+   * Overwrites a member's corrupt copy, and returns whether the write succeeded. The write is not
+   * recorded in the write-intent bitmap, because the checksum still identifies the corrupt member
+   * if the write is interrupted. A member that does not retain the written data is marked as
+   * faulty.
    */
   private boolean rewrite(Member member, SectorRange range, ByteBuffer correctData)
       throws IOException {
@@ -343,9 +348,9 @@ public final class ChecksumVerifier implements ReadRepairDataVerifier {
   }
 
   /**
-   * A reporter of checksum mismatches. The reporter counts the mismatched blocks since the array
-   * was assembled, and emits events for them. At most one event per minute is reported for each
-   * combination of event type and disk.
+   * A reporter of checksum mismatches. The reporter counts the mismatched blocks that have been
+   * found since the array was assembled, and emits events for them. At most one event per minute is
+   * reported for each combination of event type and disk.
    *
    * <p>Threading: any thread.
    */

@@ -27,10 +27,10 @@ import org.jspecify.annotations.Nullable;
 
 /**
  * A writer that stores this node's checksum state on the members, so that every valid checksum on
- * disk matches the data (invariant I13). One part of that state is the <em>marks</em>, which flag
- * the checksum pages that are outdated. The other part is the <em>notes</em>, which are new
- * checksums that so far exist only in memory. The writer uses no journal. Three rules keep the
- * stored checksums consistent with the data.
+ * disk matches the data (invariant I13 in docs/reference/invariants.md). One part of that state is
+ * the <em>marks</em>, which flag the checksum pages that are outdated. The other part is the
+ * <em>notes</em>, which are new checksums that so far exist only in memory. The writer uses no
+ * journal. Three rules keep the stored checksums consistent with the data.
  *
  * <ul>
  *   <li>Writing to a chunk makes its checksum pages outdated. The chunk's bit in the write-intent
@@ -42,8 +42,8 @@ import org.jspecify.annotations.Nullable;
  * </ul>
  *
  * <p>Threading: any thread may call this class, unless it has entered the {@code
- * MemberIoQuiesceGate}. On a shared array, only the node that is currently permitted to copy
- * between members may call {@link #store}.
+ * MemberIoQuiesceGate}. On a shared array, only the node that holds the resync permit (the
+ * exclusive right to copy data) may call {@link #store}.
  */
 final class ChecksumWriter {
   /**
@@ -68,7 +68,10 @@ final class ChecksumWriter {
   private final Lock pageWriteLock;
   private final IntConsumer onPageChange;
 
-  /** Whether pages must not change, because they are being moved. */
+  /**
+   * Whether the stored checksum pages are frozen because they are being moved. Frozen pages must
+   * not be changed.
+   */
   private volatile boolean frozen;
 
   /**
@@ -79,7 +82,7 @@ final class ChecksumWriter {
 
   /**
    * The {@link Epoch} in which this node last wrote its bitmap of outdated checksum pages. If the
-   * epoch has changed, a member may have lost writes, so the whole bitmap must be written again.
+   * epoch has changed, a member might have lost writes, so the whole bitmap must be written again.
    * Guarded by {@code marksLock}.
    */
   private @Nullable Epoch marksEpoch;
@@ -91,8 +94,8 @@ final class ChecksumWriter {
   private volatile int cursor;
 
   /**
-   * The array's event count and the number of times that a member may have lost writes. While
-   * neither number changes, every member retains all writes that it receives.
+   * The array's event count and the number of times that a member might have lost writes. As long
+   * as neither number changes, every member retains all writes that it receives.
    */
   private record Epoch(long events, long losses) {}
 
@@ -133,14 +136,16 @@ final class ChecksumWriter {
   }
 
   /**
-   * Returns whether checksum pages may be written now. The conditions for clearing bitmap bits
-   * apply here too; for example, the array must not be degraded.
+   * Returns whether writing checksum pages is currently allowed. The conditions for clearing bitmap
+   * bits also apply to writing these pages. For example, the array must not be degraded.
    */
   boolean mayStore() {
     return !frozen && !access.isReadOnly() && slotStorage.clearableAtEvents().isPresent();
   }
 
-  /** Stops or resumes the storing of pages. No page is being written when this returns. */
+  /**
+   * Stops or resumes the storing of pages. When this method returns, no page write is in flight.
+   */
   void setFrozen(boolean value) {
     pageWriteLock.lock();
     try {
@@ -185,8 +190,8 @@ final class ChecksumWriter {
   }
 
   /**
-   * Clears the flags for outdated checksum pages in the given slots. This node's own flags take
-   * their place, and are therefore made durable first.
+   * Clears the flags for outdated checksum pages in the given slots. The flags in this node's own
+   * slot replace the cleared flags, so this method makes this node's flags durable first.
    */
   void clearAdoptedMarks(List<Integer> slots) throws IOException {
     writeMarks(true);
@@ -204,8 +209,8 @@ final class ChecksumWriter {
   }
 
   /**
-   * Writes the changed checksum pages to the members, after which they are no longer marked as
-   * outdated. Does nothing if pages must not be written at the moment.
+   * Writes the changed checksum pages to the members. The written pages are then no longer marked
+   * as outdated. This method does nothing if writing pages is currently not allowed.
    *
    * @param pageFilter selects the pages to write
    * @param timeLimitNanos the time limit, after which no further write is started
@@ -304,8 +309,9 @@ final class ChecksumWriter {
 
   /**
    * Copies the next batch of checksum pages to the members that are being rebuilt. Once all pages
-   * are copied, this method copies each slot's bitmap of outdated pages. A member under rebuild may
-   * have outdated checksums, even if it was re-added using the bitmap.
+   * are copied, this method copies each slot's bitmap of outdated pages. The copy is needed because
+   * a member that is being rebuilt might have outdated checksums, even if it was re-added using the
+   * bitmap.
    *
    * @return the page at which to continue, or -1 if the copy is complete
    */

@@ -58,7 +58,7 @@ final class ClusteredReadVerifier {
    * Returns whether checksum pages have to be read before a range can be verified. This method does
    * not block.
    *
-   * @param verifyAll whether the range is to be verified at any cost
+   * @param verifyAll whether the range must be verified even if that requires additional disk reads
    */
   boolean needsPages(SectorRange range, boolean verifyAll) {
     ChecksumArea area = table.area();
@@ -118,8 +118,8 @@ final class ClusteredReadVerifier {
    * that data replaces the mismatching data in the buffer. The data must not exceed {@code
    * ReadBalancingStrategy.UNIT_BYTES}.
    *
-   * @param verifyAll whether to verify at any cost, including blocks that the data covers only
-   *     partly
+   * @param verifyAll whether to verify all blocks regardless of the I/O cost, including blocks that
+   *     the data covers only partly
    * @return the disputed blocks, which must be verified under cluster locks (step 3), if any
    */
   Optional<SectorRange> findDisputedRange(long offset, ByteBuffer data, boolean verifyAll)
@@ -155,9 +155,9 @@ final class ClusteredReadVerifier {
   }
 
   /**
-   * Temporarily stops verifying the given blocks if their copies still differ. Otherwise, every
-   * read of such a block would take cluster locks for another repair. This method is called after a
-   * repair attempt, while the cluster locks for the repair are still held.
+   * Temporarily stops verifying the given blocks if their copies still differ. Without this
+   * suspension, every read of such a block would take cluster locks to attempt another repair. This
+   * method is called after a repair attempt, while the cluster locks for the repair are still held.
    */
   void suspendVerificationIfUnresolved(SectorRange blocks) throws IOException {
     if (comparison.commonData(blocks).isPresent()) {

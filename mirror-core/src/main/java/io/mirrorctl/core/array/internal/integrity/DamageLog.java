@@ -25,9 +25,9 @@ import java.util.function.UnaryOperator;
  * The log that maintains an array's {@link DamageRecord}. The record is stored on the members, so
  * that findings survive a restart and are visible on all nodes.
  *
- * <p>A change takes effect in memory immediately. It is saved later, by applying it to the newest
- * record on disk. Saving takes the cluster-wide token lock, so that nodes do not undo each other's
- * changes.
+ * <p>A change takes effect in memory immediately. The change is saved later, when it is applied to
+ * the newest record on disk. Saving takes the cluster-wide token lock, so that nodes do not undo
+ * each other's changes.
  *
  * <p>Threading: any thread. The only blocking methods are {@link #close} and the methods that throw
  * {@link IOException}. A thread that needs both locks takes the cluster's token lock first and the
@@ -64,8 +64,8 @@ public final class DamageLog {
   private volatile DamageRecord current = DamageRecord.EMPTY;
 
   /**
-   * All sectors listed in the damage record, merged into one set so that writes can check it
-   * quickly. A published set is never modified.
+   * All sectors listed in the damage record, merged into one set so that the write path can check
+   * them quickly. A set is never modified after it has been assigned to this field.
    */
   private volatile RangeSet<Long> listed = TreeRangeSet.create();
 
@@ -82,7 +82,10 @@ public final class DamageLog {
     this.env = env;
   }
 
-  /** Returns the findings that this node knows. Findings of other nodes appear within seconds. */
+  /**
+   * Returns the damage that is known to this node. Damage that other nodes have found appears in
+   * the result within seconds.
+   */
   public DamageRecord findings() {
     return current.without(new SectorRange(scope.get().end(), Long.MAX_VALUE));
   }
@@ -104,7 +107,7 @@ public final class DamageLog {
 
   /**
    * Clears the list of uncertain sectors. A sector is uncertain if recovery had to pick one of its
-   * copies without proof that it was correct.
+   * copies without proof that the chosen copy was correct.
    */
   public void acknowledge() throws IOException {
     refresh();
@@ -165,8 +168,8 @@ public final class DamageLog {
   }
 
   /**
-   * Durably records that it is uncertain which copy of these sectors is correct. This method must
-   * be called before the differing copies are overwritten.
+   * Durably records the given sectors as uncertain, which means that their correct copy is unknown.
+   * This method must be called before the differing copies are overwritten.
    */
   public void uncertain(BadBlockLog sectors) throws IOException {
     sectors.ranges().forEach(recentWrites::onCheckStarted);

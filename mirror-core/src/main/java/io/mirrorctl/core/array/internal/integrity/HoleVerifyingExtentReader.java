@@ -17,7 +17,7 @@ import java.util.Optional;
 import java.util.function.Supplier;
 
 /**
- * An extent reader that verifies holes before it reports them. A member that has lost data may
+ * An extent reader that verifies holes before it reports them. A member that has lost data might
  * report a false hole, and a backup tool would skip that range. If the array has checksums, a hole
  * must therefore be confirmed by all other in-sync members or by the checksums. An unconfirmed hole
  * is reported as data, so that it is verified when a client reads it.

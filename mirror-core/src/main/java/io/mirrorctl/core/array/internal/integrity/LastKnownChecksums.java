@@ -10,7 +10,7 @@ import java.util.TreeMap;
 import java.util.stream.IntStream;
 
 /**
- * The most recent checksums of a range, including checksums that later writes may have made
+ * The most recent checksums of a range, including checksums that later writes might have made
  * obsolete. These checksums can suggest which copy is correct, but cannot prove it.
  *
  * @param pages the stored checksum pages by index, including pages that are marked as outdated
