@@ -26,7 +26,7 @@ import java.util.function.Function;
 /**
  * This node's lock on one range of an array. The lock is held in protected read (PR) mode for
  * reading and in protected write (PW) mode for writing. The node keeps the lock until another node
- * requests it.
+ * requests the range.
  *
  * <p>Contract: between {@link #enter} and {@link #exit}, no other node writes to the range. While
  * this node holds the lock for writing, no other node reads the range. Once the lock is granted,
@@ -35,8 +35,8 @@ import java.util.function.Function;
  *
  * <p>When the lock is granted, the range may contain an atomic write that a dead node left
  * unfinished. Threads may access the range only after any unfinished atomic write has been
- * recovered. If another node requests the lock, this node releases it without waiting for the
- * atomic write to be recovered.
+ * recovered. The recovery does not delay other nodes: if one of them requests the lock, this node
+ * releases the lock without waiting for the recovery.
  *
  * <p>The lock is never upgraded from PR to PW; it is released and requested again. If locks were
  * upgraded, two readers on different nodes would deadlock when both wanted to write. Upgrades could
@@ -53,7 +53,7 @@ final class ClusterRangeLock {
   private static final int HANDOVER_COST_POINTS = 64;
 
   /**
-   * A request's estimated cost rises by one point each time it transfers this many bytes. For
+   * The number of transferred bytes that add one point to the estimated cost of a request. For
    * comparison, executing a small request on behalf of another node costs one point.
    */
   private static final int BYTES_PER_POINT = 16 << 10;
@@ -74,7 +74,7 @@ final class ClusterRangeLock {
   /** The mode of the lock request in progress. */
   private Optional<LockMode> requestedMode = Optional.empty();
 
-  /** The strongest conflicting mode in which another node is waiting for the lock. */
+  /** The strongest mode that another node has requested and that this node's lock is blocking. */
   private Optional<LockMode> blockedPeerMode = Optional.empty();
 
   private int activeRequests;
@@ -142,8 +142,8 @@ final class ClusterRangeLock {
   }
 
   /**
-   * Obtains access to the range if that is possible without waiting. If this method returns true,
-   * the caller must call {@link #exit}.
+   * Tries to obtain access to the range without waiting. If this method returns true, the caller
+   * must call {@link #exit}.
    */
   boolean tryEnter(LockMode mode, long bytes) {
     guard.lock();
@@ -168,7 +168,7 @@ final class ClusterRangeLock {
   }
 
   /**
-   * Returns whether this node neither owns the range nor is about to acquire it; see {@link
+   * Returns true if this node does not own the range and is not about to acquire it; see {@link
    * SharedRanges#areElsewhere}.
    */
   boolean isElsewhere() {

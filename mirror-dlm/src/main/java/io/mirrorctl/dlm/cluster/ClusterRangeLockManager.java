@@ -18,17 +18,18 @@ import java.util.stream.LongStream;
 /**
  * The range locks that serialize the requests of all nodes to one array ({@link
  * WriteCoherenceMode#RANGE_LOCKS}). A request holds the locks of all ranges that it touches, and
- * acquires them in ascending order.
+ * acquires those locks in ascending order.
  *
- * <p>The locks do not determine whether the node may perform I/O at all; the node's lease is
- * checked separately for each member request. Like all cluster locks, the range locks are released
- * when the node's incarnation ends.
+ * <p>Holding a range lock does not by itself permit I/O. The node's lease is checked separately for
+ * each request to a member disk. Like all cluster locks, the range locks are released when the
+ * node's incarnation ends.
  *
  * <p>Threading: may be called from any thread except the event loop.
  */
 final class ClusterRangeLockManager implements SharedRanges {
   /**
-   * The maximum number of ranges for any array size, because each range needs a persistent record.
+   * The maximum number of ranges into which an array is divided, regardless of its size. The number
+   * is limited because each range needs a persistent lock record.
    */
   private static final int MAX_RANGES = 1024;
 
@@ -84,7 +85,7 @@ final class ClusterRangeLockManager implements SharedRanges {
    * conflicting requests of other nodes.
    *
    * @param mode {@link LockMode#PR} if the request must see the writes of other nodes atomically,
-   *     {@link LockMode#PW} if other nodes must see its effect atomically
+   *     {@link LockMode#PW} if other nodes must see the request's effect atomically
    */
   void runLocked(LockMode mode, long offset, long length, Request request) throws IOException {
     boolean insideArray = offset >= 0 && length > 0 && length <= arrayBytes.getAsLong() - offset;

@@ -7,7 +7,8 @@ import io.mirrorctl.dlm.lock.Lockspace;
 import java.io.IOException;
 
 /**
- * A coordinator through which the nodes agree on whether a clustered array has a redo area.
+ * A coordinator through which the nodes agree on whether a clustered array has a redo area (the
+ * journal for atomic writes).
  *
  * @param takeover recovers the unfinished writes of nodes that have died or stopped, as far as
  *     currently possible
@@ -16,7 +17,8 @@ record ClusterRedoAreaCoordinator(
     Lockspace lockspace, PendingTakeoverCounter pendingTakeovers, Runnable takeover) {
   /**
    * Publishes the new state of the redo area to the cluster. This method fails if another node is
-   * using the array, or if the takeover from a dead node still depends on the old state.
+   * using the array, or if the incomplete writes of a dead node must first be recovered with the
+   * redo area in its old state.
    */
   void change(RedoUse use) throws IOException {
     if (!Await.uninterruptibly(

@@ -65,9 +65,10 @@ final class ClusterResyncPermitIssuer {
   private final Lock lock;
 
   /**
-   * The initial request for the lock, in null (NL) mode. Because this node then always holds the
-   * lock, each later request is a conversion (a change of mode) rather than a new request. The lock
-   * manager grants conversions in order of arrival, ahead of any new requests.
+   * The initial request for the {@code resync} lock, in null (NL) mode. Once this request is
+   * granted, this node always holds the lock in some mode. Each later request is therefore a
+   * conversion (a change of mode) rather than a new request. The lock manager grants conversions in
+   * order of arrival, ahead of any new requests.
    */
   private final CompletableFuture<LockOutcome> initialRequest;
 
@@ -102,10 +103,7 @@ final class ClusterResyncPermitIssuer {
     return acquirePermit(Kind.CHECK);
   }
 
-  /**
-   * Waits until this node holds the cluster's resync lock, so that it may compute checksums. If
-   * this node is also waiting to repair data, the repair goes first.
-   */
+  /** Waits for a permit to compute checksums. Repairs on this node take precedence. */
   Permit acquireForChecksums() throws IOException, InterruptedException {
     return acquirePermit(Kind.FILL);
   }
@@ -152,8 +150,8 @@ final class ClusterResyncPermitIssuer {
   }
 
   /**
-   * Makes the calling thread the only thread on this node that may request the cluster's resync
-   * lock. The caller must hold {@link #stateLock}.
+   * Reserves the cluster's resync lock for the calling thread, so that no other thread on this node
+   * can request it. The caller must hold {@link #stateLock}.
    */
   private void reservePermit() throws IOException {
     if (stopped) {
@@ -162,7 +160,7 @@ final class ClusterResyncPermitIssuer {
     permitReserved = true;
   }
 
-  /** Acquires the cluster lock. Returns an empty result if the request was cancelled. */
+  /** Acquires the cluster's resync lock. Returns an empty result if the request was cancelled. */
   private Optional<Permit> acquireLock(Kind kind) throws IOException, InterruptedException {
     boolean granted = false;
     try {

@@ -44,14 +44,15 @@ import java.util.concurrent.CompletableFuture;
 /**
  * The procedure by which a node joins a clustered array (docs/protocols/array.md). While the
  * joining node holds the array's {@code token} lock, other nodes cannot join, leave or change the
- * array. After the joining node has released that lock, it is notified of every change.
+ * array. Once the {@code token} lock has been released, the new node is notified of every change to
+ * the array.
  */
 final class ClusteredArrayJoiner {
   private static final System.Logger LOG = Slf4jLoggerBridge.of(ClusteredArrayJoiner.class);
 
   /**
-   * The protocol version. It covers both the messages between nodes and the data that they share on
-   * disk. Different versions are incompatible.
+   * The protocol version. It covers both the messages between nodes and the data that the nodes
+   * share on disk. Different versions are incompatible.
    */
   private static final String PROTOCOL = "2";
 
@@ -179,8 +180,8 @@ final class ClusteredArrayJoiner {
   }
 
   /**
-   * Leaves the lockspace and waits until that has completed. This node stays in the cluster and may
-   * join the lockspace again, which is allowed only after it has fully left.
+   * Leaves the lockspace and waits for the departure to complete. This node stays in the cluster
+   * and might join the lockspace again. It cannot rejoin until it has fully left.
    */
   private void leave() {
     try {
@@ -273,7 +274,7 @@ final class ClusteredArrayJoiner {
     return setting.isEmpty() ? "not set" : setting;
   }
 
-  /** Returns whether a node of the cluster is unreachable but has not been declared dead yet. */
+  /** Returns whether any node of the cluster is unreachable but has not been declared dead yet. */
   private boolean isAnyNodeUnreachable() throws IOException {
     ClusterInfo cluster =
         Await.uninterruptibly(node.membership().clusterInfo(), "querying the cluster membership");

@@ -24,10 +24,11 @@ import java.util.concurrent.locks.ReentrantLock;
 
 /**
  * Recovers the state left behind by dead nodes (docs/protocols/array.md, Deaths). A dead node can
- * leave an incomplete change of members, and dirty bits in its bitmap slot. Every surviving node
- * attempts the takeover. The first survivor to acquire the array's {@code token} lock performs the
- * takeover, and the others find it already done. The survivor holds the {@code token} lock
- * throughout the takeover, so that member changes and joining nodes cannot interfere.
+ * leave behind an incomplete change to the member disks, as well as dirty bits in its bitmap slot.
+ * Every surviving node attempts the takeover. The first survivor to acquire the array's {@code
+ * token} lock performs the takeover, and the others find it already done. The survivor holds the
+ * {@code token} lock throughout the takeover, so that no other node can change the members or join
+ * in the meantime.
  */
 final class DeadNodeTakeover {
   private static final System.Logger LOG = Slf4jLoggerBridge.of(DeadNodeTakeover.class);
@@ -76,9 +77,7 @@ final class DeadNodeTakeover {
     this.sequence = MoreExecutors.newSequentialExecutor(env::ioWhenPossible);
   }
 
-  /**
-   * Starts a takeover in the background, in case there is anything to recover. Returns immediately.
-   */
+  /** Starts a background task that performs any pending takeovers. Returns immediately. */
   void start() {
     if (scheduled.compareAndSet(false, true)) {
       sequence.execute(this::run);
@@ -86,8 +85,8 @@ final class DeadNodeTakeover {
   }
 
   /**
-   * Performs all pending takeovers. This method returns when the takeovers are complete, or when it
-   * finds that they cannot be completed yet.
+   * Performs all pending takeovers. This method returns when the takeovers are complete, or when
+   * they cannot be completed yet.
    */
   void runPending() {
     if (!slots.slotsAwaitingTakeover().isEmpty()) {
@@ -172,7 +171,7 @@ final class DeadNodeTakeover {
 
   /**
    * Frees all bitmap slots that are waiting for a takeover. Their dirty bits are not lost, because
-   * this node copied them when it assembled the array.
+   * this node copied the bits when it assembled the array.
    */
   void freeAll() throws IOException {
     for (Map.Entry<Integer, SlotState.NeedsTakeover> departed :

@@ -16,19 +16,20 @@ import java.util.UUID;
 
 /**
  * A check that an array's {@link InSyncDisksRecord} has not missed any change of the members. If
- * the check passes, the array may start degraded without an operator's consent. A disk can be out
- * of date even if its superblock matches the record of in-sync disks. For example, another program
- * may have failed one disk and written to the others without updating the record. The check covers
- * three cases:
+ * the check passes, the array is allowed to start degraded without an operator's consent. A disk
+ * can be out of date even if its superblock matches the record of in-sync disks. For example,
+ * another program may have failed one disk and written to the others without updating the record.
+ * The check covers three cases:
  *
  * <ul>
  *   <li>The {@link ClusterJoinCounter} detects whether a node of an earlier release has joined the
  *       cluster.
  *   <li>A vote among the nodes detects whether ZooKeeper was restored from a backup. Each node
- *       votes by publishing its local {@linkplain LocalInSyncRecordStore copy} of the record. A
- *       majority of these copies must confirm the record in ZooKeeper, and no copy may be newer.
- *   <li>If an operator has stopped the array, the check assumes that it has since been used outside
- *       the cluster.
+ *       votes by publishing its local {@linkplain LocalInSyncRecordStore copy} of the record. The
+ *       vote passes if a majority of these copies confirm the record in ZooKeeper and no copy is
+ *       newer than that record.
+ *   <li>If an operator has stopped the array, the check assumes that the disks have since been used
+ *       outside the cluster.
  * </ul>
  *
  * <p>Threading: any thread except the event loop. Methods block as long as ZooKeeper is
@@ -57,8 +58,8 @@ public final class DegradedStartSafetyCheck {
   }
 
   /**
-   * Votes by publishing this node's copy of the record of in-sync disks. The vote is valid for this
-   * incarnation of the node.
+   * Votes by publishing this node's copy of the record of in-sync disks. The vote is valid only
+   * during the node's current incarnation.
    */
   public void vote() throws IOException {
     String key = key(node.standing().node());

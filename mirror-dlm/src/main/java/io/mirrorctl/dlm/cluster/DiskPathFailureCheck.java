@@ -27,19 +27,19 @@ import java.util.concurrent.ConcurrentMap;
 /**
  * A check that distinguishes a failed disk from a failure of this node's path to the disk. If only
  * the path has failed, this node stops using the array, and the other nodes keep using the member
- * (docs/protocols/array.md, A lost path). If this node is the only one that uses the array, it has
- * no other node to ask and keeps using the array.
+ * (docs/protocols/array.md, A lost path). If no other node uses the array, there is no node to
+ * compare with, and this node keeps using the array.
  *
- * <p>The check misses a path that fails later, while this node is writing the superblocks. In that
- * case, the member is marked as failed on all nodes.
+ * <p>A path failure goes undetected if it occurs after the check, while this node is writing the
+ * superblocks. In that case, the member is marked as failed on all nodes.
  *
  * <p>Threading: may be called from any thread except the event loop. Methods block, but not for
  * much longer than the probe timeout.
  */
 final class DiskPathFailureCheck {
   /**
-   * The reply that means "this node can still reach the disk". A node sends it by refusing the
-   * query, with this text as the reason.
+   * The reply that means "this node can still reach the disk". The reply is encoded as a refusal of
+   * the query, with this text as the reason.
    */
   static final String REACHABLE_REASON = "reached";
 
@@ -66,7 +66,7 @@ final class DiskPathFailureCheck {
   private final MemberDiskPathProber prober;
 
   /**
-   * The members that this node has just failed to reach, each with the cause of the failure. Each
+   * The members that this node recently found unreachable, each with the cause of the failure. Each
    * entry remains until the disk's failure has been processed.
    */
   private final ConcurrentMap<Integer, String> unreachable = new ConcurrentHashMap<>();
@@ -81,8 +81,8 @@ final class DiskPathFailureCheck {
   }
 
   /**
-   * Returns whether path checking is enabled: before failing a member, this node asks whether other
-   * nodes can still reach it.
+   * Returns whether path checking is enabled. With path checking, this node fails a member only
+   * after asking whether the other nodes can still reach that member.
    */
   boolean isEnabled() {
     return policy.leaves();
@@ -110,7 +110,7 @@ final class DiskPathFailureCheck {
         .forEach((number, reach) -> cause(reach, true).ifPresent(c -> unreachable.put(number, c)));
   }
 
-  /** Probes whether this node can reach each member that receives writes. */
+  /** Probes every member that receives writes, to determine which of them this node can reach. */
   Map<Integer, Reachability> probeMembers(ArrayControl array) throws IOException {
     return probeMembers(array, array.receiving());
   }
@@ -123,7 +123,10 @@ final class DiskPathFailureCheck {
     return Set.copyOf(unreachable.keySet());
   }
 
-  /** Returns whether this node is abandoning the array or has abandoned it. */
+  /**
+   * Returns whether this node has stopped using the array, or is about to stop, because it lost a
+   * path to a disk.
+   */
   boolean isAbandoned() {
     synchronized (lock) {
       return loss.isPresent();
@@ -261,7 +264,7 @@ final class DiskPathFailureCheck {
     return false;
   }
 
-  /** Makes this node abandon the array. */
+  /** Makes this node abandon (stop using) the array. */
   void abandonArray(PathLoss found) {
     Optional<Listener> currentListener;
     synchronized (lock) {
@@ -276,8 +279,9 @@ final class DiskPathFailureCheck {
 
   /**
    * Returns the reason why a member counts as unreachable, or empty if it counts as reachable. A
-   * timeout counts as a failure only if there are other signs of failure, because the disk may
-   * merely be slow.
+   * disk that times out might merely be slow, so a timeout counts as a failure only if {@code
+   * suspect} is true. The flag is set if the member's I/O has already failed, or if the array
+   * cannot run without the members that the probe did not reach.
    */
   private static Optional<String> cause(Reachability reach, boolean suspect) {
     return switch (reach) {

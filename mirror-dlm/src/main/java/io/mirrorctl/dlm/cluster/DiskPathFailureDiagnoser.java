@@ -16,8 +16,8 @@ import java.util.concurrent.Future;
 import java.util.concurrent.RejectedExecutionException;
 
 /**
- * Determines why no in-sync member could execute a client's request on this node. If this node has
- * lost its paths to the disks, the node abandons the array. The node can abandon the array only
+ * Determines why a client's request on this node has failed on every in-sync member. If this node
+ * has lost its paths to the disks, the node abandons (stops using) the array. It can do so only
  * after all its requests to the members have returned. If requests to the members hang, the node
  * halts after 35 s.
  *
@@ -47,7 +47,10 @@ final class DiskPathFailureDiagnoser {
   private final DiskPathFailureCheck pathCheck;
   private final Env env;
 
-  /** The probe that has not started yet. Guarded by this. */
+  /**
+   * The future result of the next probe, if one has been requested but has not started yet. Guarded
+   * by this.
+   */
   private Optional<CompletableFuture<RetryDiagnosis>> queuedProbe = Optional.empty();
 
   /** Whether a probe is in progress. Guarded by this. */
@@ -60,7 +63,8 @@ final class DiskPathFailureDiagnoser {
   private Optional<RetryDiagnosis> cachedDiagnosis = Optional.empty();
 
   /**
-   * When this node first asked clients to retry because of a brief disk outage. Guarded by this.
+   * The time at which this node first asked clients to retry because of a brief disk outage.
+   * Guarded by this.
    */
   private long firstRetryMillis;
 
@@ -87,7 +91,7 @@ final class DiskPathFailureDiagnoser {
   }
 
   /**
-   * Determines where the failed requests could still succeed: on this node, on another node, or
+   * Determines where a failed client request could still succeed: on this node, on another node, or
    * nowhere. The result applies to the requests that failed before this call.
    */
   CompletableFuture<RetryDiagnosis> diagnose() {
@@ -120,7 +124,7 @@ final class DiskPathFailureDiagnoser {
 
   /**
    * Records that the other nodes have not replied to the current probe in time. Until the probe
-   * ends, new callers do not wait for it and immediately receive {@link RetryDiagnosis#RETRY_NOW}.
+   * ends, new callers of {@link #diagnose} immediately receive {@link RetryDiagnosis#RETRY_NOW}.
    */
   private synchronized void onTimeout() {
     if (probing) {
@@ -128,7 +132,7 @@ final class DiskPathFailureDiagnoser {
     }
   }
 
-  /** Starts a probe. The caller must hold the lock. */
+  /** Starts a probe. The caller must hold this object's monitor. */
   private void startProbe() {
     probing = true;
     try {
@@ -163,8 +167,8 @@ final class DiskPathFailureDiagnoser {
   }
 
   /**
-   * Records the end of a probe. If a queued probe can reuse the result, returns that probe's future
-   * for the caller to complete.
+   * Records the end of a probe. If another probe is queued and can reuse the result, this method
+   * returns the queued probe's future. The caller must complete that future.
    */
   private synchronized Optional<CompletableFuture<RetryDiagnosis>> finishProbe(
       Optional<RetryDiagnosis> diagnosis) {
@@ -230,8 +234,8 @@ final class DiskPathFailureDiagnoser {
   /**
    * Queries the other nodes, and returns the members that no node can reach.
    *
-   * @param unreached the members that this node cannot reach. The method returns this set if there
-   *     are no other nodes
+   * @param unreached the members that this node cannot reach. If there are no other nodes, this set
+   *     is returned unchanged
    */
   private Set<Integer> findUnreachableFromAll(Set<Integer> unreached) throws IOException {
     try (ArrayTokenLock.Handle held = token.acquireForMemberChange()) {
@@ -242,15 +246,15 @@ final class DiskPathFailureDiagnoser {
   }
 
   /**
-   * Whether a request that failed on this node can still succeed. Each constant states which nodes
+   * The prospects of retrying a request that failed on this node. Each constant states which nodes
    * may still be able to execute the request.
    */
   enum RetryDiagnosis {
     /** No node can execute the request, because the disks have responded and rejected it. */
     NO_RETRY,
     /**
-     * Any node can execute the request once the disks are back. No disk with all the data is
-     * currently reachable.
+     * No disk that has all the data is currently reachable. Any node can execute the request once
+     * the disks are reachable again.
      */
     RETRY_LATER,
     /**
@@ -260,7 +264,7 @@ final class DiskPathFailureDiagnoser {
     RETRY_NOW,
     /**
      * Another node can execute the request. This node stops using the array, but the other node
-     * continues.
+     * keeps using it.
      */
     RETRY_ELSEWHERE
   }

@@ -22,7 +22,7 @@ import java.util.concurrent.Executor;
  * Fences dead nodes on the disks of one array, if the disks are on servers that support fencing
  * (docs/protocols/fencing.md).
  *
- * <p>Threading: the methods block, and may be called from any thread except the loop's.
+ * <p>Threading: the methods block, and may be called from any thread except the event loop.
  */
 final class DiskServerNodeFencer {
   private static final System.Logger LOG = Slf4jLoggerBridge.of(DiskServerNodeFencer.class);
@@ -53,8 +53,8 @@ final class DiskServerNodeFencer {
   }
 
   /**
-   * Registers a new disk before its first use, and makes it reject all nodes that have left the
-   * cluster.
+   * Registers a new disk before its first use, and makes the disk reject requests from all nodes
+   * that have left the cluster.
    *
    * @throws IOException if the nodes could not be fenced yet
    */
@@ -100,8 +100,8 @@ final class DiskServerNodeFencer {
   }
 
   /**
-   * Fences the node that last used the slot, if that node has died. A live node is not fenced,
-   * because it may still hold other slots.
+   * Fences the node that last used the given bitmap slot, if that node has died. A live node is not
+   * fenced, because it might still hold other slots.
    */
   void fence(SlotState.NeedsTakeover departed) throws IOException {
     awaitView();
@@ -117,8 +117,8 @@ final class DiskServerNodeFencer {
 
   /**
    * Fences every node incarnation that has ended, including those that were fenced before. Fencing
-   * is repeated because a disk may have been unreachable the first time. The node that should have
-   * retried on that disk may itself have left the cluster.
+   * is repeated because a disk may have been unreachable the first time. The node that was
+   * responsible for retrying the fence on that disk may since have left the cluster.
    */
   void fenceEndedIncarnations() throws IOException {
     awaitView();

@@ -169,8 +169,8 @@ final class DlmClusterCoordinator implements ClusterPort {
   }
 
   /**
-   * Returns the state of the redo area or the checksums as the text of a lockspace parameter. All
-   * nodes that start the array must have the same value for that parameter.
+   * Converts the state of the redo area, or of the checksums, to the text value of a lockspace
+   * parameter. All nodes that start the array must have the same value for that parameter.
    */
   static Optional<String> settingValue(RedoUse use) {
     return switch (use) {

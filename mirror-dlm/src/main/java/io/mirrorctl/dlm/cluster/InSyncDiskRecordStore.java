@@ -26,8 +26,8 @@ import java.util.function.UnaryOperator;
  * A store that keeps the {@link InSyncDisksRecord} of one array in ZooKeeper. It prevents the array
  * from starting from stale disks.
  *
- * <p>A caller must either hold the array's token lock or be handling a message from the node that
- * holds it. The token lock guarantees that the caller's ZooKeeper session has seen every earlier
+ * <p>A caller must either hold the array's token lock or be handling a message from the holder of
+ * that lock. The token lock guarantees that the caller's ZooKeeper session has seen every earlier
  * update of the record.
  *
  * <p>Threading: any thread except the event loop. All methods block for as long as ZooKeeper is
@@ -93,16 +93,16 @@ final class InSyncDiskRecordStore {
     }
   }
 
-  /** Returns the stored record, unless it is missing or unreadable. */
+  /** Returns the stored record, or empty if the record does not exist or is unreadable. */
   Optional<InSyncDisksRecord> current() throws IOException {
     return read().flatMap(this::decodeLeniently);
   }
 
   /**
-   * Records the members that this node uses to start the array. It also marks the record as
-   * reliable enough for an automatic degraded start. The mark is omitted if any node runs an
-   * earlier release, which would not keep the record up to date. The caller must hold the array's
-   * cluster-wide lock (the token).
+   * Records the members that this node uses to start the array. This method also marks the record
+   * as reliable enough for an automatic degraded start. The mark is omitted if any node runs an
+   * earlier release, because such a node would not keep the record up to date. The caller must hold
+   * the array's cluster-wide lock (the token).
    */
   void recordStart(InSyncMembers members) throws IOException {
     record(members);
@@ -130,8 +130,8 @@ final class InSyncDiskRecordStore {
   }
 
   /**
-   * Records another node's change to the member disks, but only if its event count is higher than
-   * the stored one.
+   * Records another node's change to the member disks, but only if the new event count is higher
+   * than the stored one.
    */
   void recordIfNewer(InSyncMembers members) throws IOException {
     update(members, existing -> existing.members().events() >= members.events());
@@ -172,8 +172,8 @@ final class InSyncDiskRecordStore {
 
   /**
    * Decodes a record, and treats an unreadable record as missing. The next update overwrites the
-   * unreadable record. Leaving it in place would be unsafe, because another software release might
-   * be able to read it and would trust its outdated content.
+   * unreadable record. Keeping the record would be unsafe: another software release might be able
+   * to decode it, and would then trust outdated content.
    */
   private Optional<InSyncDisksRecord> decodeLeniently(ClusterTextRecord stored) {
     try {

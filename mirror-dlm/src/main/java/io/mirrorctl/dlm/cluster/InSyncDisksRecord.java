@@ -18,17 +18,17 @@ import java.util.UUID;
  * The cluster's record of which disks hold the current data of an array. The record is needed
  * because a failed disk receives no more writes, so its own superblock never says that it is stale.
  *
- * <p>The record itself may be out of date. Earlier releases and Linux do not update the record, and
- * ZooKeeper may have been restored from a backup. For example, a disk that is listed as dropped may
- * have been re-added since, in which case it is not stale. The disk's event count shows whether the
- * disk was re-added. Because the record may be out of date, only {@link DegradedStartSafetyCheck}
- * can conclude that a disk is current.
+ * <p>The record itself may be out of date. Earlier releases and Linux md do not update the record,
+ * and ZooKeeper may have been restored from a backup. For example, a disk that is listed as dropped
+ * may have been re-added since, in which case it is not stale. The disk's event count shows whether
+ * the disk was re-added. Because the record may be out of date, only {@link
+ * DegradedStartSafetyCheck} can conclude that a disk is current.
  *
  * @param dropped the disks that are no longer in sync, oldest first. Each disk maps to the last
  *     event count at which the disk was in sync
  * @param since the event count at which the set of in-sync members last changed
- * @param seal the number of cluster joins that the {@link ClusterJoinCounter} had missed, as of the
- *     last time that the record was known to be complete. Empty if the record may be incomplete
+ * @param seal the number of cluster joins that the {@link ClusterJoinCounter} had not counted when
+ *     this record was last known to be complete. Empty if the record may be incomplete
  */
 record InSyncDisksRecord(
     InSyncMembers members, ImmutableMap<UUID, Long> dropped, long since, OptionalLong seal) {
@@ -41,9 +41,9 @@ record InSyncDisksRecord(
   private static final int MAX_NAME_LENGTH = 1024;
 
   /**
-   * How far an up-to-date disk's event count can lag behind this record. A crash can leave a member
-   * one event behind the other members. In addition, when the array starts, the record is one event
-   * ahead of the superblocks.
+   * The maximum amount by which an up-to-date disk's event count can lag behind this record. A
+   * crash can leave a member one event behind the other members. In addition, when the array
+   * starts, the record is one event ahead of the superblocks.
    */
   private static final int MAX_LAG = 2;
 
@@ -87,8 +87,8 @@ record InSyncDisksRecord(
   }
 
   /**
-   * Returns whether this record has the same event count and the same members, regardless of their
-   * names.
+   * Returns whether this record has the same event count and the same members as {@code other}. The
+   * names of the disks are not compared.
    */
   boolean matches(InSyncMembers other) {
     return members.events() == other.events() && hasSameDisks(other);
@@ -153,7 +153,7 @@ record InSyncDisksRecord(
 
   /**
    * Parses a record. Later releases may append further lines with the key {@code extension}.
-   * Unknown extensions are ignored, and are dropped when the record is replaced, because this
+   * Unknown extensions are ignored. They are dropped when the record is replaced, because this
    * release cannot keep them up to date.
    *
    * @throws IllegalArgumentException if the text is damaged or has an unknown version

@@ -52,8 +52,8 @@ final class IoLeaseGate implements IoLease {
   private final CompletableFuture<Void> quiescent = new CompletableFuture<>();
 
   /**
-   * The futures that complete when no request is in flight. The thread that finds the in-flight
-   * count at zero completes and removes the futures. Guarded by the lock.
+   * The futures that complete when no request is in flight. They are completed and removed by the
+   * thread that sees the in-flight count at zero. Guarded by {@link #lock}.
    */
   private final List<CompletableFuture<Void>> drainWaiters = new ArrayList<>();
 
@@ -125,7 +125,7 @@ final class IoLeaseGate implements IoLease {
   /**
    * Returns a future that completes once {@link #end(String)} has been called and no submitted
    * request can still take effect. The future also waits for abandoned requests to unresponsive
-   * disks, because those disks may recover.
+   * disks, because those disks might recover and still execute the requests.
    */
   CompletableFuture<Void> whenQuiescent() {
     completeIfQuiescent();
@@ -228,7 +228,10 @@ final class IoLeaseGate implements IoLease {
     }
   }
 
-  /** Forbids all further I/O. Only the first reason is kept. */
+  /**
+   * Forbids all further I/O. If this method is called more than once, the reason from the first
+   * call is kept.
+   */
   void end(String reason) {
     lock.lock();
     try {

@@ -19,11 +19,11 @@ import java.util.UUID;
  *
  * <ul>
  *   <li>Late writes are not repaired if the node does not return or its process has exited.
- *   <li>Newer data is lost if a late write overwrote it on all members. If a late write hit only
- *       one member, data is still lost when another node copies from that member before the repair.
- *       Both a rebuild and a takeover may copy from the damaged member.
- *   <li>A late superblock write may undo a more recent change. The node does not repair the
- *       superblock if it notices the late write only after all other nodes have left.
+ *   <li>Newer data is lost if a late write overwrote it on all members. Even if a late write
+ *       reached only one member, data is lost when another node copies from that member before the
+ *       repair. Both a rebuild and a takeover may copy from the damaged member.
+ *   <li>A late superblock write may undo a more recent change. If all other nodes have left by the
+ *       time the node notices the late write, the superblock is not repaired.
  *   <li>A late write of a bitmap page may hit a slot that now belongs to another node. The stale
  *       page makes the disk look as if it had been restored from an old snapshot. If the slot's new
  *       owner checks the disk before the repair, the disk is marked as faulty and has to be

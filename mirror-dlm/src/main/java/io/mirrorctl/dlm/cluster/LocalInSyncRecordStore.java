@@ -4,8 +4,9 @@ import java.util.Optional;
 import java.util.UUID;
 
 /**
- * A node's local, durable copies of the records that list each array's in-sync disks. The copies
- * reveal whether ZooKeeper has been restored from a backup; see {@link DegradedStartSafetyCheck}.
+ * A store in which a node keeps a durable local copy of each array's record of in-sync disks. The
+ * copies reveal whether ZooKeeper has been restored from a backup; see {@link
+ * DegradedStartSafetyCheck}.
  *
  * <p>Threading: any thread. The array's I/O waits for {@link #save}, so that method must return
  * within a bounded time.

@@ -33,17 +33,17 @@ import java.util.concurrent.atomic.AtomicBoolean;
  * array within seconds (see "A lost path" in docs/protocols/array.md).
  *
  * <p>Invariant P4: a waiting request is not failed until the disk server has terminated this node's
- * session. Its range stays locked in the meantime. Because this node cannot reach the server,
- * another node requests the termination on its behalf. As a result, no request takes effect after
- * it has been reported as failed.
+ * session. The request's range stays locked in the meantime. Because this node cannot reach the
+ * server, another node requests the termination on its behalf. As a result, no request takes effect
+ * after it has been reported as failed.
  *
  * <p>If no node can reach the server, {@link #confirmUnreachable} allows the disk to be marked as
  * failed.
  *
- * <p>In three cases, no other node can have the session terminated. First, this node may not know
- * the server's name. Second, the server or a node may be running an earlier release. Third, the
- * node that holds the array's token lock may itself be waiting for the blocked requests. The
- * requests then wait until the member counts as unresponsive.
+ * <p>Another node cannot request the termination in three cases. In the first, this node does not
+ * know the server's name. In the second, the server or one of the nodes runs an earlier release. In
+ * the third, the node that holds the array's token lock is itself waiting for the blocked requests.
+ * In all three cases, the requests wait until the member is considered unresponsive.
  *
  * <p>Threading: safe to call from any thread.
  */
@@ -60,8 +60,8 @@ final class LostConnectionHandler {
   private static final Duration QUERY_INTERVAL = Duration.ofSeconds(1);
 
   /**
-   * A lost session that the disk server has confirmed as terminated. The {@code slot} field
-   * identifies a node that can still reach the server's disk.
+   * A session whose connection this node has lost, and whose termination the disk server has
+   * confirmed. The {@code slot} field identifies a node that can still reach the server's disk.
    */
   private record TerminatedSession(
       int number, DiskServerSessionRecovery sessions, LostSession session, int slot) {}
@@ -91,8 +91,8 @@ final class LostConnectionHandler {
   }
 
   /**
-   * Terminates the disk server session that another node has lost, and returns the reply to that
-   * node. Blocks for at most a few seconds.
+   * Terminates a disk server session on behalf of another node that has lost its connection.
+   * Returns the reply to send to that node. Blocks for at most a few seconds.
    */
   static Answer answer(Cut cut, ArrayControl array, DiskPathFailureCheck pathCheck) {
     Optional<DiskServerSessionRecovery> sessions = array.sessions(cut.number());
@@ -158,8 +158,8 @@ final class LostConnectionHandler {
   }
 
   /**
-   * Asks the other nodes to terminate the sessions that this node has lost with disk servers. The
-   * request is skipped if one was sent very recently. This method returns immediately.
+   * Asks the other nodes to terminate the disk server sessions whose connections this node has
+   * lost. Nothing is sent if the previous request was very recent. This method returns immediately.
    */
   void requestTermination() {
     if (pathCheck.isEnabled() && busy.compareAndSet(false, true)) {
@@ -193,7 +193,7 @@ final class LostConnectionHandler {
 
   /**
    * Returns whether all other nodes understand the {@code Cut} message, which reports a lost
-   * session with a disk server. All nodes must understand a message, because any of them may have
+   * session with a disk server. Every node must understand the message, because any node might have
    * to redeliver it if the sender dies. A node halts if it cannot decode a message that it must
    * redeliver.
    */
@@ -209,8 +209,9 @@ final class LostConnectionHandler {
 
   /**
    * Asks the other nodes to have the disk servers terminate this node's lost sessions. Returns an
-   * empty list if a session cannot be terminated or another member is unresponsive. In either case,
-   * this node could not abandon the array without waiting for that member.
+   * empty list if a member's session cannot be terminated, or if a member without a lost session is
+   * unresponsive. In either case, this node would have to wait for the affected member before it
+   * could abandon the array.
    */
   private static List<TerminatedSession> terminateLostSessions(
       ArrayTokenLock.Handle held, ArrayControl array) throws IOException {

@@ -30,11 +30,11 @@ import java.util.function.Consumer;
 import java.util.function.Supplier;
 
 /**
- * A coordinator that applies each change of an array's members either on all nodes or on none. A
- * change has three phases: the nodes pause I/O (hold), agree on the members (settle), and resume
- * I/O. See "A change of members" in docs/protocols/array.md. A node halts if it cannot finish a
- * change that it has started. The other nodes treat the halted node as dead and recover the
- * unfinished change.
+ * A coordinator that makes changes to an array's member disks atomic: a change takes effect on
+ * every node or not at all. A change has three phases: the nodes pause I/O (hold), agree on the
+ * members (settle), and resume I/O. See "A change of members" in docs/protocols/array.md. A node
+ * halts if it cannot finish a change that it has started. The other nodes treat the halted node as
+ * dead and recover the unfinished change.
  */
 final class MemberChangeCoordinator {
   /**
@@ -76,8 +76,8 @@ final class MemberChangeCoordinator {
   }
 
   /**
-   * Runs a task, and halts the node if the task times out. The task may block only on this node's
-   * own I/O to the member disks.
+   * Runs a task, and halts the node if the task times out. The task must not block on anything
+   * except this node's own I/O to the member disks.
    */
   private <T> T withTimeout(String what, Task<T> work) throws IOException {
     Future<?> timeoutTask =
@@ -145,8 +145,8 @@ final class MemberChangeCoordinator {
   }
 
   /**
-   * Returns whether all nodes can access the incoming disks and agree to remove the departing
-   * members.
+   * Returns whether all nodes can access the disks that are being added, and agree to drop the
+   * members that are being removed.
    */
   private boolean obtainConsent(ArrayTokenLock.Handle held, SetChange change) throws IOException {
     List<Incoming> incoming =
@@ -217,8 +217,9 @@ final class MemberChangeCoordinator {
   }
 
   /**
-   * Performs the change of members. Returns false if an additional member has failed in the
-   * meantime, because the other nodes must first be asked about that failure.
+   * Performs the change of members. Returns false without making the change if an additional member
+   * has failed in the meantime. The other nodes must be asked about that failure before the change
+   * can proceed.
    */
   private boolean apply(ArrayTokenLock.Handle held, SetChange change) throws IOException {
     runWithTimeout("holding I/O", change::hold);
@@ -260,10 +261,9 @@ final class MemberChangeCoordinator {
 
   /**
    * Pauses I/O on the other nodes and returns when those nodes have no requests in flight. A node
-   * whose requests are stuck on an unresponsive disk may report that disk without waiting for them.
-   * The unresponsive disk may have to stay in the array, so its requests cannot simply be ignored.
-   * This method therefore repeats the pause request until no node reports another unresponsive
-   * disk.
+   * whose requests are stuck on an unresponsive disk can reply early and report that disk. The
+   * stuck requests cannot simply be ignored, because the disk might have to stay in the array. This
+   * method therefore repeats the pause request until no node reports another unresponsive disk.
    */
   private static void pausePeers(
       ArrayTokenLock.Handle held, Supplier<Hold> message, Consumer<MemberFailureReport> listener)
@@ -278,9 +278,9 @@ final class MemberChangeCoordinator {
   }
 
   /**
-   * Agrees with the other nodes on which disks remain members of the array. If no other in-sync
-   * member would remain, the failing members stay in the array, and all nodes must wait for them to
-   * respond.
+   * Agrees with the other nodes on which disks remain members of the array. If removing the failing
+   * members would leave no in-sync member, they stay in the array, and all nodes must wait for them
+   * to respond.
    */
   private Committed agree(ArrayTokenLock.Handle held, ArrayControl array, Set<Integer> failing)
       throws IOException {
@@ -296,7 +296,10 @@ final class MemberChangeCoordinator {
     return agree(held, array, Set.of());
   }
 
-  /** Pauses I/O on this node, and returns any further members that this node has seen fail. */
+  /**
+   * Pauses I/O on this node, and returns the members, other than those in {@code failing}, that
+   * this node has seen fail.
+   */
   private Set<Integer> hold(ArrayControl array, Set<Integer> failing, boolean again)
       throws IOException {
     return withTimeout("holding I/O", () -> array.hold(failing, again).failing());

@@ -11,8 +11,9 @@ import java.util.concurrent.ConcurrentMap;
 import java.util.concurrent.Future;
 
 /**
- * Tests, with a timeout, whether this node can reach member disks. It abandons a request that
- * hangs, and sends no further request to that member until the hung request returns.
+ * Tests, with a timeout, whether this node can reach member disks. If a request to a member hangs,
+ * the prober stops waiting for it. No further request is sent to that member until the hung request
+ * returns.
  *
  * <p>Threading: safe to call from any thread.
  */

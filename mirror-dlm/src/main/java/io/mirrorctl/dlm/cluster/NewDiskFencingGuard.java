@@ -21,8 +21,8 @@ import java.util.concurrent.ConcurrentMap;
 import java.util.concurrent.Future;
 
 /**
- * Admits new disks into an array that this node is using. The disks are accessed under the node's
- * lease, and dead nodes are fenced on each disk before its first use.
+ * Admits new disks into an array that this node is using. Every access to these disks requires a
+ * valid lease. Before a disk is first used, dead nodes are fenced on it.
  *
  * <p>Threading: may be called from any thread except the event loop; methods block.
  */
@@ -35,7 +35,7 @@ final class NewDiskFencingGuard {
    */
   static final String WRITES_IN_FLIGHT = "old writes to it have not returned";
 
-  /** The maximum time for which the search for a disk may stall the whole array. */
+  /** The maximum time that the search for a disk is allowed to stall the whole array. */
   private static final Duration SEARCH_TIMEOUT = Duration.ofSeconds(1);
 
   /** How long the result of a disk search is kept, in case the requesting node asks again. */
@@ -138,8 +138,8 @@ final class NewDiskFencingGuard {
 
   /**
    * Searches for a disk. The timeout is short, because all nodes wait for the search. A search that
-   * exceeds the timeout continues in the background. If the search finishes late, the requesting
-   * node gets the result when it repeats its request.
+   * exceeds the timeout continues in the background. If the search finishes late, the node that is
+   * adding the disk receives the result with its next request.
    */
   private PeerAddedDiskFinder.Result search(PeerAddedDiskFinder.Announcement announcement)
       throws IOException {

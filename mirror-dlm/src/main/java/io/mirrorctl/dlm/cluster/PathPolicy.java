@@ -18,18 +18,21 @@ public record PathPolicy(boolean leaves, Duration limit) {
 
   private static final Duration MAX_LIMIT = Duration.ofSeconds(10);
 
-  /** If a node cannot reach a disk but another node can, the first node stops using the array. */
+  /**
+   * The policy under which a node stops using the array if it cannot reach a disk that another node
+   * can reach.
+   */
   public static final PathPolicy LEAVE = new PathPolicy(true, Timeouts.PATH_PROBE);
 
   /**
-   * The policy that fails a member on all nodes as soon as one node cannot reach it, as Linux md
-   * does.
+   * The policy that fails a member on all nodes as soon as one node cannot reach that member. Linux
+   * md behaves the same way.
    */
   public static final PathPolicy FAIL = new PathPolicy(false, Timeouts.PATH_PROBE);
 
   /**
-   * Validates the time limit, which must be short enough for the other nodes to answer a query in
-   * time.
+   * Validates the time limit for reaching a member. The limit must be short enough for the other
+   * nodes to answer a query in time.
    */
   public PathPolicy {
     checkArgument(

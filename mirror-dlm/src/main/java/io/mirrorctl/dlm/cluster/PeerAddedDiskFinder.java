@@ -6,8 +6,8 @@ import java.util.UUID;
 
 /**
  * A callback that finds a disk on this host when another node adds that disk to an array. The
- * callback may block, but the whole array waits in the meantime. If the disk is not found, the call
- * is repeated after a delay.
+ * callback is allowed to block, but the whole array waits in the meantime. If the disk is not
+ * found, the call is repeated after a delay.
  */
 @FunctionalInterface
 public interface PeerAddedDiskFinder {
@@ -17,8 +17,8 @@ public interface PeerAddedDiskFinder {
    *
    * @param array the name of the array on this node
    * @param device the UUID of the disk, as recorded in its superblock
-   * @param disk the name of the disk on the node that adds it, which may be meaningless on this
-   *     host
+   * @param disk the name of the disk on the node that adds it; this name might be meaningless on
+   *     this host
    */
   record Announcement(String array, UUID device, String disk) {}
 

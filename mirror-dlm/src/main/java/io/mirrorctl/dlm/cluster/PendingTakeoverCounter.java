@@ -25,7 +25,7 @@ final class PendingTakeoverCounter {
     publish();
   }
 
-  /** Records that the slot has started to wait for a takeover. */
+  /** Records that the given bitmap slot now needs a takeover. */
   void onTakeoverNeeded(int slot) {
     count++;
     pendingSlots.add(slot);
@@ -47,8 +47,8 @@ final class PendingTakeoverCounter {
   }
 
   /**
-   * Returns the count, encoded as a negative number while a takeover is pending; see {@link
-   * io.mirrorctl.core.array.ClusterPort#deaths}.
+   * Returns the counter's value. While a takeover is pending, the value is encoded as a negative
+   * number; see {@link io.mirrorctl.core.array.ClusterPort#deaths}.
    */
   long value() {
     return published;

@@ -27,8 +27,8 @@ final class StorageFenceAgent implements FenceAgent {
   /**
    * Creates the agent.
    *
-   * @param fencers the arrays that this node has in use; the collection is read on each call and
-   *     may change concurrently
+   * @param fencers the fencers for the arrays that this node is using; the collection is read on
+   *     each call and may change concurrently
    * @param agent the agent that is called once all disks have confirmed the fence
    */
   StorageFenceAgent(Collection<DiskServerNodeFencer> fencers, FenceAgent agent, Executor io) {
@@ -52,8 +52,8 @@ final class StorageFenceAgent implements FenceAgent {
   }
 
   /**
-   * Handles the death of a node, regardless of which node reported the death. On each of its disk
-   * connections, this node either fences the dead node or records the fence as pending. Returns
+   * Handles the death of a node, regardless of which node reported the death. For each connected
+   * disk, this node either fences the dead node or records that the fence is still pending. Returns
    * immediately.
    */
   void onNodeDown(Incarnation victim) {

@@ -6,16 +6,17 @@ package io.mirrorctl.dlm.cluster;
  */
 public enum WriteCoherenceMode {
   /**
-   * The clients serialize their requests, as on any shared disk. If two nodes write a block
-   * concurrently, the members may differ there until the block is written again.
+   * The clients are responsible for serializing their requests, as they are with any shared disk.
+   * If two nodes write a block concurrently, the members might hold different data for that block
+   * until it is written again.
    */
   CLIENTS,
   /**
    * The nodes serialize their requests by locking ranges of the array. Each request takes effect
    * between its start and its response. If two concurrent requests from the same node overlap,
    * their order may differ from block to block. Moving a lock to another node costs one or two
-   * ZooKeeper commits. A node that writes to a range takes the range's lock over from its current
-   * holder. A node also takes the lock over when it reads a range that another node has written.
+   * ZooKeeper commits. A node that writes to a range acquires the range's lock from the current
+   * holder. The lock also moves when a node reads a range that another node has written.
    */
   RANGE_LOCKS
 }

@@ -35,7 +35,7 @@ final class ActiveLockBatches {
 
   /**
    * Starts a batch of lock operations for a single lock. When the lock is later released, this node
-   * may cache it.
+   * is allowed to cache it.
    */
   CompletableFuture<RunOutcome> submit(DefaultLock lock, LockRequest request) {
     return submit(List.of(new Step(lock, request)), true);

@@ -2,9 +2,10 @@ package io.mirrorctl.dlm.lock;
 
 /**
  * A callback that notifies a lock's holder when the lock blocks another owner's request. The holder
- * is also notified of requests that were queued before it acquired the lock. The callback is called
- * again when a stronger mode is requested. A call may arrive late, may cover several requests, or
- * may refer to a request that has been withdrawn. The callback may make lock requests.
+ * is also notified of requests that were already queued when the lock was granted. The callback is
+ * called again when a stronger mode is requested. A call may arrive late, may cover several
+ * requests, or may refer to a request that has been withdrawn. The callback is allowed to make lock
+ * requests.
  */
 @FunctionalInterface
 public interface BlockingCallback {

@@ -7,10 +7,10 @@ import java.util.Optional;
 
 /**
  * An exclusive (EX) grant that a node may cache after the application has released the lock. The
- * cache is called <em>open</em> while it can be used. For that, the stored lock record must show
- * this node as the exclusive holder, with no waiters. While the cache is open, any thread may
- * acquire and release the lock without accessing the store. To the other nodes, the lock appears to
- * be held continuously.
+ * cache is <em>open</em> (usable) only while the stored lock record shows this node as the
+ * exclusive holder and has no waiters. While the cache is open, any thread may acquire and release
+ * the lock without accessing the store. To the other nodes, the lock appears to be held
+ * continuously.
  *
  * <p>Threading: any thread may call {@link #convert}, {@link #beginBypass} and {@link #isIdle}. The
  * other methods run on the event loop. Threads other than the event loop can change the lock's mode
@@ -18,8 +18,8 @@ import java.util.Optional;
  */
 final class CachedExclusiveLockGrant {
   /**
-   * A lock counts as frequently used if it is reacquired within this time of its release. A
-   * frequently used lock may be cached when it is next released.
+   * The maximum time between the release and the reacquisition of a lock that counts as frequently
+   * used. A frequently used lock is eligible for caching at its next release.
    */
   static final Duration REUSE_WINDOW = Duration.ofSeconds(1);
 
@@ -89,9 +89,9 @@ final class CachedExclusiveLockGrant {
   }
 
   /**
-   * Stops serving requests from the cached grant, because the next request will use the lock record
-   * in the store. The lock cannot be converted locally until that next request has reached the
-   * event loop.
+   * Stops serving requests from the cached grant, because the caller is about to make a request
+   * that goes through the lock record in the store. The lock cannot be converted locally until the
+   * caller's request has reached the event loop.
    */
   synchronized void beginBypass() {
     pendingBypasses++;
@@ -114,8 +114,8 @@ final class CachedExclusiveLockGrant {
    * Enables the cached grant, so that the lock can be acquired and released locally, without the
    * event loop.
    *
-   * @param last the highest grant number that a local grant may have; grants of other nodes will
-   *     have higher numbers
+   * @param last the highest grant number that a local grant is allowed to have; grants of other
+   *     nodes will have higher numbers
    * @return whether any grant numbers remain for local grants
    */
   synchronized boolean open(long last, long ofGeneration, ValueBlock currentValue) {
@@ -135,12 +135,12 @@ final class CachedExclusiveLockGrant {
   }
 
   /**
-   * Records that a lock request was granted, just before the requester is notified.
+   * Records that a lock request was granted. Called just before the requester is notified.
    *
    * @param recordVersion the version of the lock record
    * @return the grant to report. If no other node has changed the record since this node's last
-   *     grant, the new grant number is the previous number plus one. Local grants may use the
-   *     unused numbers up to the grant number in the lock record
+   *     grant, the new grant number is the previous number plus one. The remaining numbers, up to
+   *     the grant number in the lock record, are available for local grants
    */
   synchronized Grant onGranted(long grantedRequestId, Grant grant, int recordVersion) {
     boolean byThisNode = recordVersion == writtenVersion;
@@ -194,8 +194,8 @@ final class CachedExclusiveLockGrant {
   }
 
   /**
-   * Returns whether this node is taking the lock again soon after releasing it, with no other
-   * holder in between. The result applies to the current or pending acquisition.
+   * Returns whether this node is reacquiring the lock shortly after releasing it, and no other node
+   * has held the lock in between. The result applies to the current or pending acquisition.
    */
   boolean isReacquired() {
     return reacquired;
@@ -211,7 +211,7 @@ final class CachedExclusiveLockGrant {
 
   /**
    * Records that this node no longer has a cached grant, because its last commit either released
-   * the lock or marked it as in use.
+   * the lock or marked the lock as being in use.
    */
   void onEvicted() {
     releasedVersion = NO_VERSION;

@@ -15,9 +15,9 @@ import java.util.concurrent.CompletableFuture;
 /**
  * This node's cached copy of one store entry. The cache also tracks whether the copy may be stale.
  * Every change increments the entry's version, so counting change notifications gives a lower bound
- * for the stored version. The copy is stale if it is older than that bound. This node need not
- * reread the entry after its own commits, because it knows which versions they produce. If an entry
- * is deleted and recreated, its version starts again at 0; see {@link LockRecordCleaner}.
+ * for the stored version. The copy is stale if its version is below that bound. This node need not
+ * reread the entry after committing a change itself, because the resulting version is known. If an
+ * entry is deleted and recreated, its version starts again at 0; see {@link LockRecordCleaner}.
  */
 final class CachedStoreEntry<T> {
   /** The version of an entry that does not exist. A newly created entry has version 0. */
@@ -97,7 +97,7 @@ final class CachedStoreEntry<T> {
     return wasRead;
   }
 
-  /** Records that a change was reported. */
+  /** Records that the store has reported a change to the entry. */
   void onChanged() {
     minVersion =
         EntryVersionArithmetic.next(
@@ -119,8 +119,8 @@ final class CachedStoreEntry<T> {
   }
 
   /**
-   * Returns the operation that writes the given data, provided that the entry is still at the
-   * cached version.
+   * Returns an operation that writes the given data. The operation succeeds only if the entry still
+   * has the cached version.
    */
   StoreOp writeOp(Bytes data) {
     return version == ABSENT

@@ -14,18 +14,18 @@ import java.util.Optional;
 import java.util.Set;
 
 /**
- * The component that removes the locks of dead nodes from a lockspace. A purge has three steps:
- * freeze the lockspace by committing a new view, rewrite the lock records that contain dead
- * members, and thaw the lockspace. The member that freezes the lockspace performs the remaining
- * steps immediately. Another member takes over the purge if the view stays unchanged for too long.
- * Every step is idempotent.
+ * The component that removes the locks of dead nodes from a lockspace. A purge has three steps.
+ * First, a new view is committed that freezes the lockspace, which suspends all lock grants.
+ * Second, the lock records that contain dead members are rewritten. Third, the lockspace is thawed.
+ * The member that freezes the lockspace performs the remaining steps immediately. Another member
+ * takes over the purge if the view stays unchanged for too long. Every step is idempotent.
  */
 final class DeadMemberLockPurger {
   private static final int BATCH_SIZE = 32;
   private static final Duration TAKEOVER_DELAY = Duration.ofMillis(500);
   private static final Duration TAKEOVER_DELAY_PER_SLOT = Duration.ofMillis(50);
 
-  /** A value outside the range of versions. */
+  /** A placeholder for "no version", which never equals a real version. */
   private static final long NO_VERSION = Long.MIN_VALUE;
 
   private final DefaultLockspace lockspace;
@@ -177,7 +177,7 @@ final class DeadMemberLockPurger {
   /**
    * Commits the operations. The same commit first checks that this node is still in the cluster.
    *
-   * @param ops the operations; the first one must concern the view
+   * @param ops the operations; the first one must be an operation on the view's entry
    * @param retry runs if the commit's outcome is not known, or if a record has changed since it was
    *     read
    */

@@ -12,7 +12,7 @@ import java.util.concurrent.CompletableFuture;
 import java.util.function.Consumer;
 
 /**
- * The implementation of {@link Lock}, which holds the lock's local state and a cached copy of its
+ * The implementation of {@link Lock}. It stores the lock's local state and a cached copy of its
  * stored record.
  */
 final class DefaultLock implements Lock {
@@ -220,8 +220,8 @@ final class DefaultLock implements Lock {
   }
 
   /**
-   * Returns the lock record as it would be if this node had not cached the lock. The next lock
-   * request uses the returned record as its starting point.
+   * Returns a version of the lock record that omits this node's cached grant. The next lock request
+   * uses the returned record as its starting point.
    */
   LockRecord recordWithoutCachedGrant() {
     LockRecord now = record.content();
@@ -244,7 +244,7 @@ final class DefaultLock implements Lock {
   }
 
   /**
-   * Sets whether this lock is being evicted from the node's lock cache. Eviction takes a commit,
+   * Sets whether this lock is being evicted from the node's lock cache. Eviction requires a commit,
    * which lowers the mode in the lock record to the mode that is actually in use.
    */
   void setEvicting(boolean value) {
@@ -289,8 +289,8 @@ final class DefaultLock implements Lock {
   }
 
   /**
-   * Re-enables the callback that tells the holder when its lock blocks another owner. Called when a
-   * lock without waiters starts to be granted from this node's cache.
+   * Re-enables the callback that tells the holder when its lock blocks another owner. Called when
+   * the lock has no waiters and this node starts to grant it from the cache.
    */
   void rearmBlockingCallback() {
     notifiedMode = Optional.empty();
@@ -307,10 +307,10 @@ final class DefaultLock implements Lock {
 
   /**
    * Stops watching the lock record for changes, unless this lock still needs the notifications. A
-   * lock with a blocking callback always needs them. A lock also needs notifications while its
-   * request is queued, or while other owners may be waiting for it. A holder that watches the
-   * record already knows which owners are queued, so it can release the lock in one commit.
-   * Watching is cheap in the write modes PW and EX, which have only one holder to notify.
+   * lock with a blocking callback always needs them. Notifications are also needed while this
+   * node's request is queued, or while other owners might be waiting for the lock. A holder that
+   * watches the record already knows which owners are queued, so it can release the lock in one
+   * commit. Watching is cheap in the write modes PW and EX, which have only one holder to notify.
    */
   private void dropWatchIfUnneeded() {
     if (blockingCallback.isEmpty()
@@ -408,8 +408,8 @@ final class DefaultLock implements Lock {
   }
 
   /**
-   * Rereads the record because changes may not have been reported, for example after the connection
-   * was lost.
+   * Rereads the lock record. Called when change notifications might have been missed, for example
+   * after the connection to the store was lost.
    */
   void refresh() {
     record.invalidate();
@@ -417,9 +417,9 @@ final class DefaultLock implements Lock {
   }
 
   /**
-   * Reacts to the cached lock record: reports a request that was granted, updates the lock cache
-   * and runs the blocking callback. Does nothing while grants are suspended, for example during
-   * recovery.
+   * Acts on the current state of the cached lock record. This method reports a request that was
+   * granted, updates the lock cache and runs the blocking callback. Does nothing while grants are
+   * suspended, for example during recovery.
    */
   void evaluateRecord() {
     if (closed || !record.isFresh() || !lockspace.mayDeliver(record.content())) {

@@ -253,8 +253,8 @@ final class DefaultLockspace extends EventLoopComponent implements Lockspace {
 
   /**
    * Runs a task on the event loop. If this member has left or halted, the task runs on the calling
-   * thread instead, because the event loop may be closed. Once the member has left or halted, a
-   * task does nothing but report an outcome.
+   * thread instead, because the event loop may be closed. Once the member has left or halted,
+   * running a task on another thread is safe, because the task only reports an outcome.
    */
   private void onLoopUnlessEnded(Runnable task) {
     if (isEnded()) {
@@ -391,8 +391,8 @@ final class DefaultLockspace extends EventLoopComponent implements Lockspace {
   }
 
   /**
-   * Returns this node's place in line to finish work that another node has left undone. The lowest
-   * number goes first.
+   * Returns this node's rank, which determines the order in which nodes try to finish work that
+   * another node has left undone. The node with the lowest rank tries first.
    */
   int rank() {
     return isJoined() ? owner.slot() : LockspaceSettings.MAX_SLOTS;
@@ -416,8 +416,8 @@ final class DefaultLockspace extends EventLoopComponent implements Lockspace {
   }
 
   /**
-   * Returns whether it is safe to act on the given lock record, by reporting grants and running
-   * blocking callbacks.
+   * Returns whether it is safe to report grants and run blocking callbacks on the basis of the
+   * given lock record.
    */
   boolean mayDeliver(LockRecord record) {
     if (!isJoined() || !viewTracker.isSettled()) {
@@ -442,7 +442,7 @@ final class DefaultLockspace extends EventLoopComponent implements Lockspace {
     }
   }
 
-  /** Returns whether locks may currently be granted. */
+  /** Returns whether granting locks is currently allowed. */
   boolean canGrant() {
     return state == State.MEMBER && isReady();
   }
@@ -451,12 +451,15 @@ final class DefaultLockspace extends EventLoopComponent implements Lockspace {
     return !isEnded() && connected && viewTracker.isSettled();
   }
 
-  /** Publishes a view that has just been read. */
+  /** Makes a view that has just been read from the store the current view of this lockspace. */
   void publishView(LockspaceMembershipRecord current) {
     view = current.toView();
   }
 
-  /** Resumes the tasks and grants that may have been waiting for a change. */
+  /**
+   * Retries the tasks that {@link #whenReady} has deferred, and checks every lock for a grant that
+   * can now be reported.
+   */
   void resumeParked() {
     List<Runnable> tasks = List.copyOf(parked);
     parked.clear();

@@ -35,7 +35,10 @@ abstract class EventLoopComponent {
   /** Ends the component because the store has failed or contains invalid data. */
   abstract void halt(String reason);
 
-  /** Ends the component because the check of this node's membership has failed. */
+  /**
+   * Ends the component because a check has shown that this node's cluster membership is no longer
+   * valid.
+   */
   abstract void onMembershipRevoked(String reason);
 
   abstract Store store();

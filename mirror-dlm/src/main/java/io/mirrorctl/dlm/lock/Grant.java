@@ -4,14 +4,14 @@ import io.mirrorctl.dlm.store.Bytes;
 import java.util.Map;
 
 /**
- * The result of a successful lock request: the granted mode, and the state of the resource at that
- * time.
+ * The result of a successful lock request: the granted mode, and the state of the resource at the
+ * time of the grant.
  *
  * @param value the value block, including any write by this request
  * @param generation the generation of the lockspace's view
- * @param version a fencing token, which increases with every change of the resource. A receiver can
- *     remember the highest token that it has seen and reject lower tokens. Rejecting lower tokens
- *     protects the receiver from late requests of earlier lock holders.
+ * @param version a fencing token, which increases with every change of the resource. A service that
+ *     the lock protects can remember the highest token that it has seen and reject lower tokens.
+ *     The service is then safe from late requests of earlier lock holders.
  * @param notes the notes that the other owners attached to their requests, by slot
  */
 public record Grant(

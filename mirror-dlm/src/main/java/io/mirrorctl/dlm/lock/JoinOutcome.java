@@ -15,8 +15,8 @@ public sealed interface JoinOutcome {
   record Full(int members, int needTakeover) implements JoinOutcome {}
 
   /**
-   * This node and the existing members have different values for a setting. If one side lacks the
-   * setting, its value is an empty string.
+   * This node and the existing members have different values for a setting. An empty string stands
+   * for a setting that one side does not have.
    */
   record Mismatch(String parameter, String ours, String theirs) implements JoinOutcome {}
 

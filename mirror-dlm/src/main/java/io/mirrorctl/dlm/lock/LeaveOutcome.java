@@ -4,7 +4,7 @@ package io.mirrorctl.dlm.lock;
 public sealed interface LeaveOutcome {
 
   /**
-   * The slot has reached the intended state.
+   * The operation succeeded: the slot is in the state that the caller requested.
    *
    * @param generation the generation in which this node observed that state
    */

@@ -22,7 +22,7 @@ public interface Lock {
    * Returns the mode that is held. An upgrade takes effect when it is granted. A downgrade takes
    * effect as soon as it is requested. The result is empty once unlocking has begun or the node has
    * begun to leave the lockspace. The result is also empty while the node's lease is expired. The
-   * caller can rely on the returned mode for the duration of {@link
+   * returned mode remains valid for the time given by {@link
    * io.mirrorctl.dlm.member.Lease#remaining()}.
    */
   Optional<LockMode> granted();
@@ -39,10 +39,10 @@ public interface Lock {
    * <p>In a lockspace from {@code LockManager}, the caller can withdraw the request by calling
    * {@code cancel} or {@code orTimeout} on the returned future. After withdrawing a request, the
    * caller may make a new one immediately. If the request was granted before it could be withdrawn,
-   * the lock returns to its previous mode. Undoing a lock's first grant leaves the lock in NL mode.
-   * Undoing a conversion between CW and PR leaves the lock in CR mode. A downgrade always
-   * completes. A timeout in {@code get}, or on a future chained to the returned one, does not
-   * withdraw the request.
+   * the lock returns to its previous mode. There are two exceptions: a lock that had no previous
+   * mode is left in NL mode, and a lock that was converted between CW and PR is left in CR mode. A
+   * downgrade cannot be withdrawn and always completes. A timeout in {@code get}, or on a future
+   * chained to the returned one, does not withdraw the request.
    */
   CompletableFuture<LockOutcome> convert(LockRequest request);
 
@@ -58,8 +58,8 @@ public interface Lock {
 
   /**
    * Reads the current value block, regardless of this lock's mode. The future fails with {@link
-   * io.mirrorctl.dlm.store.StoreException} if the lock is unlocked or the node leaves the lockspace
-   * before the read completes.
+   * io.mirrorctl.dlm.store.StoreException} if, before the read completes, {@link #unlock} is called
+   * or the node leaves the lockspace.
    */
   CompletableFuture<ValueBlock> read();
 

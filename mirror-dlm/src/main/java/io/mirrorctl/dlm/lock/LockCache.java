@@ -11,10 +11,10 @@ import java.util.Set;
 /**
  * The cache of locks that this node keeps after their users have released them. The cache is used
  * only if caching was enabled ({@link Lockspace#keepLocks}). The record of a cached lock keeps
- * showing EX, so no other node can acquire the lock. If another node wants a cached lock, that node
- * queues as it would for any held lock. When another node queues, this node evicts the lock from
- * its cache: it updates the lock record to show the mode that is actually in use. This node also
- * evicts a cached lock that it has not acquired for some time.
+ * showing EX, so no other node can acquire the lock. Another node that requests a cached lock is
+ * queued, just as for any other held lock. This node then evicts the lock from the cache by
+ * updating the lock record to show the mode that is actually in use. This node also evicts a cached
+ * lock that it has not acquired for some time.
  */
 final class LockCache {
   /**
@@ -42,7 +42,7 @@ final class LockCache {
     return enabled;
   }
 
-  /** Returns whether the grant for the given request may be cached. */
+  /** Returns whether the grant for the given request is eligible for caching. */
   boolean isCacheable(DefaultLock lock, LockRequest request) {
     CachedStoreEntry<LockRecord> record = lock.record();
     return enabled
@@ -65,7 +65,10 @@ final class LockCache {
     enabled = false;
   }
 
-  /** Evaluates a lock after its record has been reread or its request has completed. */
+  /**
+   * Decides whether a lock can be granted from the cache or must be evicted. Called after the
+   * lock's record has been reread or its request has completed.
+   */
   void evaluate(DefaultLock lock) {
     if (!enabled || lock.isCommitting()) {
       return; // The commit in flight may release the lock.
@@ -128,10 +131,11 @@ final class LockCache {
   }
 
   /**
-   * Returns whether this node may change the lock's mode in memory, without a commit to the store.
-   * A commit is required if the lock has a nonzero value block or if an owner has attached data for
-   * others to read. Without a commit, other nodes would miss changes to either. They would also
-   * miss a release, and would invalidate the value if this node died afterwards.
+   * Returns whether this node is allowed to change the lock's mode in memory, without a commit to
+   * the store. A commit is required if the lock has a nonzero value block or if an owner has
+   * attached data for others to read. Without a commit, other nodes would not see changes to the
+   * value block or the attached data. They would not see a release either, so they would invalidate
+   * the value block if this node died afterwards.
    */
   private boolean canGrantLocally(DefaultLock lock, LockRecord record) {
     boolean plain =

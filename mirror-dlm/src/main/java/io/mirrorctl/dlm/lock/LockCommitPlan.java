@@ -77,8 +77,8 @@ final class LockCommitPlan {
   }
 
   /**
-   * Returns whether the lock's holder may have finished with it and merely be caching it. The
-   * result is false if any request is waiting for the lock.
+   * Returns whether the lock might be merely cached by its holder, rather than in use. The result
+   * is false if any request is waiting for the lock.
    */
   private boolean mayBeOnlyCached(LockRecord record) {
     return LockRequestIdFlags.mayBeCached(record, lockspace.owner())
@@ -113,7 +113,8 @@ final class LockCommitPlan {
 
   /**
    * Returns the data that this node had attached to the lock before its request. Some requests only
-   * test whether the lock is in use. Withdrawing such a request restores this data.
+   * test whether the lock is in use. When such a request is withdrawn, the returned data is
+   * attached to the lock again.
    */
   Bytes noteBefore() {
     return noteBefore;
@@ -188,10 +189,10 @@ final class LockCommitPlan {
   }
 
   /**
-   * Returns whether this commit succeeded although its response was lost. The outcome is determined
-   * by reading the lock records again. Checking one record is enough, because the commit is atomic
-   * and this owner cannot have made a later commit. If the commit only checked versions and changed
-   * no record, this method returns false so that the commit is repeated.
+   * Returns whether this commit was applied. Called when the response to the commit was lost. The
+   * outcome is determined by reading the lock records again. Checking one record is enough, because
+   * the commit is atomic and this owner cannot have made a later commit. If the commit only checked
+   * versions and changed no record, this method returns false so that the commit is repeated.
    */
   boolean wasApplied() {
     if (lastOperation.isEmpty()) {

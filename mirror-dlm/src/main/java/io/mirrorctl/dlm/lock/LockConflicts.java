@@ -6,7 +6,7 @@ import java.util.HashSet;
 import java.util.Optional;
 import java.util.Set;
 
-/** Determines which owners block which other owners in a lock record. */
+/** Functions that determine, for a lock record, which owners are blocking a waiting request. */
 final class LockConflicts {
   private LockConflicts() {}
 
@@ -15,7 +15,7 @@ final class LockConflicts {
 
   /**
    * Returns the strongest waiting request that is blocked by the given owner's granted mode. If
-   * several requests are equally strong, returns the first.
+   * several requests are equally strong, returns the one that comes first in the record.
    */
   static Optional<WaitingRequest> strongestBlockedBy(LockOwner owner, LockRecord record) {
     Optional<LockMode> held = record.entryOf(owner).flatMap(entry -> entry.state().heldMode());

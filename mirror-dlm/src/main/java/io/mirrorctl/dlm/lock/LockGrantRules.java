@@ -14,9 +14,9 @@ import java.util.function.Function;
 import java.util.function.Predicate;
 
 /**
- * The DLM's rules for granting locks, implemented as functions of a lock record. Each operation
- * also grants all waiting requests that it has unblocked. A resulting record therefore never
- * contains a request that is waiting needlessly.
+ * The rules by which the Linux distributed lock manager (DLM) grants locks, implemented as
+ * functions of a lock record. Each operation also grants all waiting requests that it has
+ * unblocked. A resulting record therefore never contains a request that is waiting needlessly.
  *
  * <p>Source: {@code _can_be_granted}, {@code conversion_deadlock_detect}, {@code
  * grant_pending_locks} and {@code __dlm_lvb_operations} in Linux's fs/dlm/lock.c. New requests for
@@ -59,7 +59,7 @@ final class LockGrantRules {
    * nothing changes, and the outcome is derived from the record.
    *
    * @param requestId the operation's ID, which increases with every operation of the owner
-   * @param millis the calendar time; informational
+   * @param millis the wall-clock time, which is recorded for information only
    */
   static Result apply(
       LockRecord record, LockOwner owner, long requestId, LockRecordOperation op, long millis) {
@@ -219,7 +219,7 @@ final class LockGrantRules {
 
   /**
    * Returns whether the held mode blocks a conversion that another owner has queued. If so, the
-   * holder must not queue behind that conversion, or each owner would wait for the other.
+   * holder must not queue behind that conversion, because the two owners would deadlock.
    */
   private boolean blocksQueuedConversion(LockMode held) {
     return entries.stream()

@@ -33,7 +33,10 @@ public enum LockMode {
     this.compatibilityMask = compatibilityMask;
   }
 
-  /** Returns the strongest mode that both modes include. */
+  /**
+   * Returns the strongest mode that is {@linkplain #includes included} in both this mode and {@code
+   * other}.
+   */
   LockMode strongestCommonMode(LockMode other) {
     int either = compatibilityMask | other.compatibilityMask;
     return Stream.of(values())

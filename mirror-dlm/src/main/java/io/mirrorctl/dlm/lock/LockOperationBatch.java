@@ -14,14 +14,14 @@ import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 
 /**
- * A batch of lock operations that is retried until all are granted or one fails. It computes its
- * commit from the cached lock records, and recomputes it whenever a record, the view or the
- * connection changes.
+ * A batch of lock operations that is retried until all operations are granted or one fails. The
+ * batch computes its commit from the cached lock records. The commit is recomputed whenever a
+ * record, the view or the connection changes.
  */
 final class LockOperationBatch {
   /**
-   * The maximum number of times in a row that a rejected commit is retried immediately. Further
-   * retries wait for a random delay, so that the nodes do not retry in lockstep.
+   * The maximum number of consecutive immediate retries of a rejected commit. Further retries wait
+   * for a random delay, so that the nodes do not retry in lockstep.
    */
   private static final int MAX_IMMEDIATE_RETRIES = 8;
 
@@ -280,7 +280,7 @@ final class LockOperationBatch {
 
   /**
    * Records new grants. A granted lock may already have its next request queued. In that case, this
-   * node keeps watching its record.
+   * node keeps watching the lock record.
    */
   private void recordGrants(List<Grant> newGrants) {
     int first = next;

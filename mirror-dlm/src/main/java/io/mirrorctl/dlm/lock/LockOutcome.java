@@ -16,9 +16,9 @@ public sealed interface LockOutcome {
   record Cancelled() implements LockOutcome {}
 
   /**
-   * The request was refused because it would deadlock. It would have to wait for another
-   * conversion, which is itself waiting for this node to give up its current mode. Nothing has
-   * changed.
+   * The request was refused because it would deadlock. The request would have to wait for another
+   * owner's conversion, while that conversion is waiting for this node to release its current mode.
+   * Nothing has changed.
    */
   record Deadlock() implements LockOutcome {}
 

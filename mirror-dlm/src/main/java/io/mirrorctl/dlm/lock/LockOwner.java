@@ -1,7 +1,7 @@
 package io.mirrorctl.dlm.lock;
 
 /**
- * The owner of a lock, which is the lockspace member in one slot.
+ * The owner of a lock. An owner is the lockspace member that occupies a particular slot.
  *
  * @param slot the slot in the lockspace, counted from 0
  * @param incarnation the incarnation of the node in that slot; see {@link Standing#incarnation}

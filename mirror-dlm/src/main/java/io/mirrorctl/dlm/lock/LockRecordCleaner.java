@@ -20,9 +20,9 @@ import java.util.Set;
 /**
  * The background cleaner of lock records. If deletion was enabled ({@link Lockspace#removeUnused}),
  * the cleaner deletes records that carry no information. It also recreates a record if its version
- * is close to overflowing. Each record is cleaned by the member that used it last, after a delay
- * and in batches. To catch records that other nodes left behind, the node in slot 0 also scans all
- * records once.
+ * is close to overflowing. Each record is cleaned by the member that used it last. Cleanups are
+ * delayed and run in batches. To catch records that other nodes left behind, the node in slot 0
+ * also scans all records once.
  *
  * <p>When a record is deleted and created again, its version restarts at 0. A commit based on the
  * old record could then succeed by mistake. To prevent this, each deletion also increments the
@@ -34,14 +34,17 @@ import java.util.Set;
  * earlier ones.
  *
  * <p>ZooKeeper compares only versions, so a commit cannot distinguish a recreated record from the
- * original. A temporary tombstone for each deleted record would make this confusion less likely.
- * Tombstones would not be fully safe, however, because a paused member may resume after the
- * tombstone has expired.
+ * original. A temporary tombstone for each deleted record would make it less likely that one is
+ * mistaken for the other. Tombstones would not be fully safe, however, because a paused member may
+ * resume after the tombstone has expired.
  */
 final class LockRecordCleaner {
   private static final int BATCH_SIZE = 256;
 
-  /** A record is recreated after this many changes, so that grant numbers never wrap around. */
+  /**
+   * The number of changes after which a record is recreated, so that grant numbers never wrap
+   * around.
+   */
   static final int MAX_CHANGES = 1 << 30;
 
   /**
@@ -51,9 +54,9 @@ final class LockRecordCleaner {
   private static final int MAX_NAMES = 10_000;
 
   /**
-   * How many grant numbers are set aside for locks that this node grants from its cache. Other
-   * grants are numbered by the lock record's version, but a grant from the cache does not change
-   * that version.
+   * The size of the range of grant numbers that is reserved for locks that this node grants from
+   * its cache. Other grants are numbered by the lock record's version, but a grant from the cache
+   * does not change that version.
    */
   private static final long RESERVED_NUMBERS = 1L << 30;
 
@@ -134,8 +137,8 @@ final class LockRecordCleaner {
   }
 
   /**
-   * Returns whether all members are known to add the shared base offset to their grant numbers; see
-   * {@link GrantNumberBaseCodec}.
+   * Returns whether all members are known to compute their grant numbers from the shared base
+   * value; see {@link GrantNumberBaseCodec}.
    */
   boolean allSupportGrantBase() {
     return members().stream().allMatch(other -> capableIncarnations.contains(other.incarnation()));
@@ -143,8 +146,8 @@ final class LockRecordCleaner {
 
   /**
    * Reserves a range of grant numbers as soon as possible. A node uses the reserved numbers when it
-   * grants a cached lock locally, without a commit. The range lies between the holder's last grant
-   * number and the next number that another node will get.
+   * grants a cached lock locally, without a commit. The reserved numbers are higher than the
+   * holder's last grant number, and lower than the next number that another node will receive.
    */
   void reserveGrantNumbers() {
     if (!reservationRequested && onFinished.isEmpty()) {

@@ -24,7 +24,7 @@ final class LockRecordCodec {
   private static final int WAITING = 3;
   private static final int NO_MODE = 0xff;
 
-  /** The modes, indexed by their stored numbers. */
+  /** The lock modes, indexed by the number that represents each mode in a stored record. */
   private static final List<LockMode> MODES =
       List.of(LockMode.NL, LockMode.CR, LockMode.CW, LockMode.PR, LockMode.PW, LockMode.EX);
 

@@ -9,18 +9,18 @@ import java.util.Optional;
  *
  * @param mode the requested mode
  * @param value the value block to write. A value is permitted only in conversions from PW or EX,
- *     except from PW to EX. Conversions that may write a value are always granted immediately.
+ *     except from PW to EX. These conversions are always granted immediately.
  * @param note up to {@link #NOTE_BYTES} bytes that other owners receive with their grants, until
  *     this owner's next request
  * @param noQueue whether the request is refused if it cannot be granted immediately
  * @param behind whether a conversion waits for earlier conversions even if it is compatible with
- *     all holders, which prevents readers from starving a writer
+ *     all holders. Waiting prevents readers from starving a writer
  */
 public record LockRequest(
     LockMode mode, Optional<Bytes> value, Bytes note, boolean noQueue, boolean behind) {
   /**
-   * The maximum size of a note, the data that a request attaches to a lock for other owners to
-   * read.
+   * The maximum size of a note in bytes. A note is data that a request attaches to a lock for other
+   * owners to read.
    */
   public static final int NOTE_BYTES = 40;
 
@@ -51,12 +51,18 @@ public record LockRequest(
     return new LockRequest(mode, Optional.of(written), note, noQueue, behind);
   }
 
-  /** Returns a copy of this request with a note attached that the lock's other owners can read. */
+  /**
+   * Returns a copy of this request that attaches the given note to the lock. The lock's other
+   * owners can read the note.
+   */
   public LockRequest noting(Bytes newNote) {
     return new LockRequest(mode, value, newNote, noQueue, behind);
   }
 
-  /** Returns a copy that is refused instead of queued, like the DLM's NOQUEUE. */
+  /**
+   * Returns a copy of this request that is refused, rather than queued, if it cannot be granted
+   * immediately. This corresponds to the DLM's NOQUEUE flag.
+   */
   public LockRequest orBusy() {
     return new LockRequest(mode, value, note, true, behind);
   }

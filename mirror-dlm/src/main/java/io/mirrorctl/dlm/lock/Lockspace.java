@@ -9,11 +9,12 @@ import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 
 /**
- * This node's membership in a lockspace: a set of lock resources that several nodes share, with the
- * modes and rules of the Linux DLM.
+ * This node's membership in a lockspace. A lockspace is a set of lock resources that several nodes
+ * share. Its locks follow the modes and rules of the Linux DLM.
  *
  * <p>All methods are thread-safe. In a lockspace from {@link #join}, futures complete and callbacks
- * run on the node's loop. A lockspace from {@code LockManager} uses callback threads.
+ * run on the node's event loop. In a lockspace from {@code LockManager}, they do so on separate
+ * callback threads.
  *
  * <p>While the store is unreachable, requests wait, and locks remain held until the lease expires.
  * If the session is lost or the node is ejected, all pending requests end with {@link
@@ -39,8 +40,8 @@ public interface Lockspace {
 
   /**
    * Joins the lockspace in its lowest free slot, and creates the lockspace if necessary. Dead
-   * members are purged first. An incarnation may join again only after {@link #isOver} returns
-   * true.
+   * members are purged first. The same incarnation must not join again until {@link #isOver}
+   * returns true.
    *
    * @param name up to 64 letters, digits and {@code . _ : -}
    */
@@ -59,7 +60,7 @@ public interface Lockspace {
     throw new UnsupportedOperationException();
   }
 
-  /** Returns the members as this node last read them. */
+  /** Returns the most recent list of members that this node has read. */
   LockspaceView view();
 
   /**
@@ -71,13 +72,14 @@ public interface Lockspace {
   }
 
   /**
-   * Creates a lock whose holder is not notified when it blocks another request. The lock's record
-   * in the store is watched for changes only while the lock is contended.
+   * Creates a lock without a blocking callback, so the holder is not notified when the lock blocks
+   * another request. The lock's record in the store is watched for changes only while the lock is
+   * contended.
    */
   Lock lock(String resource);
 
   /**
-   * Creates a lock, which holds nothing until its first request.
+   * Creates a lock, which holds no mode until its first request is granted.
    *
    * @param resource up to 64 letters, digits and {@code . _ : -}
    * @throws IllegalStateException if this node already has a lock on the resource
@@ -86,7 +88,7 @@ public interface Lockspace {
 
   /**
    * Submits several lock requests (steps) in order. Each step starts when the previous step has
-   * been granted. Up to 32 steps share a commit, and a lock may appear in several steps. The
+   * been granted. Up to 32 steps share a commit, and the same lock is allowed in several steps. The
    * sequence stops at the first step that is not granted, and the earlier grants remain in effect.
    *
    * <p>Calling {@link Lock#cancel} on any of the locks stops the sequence. Cancelling the future
@@ -100,8 +102,8 @@ public interface Lockspace {
   CompletableFuture<LeaveOutcome> leave(Leaving how);
 
   /**
-   * Frees a slot that awaits a takeover, and resets value blocks in the same commit. The call also
-   * succeeds if that takeover has already been completed.
+   * Frees a slot that awaits a takeover, and resets the value blocks of the given resources in the
+   * same commit. The call also succeeds if that takeover has already been completed.
    *
    * @param generation identifies the takeover, as reported by {@link LockspaceListener#slot} or
    *     {@link SlotState.NeedsTakeover}
@@ -123,7 +125,8 @@ public interface Lockspace {
   /**
    * Changes a lockspace parameter like {@link #agree}, but does so even if other nodes have joined.
    * The nodes that have already joined are not notified. Nodes that join later use the new value,
-   * so the caller must ensure that both groups can work together.
+   * so the caller must ensure that nodes with the old value and nodes with the new value can work
+   * together.
    *
    * @return whether the change was made; false if this node is no longer a member
    */
@@ -140,8 +143,8 @@ public interface Lockspace {
 
   /**
    * Enables lock caching for locks that this node repeatedly converts between EX and NL. This node
-   * converts a cached lock locally, without a commit to the store. A lock stays cached until
-   * another node requests it or it becomes idle. To other nodes, a cached lock appears to be held
+   * converts a cached lock locally, without a commit to the store. A lock stays cached until it
+   * becomes idle or is requested by another node. To other nodes, a cached lock appears to be held
    * in EX. If this node dies, the value block of a cached lock therefore becomes invalid.
    *
    * <p>A lock is cached only if its value block is all zeroes and no owner has attached data to it.
@@ -155,7 +158,10 @@ public interface Lockspace {
    */
   void nodesGone();
 
-  /** Reads the holders and waiters; fails with a {@code StoreException} when the session ends. */
+  /**
+   * Reads the holders and waiters of all resources. The future fails with a {@code StoreException}
+   * if the session ends.
+   */
   CompletableFuture<LockTable> table();
 
   /**

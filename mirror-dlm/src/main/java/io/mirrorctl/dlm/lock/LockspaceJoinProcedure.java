@@ -25,7 +25,7 @@ final class LockspaceJoinProcedure {
   /**
    * Prepares a join.
    *
-   * @param takesOver whether members take over the slots that are waiting for a takeover
+   * @param takesOver whether this lockspace uses takeovers; see {@link LockspaceListener#takesOver}
    */
   LockspaceJoinProcedure(
       DefaultLockspace lockspace,
@@ -55,8 +55,8 @@ final class LockspaceJoinProcedure {
   }
 
   /**
-   * Returns the reason why this node's settings are rejected, if any. The first node to join fixes
-   * the lockspace's settings for all later nodes.
+   * Returns the reason why this node's settings are rejected, if any. The first node to join
+   * determines the lockspace's settings for all later nodes.
    */
   private Optional<JoinOutcome> settingsMismatch(LockspaceMembershipRecord view) {
     if (view.hasNoLiveMembers(lockspace::isGone)) {
@@ -80,8 +80,8 @@ final class LockspaceJoinProcedure {
 
   /**
    * Returns the lockspace's view as it will be after this node has joined. If the node cannot join,
-   * the view is returned unchanged, so that the store can confirm that it is current. An outdated
-   * view could list a member that has already left, and cause a needless refusal.
+   * the view is returned unchanged, so that the store can confirm that the view is up to date. An
+   * outdated view could list a member that has already left, and cause a needless refusal.
    */
   private Optional<LockspaceMembershipRecord> viewAfterJoin(LockspaceMembershipRecord view) {
     if (view.slotOf(incarnation).isPresent()) {
@@ -106,7 +106,7 @@ final class LockspaceJoinProcedure {
 
   /**
    * Returns the slot to join, which is normally the lowest free slot. If all slots are waiting for
-   * a takeover, no member is left to perform it, so this node takes slot 0. A node that takes a
+   * a takeover, no member is left to perform one, so this node takes slot 0. A node that takes a
    * dead node's slot before the takeover inherits that node's unfinished work.
    */
   private static OptionalInt chooseSlot(LockspaceMembershipRecord view) {
@@ -171,7 +171,10 @@ final class LockspaceJoinProcedure {
         this::retry);
   }
 
-  /** Creates the parent of all lockspaces, unless another node has just done so. */
+  /**
+   * Creates the store entry that is the parent of all lockspaces, unless another node has just done
+   * so.
+   */
   private void createParent() {
     lockspace.onResult(
         lockspace

@@ -8,7 +8,10 @@ import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 
-/** The procedure that releases all locks of a member that is leaving the lockspace, in batches. */
+/**
+ * The procedure that releases all locks of a member that is leaving the lockspace. The locks are
+ * released in batches.
+ */
 final class LockspaceLeaveProcedure {
   private static final int BATCH_SIZE = 32;
 

@@ -12,8 +12,9 @@ public interface LockspaceListener {
   /**
    * Returns whether the slots of dead members stay reserved until {@link Lockspace#takenOver} is
    * called. If the result is false, a joining node may reuse a dead member's slot when no other
-   * slot is free. It picks the slot that has waited longest for a takeover. This method is called
-   * once, during the join. The default implementation returns true if {@link #slot} is overridden.
+   * slot is free. The joining node picks the slot that has waited longest for a takeover. This
+   * method is called once, during the join. The default implementation returns true if {@link
+   * #slot} is overridden.
    */
   default boolean takesOver() {
     try {
@@ -47,7 +48,8 @@ public interface LockspaceListener {
   /**
    * Reports that a member has left.
    *
-   * @param needsTakeover whether its slot waits for a takeover; otherwise the slot is free
+   * @param needsTakeover true if the member's slot is waiting for a takeover, false if the slot is
+   *     free
    */
   default void left(int slot, int node, boolean needsTakeover, long generation) {}
 

@@ -31,9 +31,9 @@ record LockspaceMembershipRecord(
     List<Event> log) {
 
   /**
-   * How many generations of the view keep their events, such as joins and departures, in the
-   * history. A member halts if it misses more generations than this, because it can no longer
-   * report the missed events to its listener.
+   * The number of view generations whose events, such as joins and departures, are kept in the
+   * history. A member that misses more generations than this cannot report the missed events to its
+   * listener, and therefore halts.
    */
   static final int LOG_GENERATIONS = 64;
 
@@ -180,7 +180,8 @@ record LockspaceMembershipRecord(
   }
 
   /**
-   * Returns this view with the parameter set to the given text, or removed if the text is absent.
+   * Returns a copy of this view with the parameter set to the given text. If the text is absent,
+   * the parameter is removed.
    */
   LockspaceMembershipRecord withParameter(String parameter, Optional<String> text) {
     Map<String, String> next = new HashMap<>(parameters);
@@ -190,14 +191,14 @@ record LockspaceMembershipRecord(
   }
 
   /**
-   * Returns a copy of this view that marks the given slots as having dead owners whose locks must
-   * be purged. Lock activity is suspended until {@link #finishRecovery}.
+   * Returns a copy of this view in which the members in the given slots are marked as dead, so that
+   * their locks will be purged. Lock activity is suspended until {@link #finishRecovery}.
    */
   LockspaceMembershipRecord beginRecovery(Set<Integer> dead) {
     return new LockspaceMembershipRecord(generation, slots, dead, parameters, log);
   }
 
-  /** Returns the view that follows once the locks of the dead members have been purged. */
+  /** Returns the next view, which applies once the locks of the dead members have been purged. */
   LockspaceMembershipRecord finishRecovery() {
     List<SlotState> next = new ArrayList<>(slots);
     List<Event> events = new ArrayList<>();

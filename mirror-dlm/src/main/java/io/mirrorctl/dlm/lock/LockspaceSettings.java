@@ -13,7 +13,7 @@ import java.util.Map;
  *     {@link #MAX_TEXT_BYTES} bytes in UTF-8
  */
 public record LockspaceSettings(int slots, Map<String, String> parameters) {
-  /** The maximum number of slots, which equals that of a clustered bitmap. */
+  /** The maximum number of slots. The bitmap of a clustered array has the same limit. */
   public static final int MAX_SLOTS = 256;
 
   /** The maximum number of parameters. */

@@ -16,7 +16,8 @@ public record LockspaceView(long generation, List<SlotState> slots) {
   }
 
   /**
-   * Returns the slots that are in the given state, by number, in a new map that the caller owns.
+   * Returns the slots that are in the given state, keyed by slot number. The map is a new copy that
+   * the caller owns.
    */
   public <S extends SlotState> SortedMap<Integer, S> slotsIn(Class<S> state) {
     var found = new TreeMap<Integer, S>();

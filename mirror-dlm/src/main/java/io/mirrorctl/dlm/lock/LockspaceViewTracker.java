@@ -60,9 +60,8 @@ final class LockspaceViewTracker {
   }
 
   /**
-   * Returns whether the lockspace's state is settled: this node is up to date, and no recovery is
-   * in progress. Being up to date means knowing the current view and the base offset for grant
-   * numbers. A recovery is in progress while the locks of a member are being purged.
+   * Returns whether the lockspace's state is settled. The state is settled if this node knows the
+   * current view and the current base for grant numbers, and no member's locks are being purged.
    */
   boolean isSettled() {
     return view.isFresh()
@@ -164,7 +163,9 @@ final class LockspaceViewTracker {
     }
   }
 
-  /** Checks whether the lockspace still contains nodes that have left the cluster. */
+  /**
+   * Starts or continues a purge if the lockspace still contains nodes that have left the cluster.
+   */
   void onNodesGone() {
     if (view.isFresh()) {
       purger.step();

@@ -10,8 +10,8 @@ import java.util.function.Consumer;
 import java.util.function.Function;
 
 /**
- * An update of a lockspace's view by compare-and-set, which is retried until it succeeds or is no
- * longer needed.
+ * An update of a lockspace's view by compare-and-set. The update is retried until it succeeds or is
+ * no longer needed.
  */
 final class LockspaceViewUpdate {
   private final DefaultLockspace lockspace;

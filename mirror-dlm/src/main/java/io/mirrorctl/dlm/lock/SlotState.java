@@ -1,6 +1,9 @@
 package io.mirrorctl.dlm.lock;
 
-/** The state of a lockspace slot. It is kept in the store, so that it outlives every node. */
+/**
+ * The state of a lockspace slot. The state is kept in the store, so it survives even if all nodes
+ * exit.
+ */
 public sealed interface SlotState {
 
   /** An unoccupied slot. The lowest free slot goes to the next node that joins. */

@@ -5,16 +5,16 @@ import java.util.Optional;
 import java.util.Set;
 
 /**
- * What the lock manager needs to know about this node's cluster membership. The membership layer
- * provides this interface to the node's lockspaces. One instance represents one incarnation.
+ * The information about this node's cluster membership that the lock manager needs. The membership
+ * layer provides this interface to the node's lockspaces. One instance represents one incarnation.
  */
 public interface Standing {
   /** Returns the node's configured, permanent number. */
   int node();
 
   /**
-   * Returns the incarnation number, which increases whenever any node joins the cluster and is
-   * never reused.
+   * Returns this node's incarnation number. Each node that joins the cluster gets a higher number
+   * than any before it, so a number is never reused.
    */
   long incarnation();
 
@@ -26,22 +26,22 @@ public interface Standing {
   StoreOp.Check check();
 
   /**
-   * Returns the incarnations in this node's latest view of the cluster. An incarnation that is
-   * missing from the view can no longer do any harm, because it has left or its lease has certainly
-   * expired (invariant I4).
+   * Returns the incarnations in this node's latest view of the cluster. An incarnation that has
+   * been removed from the view can no longer affect the cluster: it has either left, or its lease
+   * has certainly expired (invariant I4).
    */
   Set<Long> view();
 
   /**
    * Returns the incarnation number that the next node to join will get, according to {@link #view}.
-   * An incarnation with this number or a higher one is missing from the view because it joined
-   * later, not because it has left.
+   * An incarnation with this number or a higher one has not left. It is absent from the view only
+   * because it joined after the view was created.
    */
   long nextIncarnation();
 
   /**
-   * Returns whether the given node incarnation has left the cluster and can no longer affect it.
-   * Once true, the result stays true.
+   * Returns whether the given node incarnation has left the cluster and can no longer affect the
+   * other nodes. Once true, the result stays true.
    */
   default boolean isGone(long incarnation) {
     return incarnation < nextIncarnation() && !view().contains(incarnation);
@@ -57,8 +57,8 @@ public interface Standing {
 
   /**
    * Returns the path of the store entry in which a node's incarnation advertises its capabilities.
-   * If the entry exists, that incarnation can cope with lock records being deleted and recreated.
-   * The entry disappears when the incarnation's session ends. Returns empty if the path cannot be
+   * If the entry exists, that incarnation supports the deletion and recreation of lock records. The
+   * entry disappears when the incarnation's session ends. Returns empty if the path cannot be
    * determined.
    */
   default Optional<String> awareness(int node, long incarnation) {
@@ -77,13 +77,14 @@ public interface Standing {
    * Called when {@link #check} finds that this node is no longer in the cluster. The node's
    * incarnation has therefore ended, and the node halts.
    *
-   * @param found a description of the evidence, for the message
+   * @param found a description of the evidence, which is included in the halt message
    */
   void membershipRevoked(String found);
 
   /**
    * Reports that this node has dropped out of a lockspace but is still in the cluster. This call
-   * halts the node, because its locks cannot be purged while it remains in the cluster.
+   * halts the node, because other nodes cannot purge the locks of a node that is still in the
+   * cluster.
    */
   default void lockspaceFailed(String why) {}
 }

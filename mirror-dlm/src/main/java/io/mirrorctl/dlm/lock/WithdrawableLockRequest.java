@@ -12,7 +12,7 @@ import java.util.function.Function;
 import java.util.function.Supplier;
 
 /**
- * An application's request for one or more locks. If the application abandons the future, the
+ * An application's request for one or more locks. If the future is cancelled or times out, the
  * request is cancelled, and any mode that was granted in the meantime is released.
  */
 final class WithdrawableLockRequest<T> {

@@ -9,8 +9,9 @@ import org.slf4j.LoggerFactory;
  * A {@link System.Logger} that writes to SLF4J.
  *
  * <p>All of mirrorctl logs through the {@code System.Logger} interface. Programs that embed the
- * lock manager expect its messages in SLF4J, next to ZooKeeper's messages. This class avoids
- * SLF4J's platform bridge, which would also redirect the rest of the program's logging.
+ * lock manager expect its messages to appear in SLF4J, alongside those of ZooKeeper. This class is
+ * used instead of SLF4J's own bridge for {@code System.Logger}, because that bridge would also
+ * redirect the rest of the program's logging.
  */
 public final class Slf4jLoggerBridge implements System.Logger {
   private final org.slf4j.Logger target;

@@ -13,7 +13,7 @@ import java.util.concurrent.CompletionStage;
 public interface Arbiter {
 
   /**
-   * The situation that the arbiter has to decide.
+   * The state of the cluster on which the arbiter bases its decision.
    *
    * @param survivors the members of the next view, including this node
    * @param dead the missing nodes
@@ -29,12 +29,13 @@ public interface Arbiter {
 
   /**
    * Decides whether this node wins the arbitration. If the arbiters of several nodes return true,
-   * the first of these nodes becomes the winner. If all nodes lose, they all halt. Otherwise, a
-   * losing node halts if it is cut off from the winner.
+   * the node that answers first becomes the winner. A losing node halts if it is cut off from the
+   * winner. If no node wins, all nodes halt.
    *
    * <p>This method is called on the event loop, and the result may be completed on any thread. An
-   * exception means that this node loses. If further failures occur before the arbiter has
-   * answered, this method is called again immediately. The result of the earlier call is ignored.
+   * exception means that this node loses. If further failures occur in the cluster before the
+   * arbiter has answered, this method is called again immediately, and the result of the earlier
+   * call is ignored.
    */
   CompletionStage<Boolean> decide(Question question);
 

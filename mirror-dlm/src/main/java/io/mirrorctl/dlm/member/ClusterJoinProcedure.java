@@ -22,11 +22,11 @@ import java.util.function.BiConsumer;
 import java.util.function.Consumer;
 
 /**
- * The procedure by which a node joins the cluster. It starts by opening a ZooKeeper session, and
- * ends when the node is in the view (the list of cluster members). In between, it stores or
- * inherits the cluster's settings, and waits until dead nodes can be removed. A single commit adds
- * the node to the view and creates the node's member and lease entries. {@link
- * MembershipStateMachine} handles all later steps.
+ * The procedure by which a node joins the cluster. The node first opens a ZooKeeper session. It
+ * then stores the cluster's settings or adopts the existing ones, and waits until dead nodes can be
+ * removed from the view (the list of cluster members). Finally, a single commit adds the node to
+ * the view and creates the node's member and lease entries. {@link MembershipStateMachine} handles
+ * all later steps.
  *
  * <p>Threading: confined to the event loop.
  */
@@ -51,8 +51,8 @@ final class ClusterJoinProcedure {
     record Wait(String what) implements Step {}
 
     /**
-     * The attempt did not join the cluster, but did update the cluster view. The update flags the
-     * nodes that this node knows to be fenced.
+     * This node has not joined yet. The attempt only updated the cluster view, to flag the members
+     * that this node knows to be fenced.
      */
     record FencesRecorded() implements Step {}
 
@@ -79,7 +79,8 @@ final class ClusterJoinProcedure {
   private boolean attemptInProgress;
 
   /**
-   * Whether this node may already be in the membership view although no confirmation has arrived.
+   * Whether the commit that adds this node to the view is unconfirmed, so that the node might
+   * already be a member.
    */
   private boolean entering;
 
@@ -129,7 +130,10 @@ final class ClusterJoinProcedure {
     return Optional.ofNullable(session);
   }
 
-  /** Abandons the join and closes the session, including a session that is established later. */
+  /**
+   * Abandons the join and closes the session. If the session is still being established, it is
+   * closed as soon as it opens.
+   */
   void stop() {
     finished = true;
     if (session != null) {

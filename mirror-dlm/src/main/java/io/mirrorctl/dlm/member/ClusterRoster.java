@@ -12,7 +12,7 @@ import java.util.stream.Collectors;
 
 /**
  * The list of a cluster's nodes, read from the cluster's stored records. The list is intended for
- * callers that are not members.
+ * callers that are not members of the cluster.
  *
  * @param nodes the numbers of all nodes in the view, including nodes that have not been declared
  *     dead yet

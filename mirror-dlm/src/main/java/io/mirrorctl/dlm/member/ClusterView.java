@@ -87,7 +87,7 @@ record ClusterView(
     return members.stream().filter(m -> m.id().node() == number).findFirst();
   }
 
-  /** Returns the members that have not announced that they have left or halted. */
+  /** Returns all members except those that have announced their departure or halt. */
   List<Incarnation> active() {
     return ids(m -> !m.hasDeparted());
   }
@@ -96,7 +96,10 @@ record ClusterView(
     return members.stream().filter(filter).map(MembershipViewEntry::id).toList();
   }
 
-  /** Returns the nodes that went down without leaving cleanly since the last completed regroup. */
+  /**
+   * Returns the nodes that have gone down since the last completed regroup, excluding those that
+   * left cleanly.
+   */
   Set<Incarnation> dead() {
     return events.stream()
         .filter(item -> item.kind() == MemberEvent.Kind.DIED)
@@ -175,10 +178,7 @@ record ClusterView(
         cause);
   }
 
-  /**
-   * The mutable fields from which a modified copy is built, initialized with the values of this
-   * view.
-   */
+  /** A mutable copy of this view's fields, which is used to build a modified view. */
   private final class Draft {
     Stage stage = stage();
     List<MembershipViewEntry> members = members();

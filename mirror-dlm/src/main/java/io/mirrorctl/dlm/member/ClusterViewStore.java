@@ -20,8 +20,8 @@ import java.util.function.Function;
 /**
  * This node's cached copy of the stored view. All changes to the stored view go through this class.
  * Changes are applied one at a time by compare-and-set. Each change is retried on the latest view
- * until it succeeds or no longer applies. A change is also retried if the response was lost, so
- * every change must be able to detect that it has already been applied.
+ * until it succeeds or no longer applies. A change is also retried if the response to its commit
+ * was lost. Every change must therefore be able to detect that it has already been applied.
  *
  * <p>Threading: confined to the event loop.
  */
@@ -80,7 +80,7 @@ final class ClusterViewStore {
   private boolean closed;
 
   /**
-   * Creates the cache, which does not read the view yet.
+   * Creates the cache without reading the view.
    *
    * @param onChange called when the view has changed
    * @param onFailure called with the reason if the entry is unusable

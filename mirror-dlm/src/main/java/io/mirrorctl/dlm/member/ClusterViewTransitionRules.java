@@ -11,8 +11,8 @@ import java.util.Set;
 
 /**
  * The rules by which the view changes. Each rule is a pure function from one view to the next, and
- * a member commits the result by compare-and-set. A rule that no longer applies to the view returns
- * the view unchanged.
+ * a member commits the result by compare-and-set. If a rule no longer applies, it returns the view
+ * unchanged.
  */
 final class ClusterViewTransitionRules {
   private static final int MAX_CAUSE_LENGTH = 200;
@@ -36,8 +36,8 @@ final class ClusterViewTransitionRules {
   /**
    * Restarts the current regroup.
    *
-   * @param quiet the members that became unreachable after pausing their I/O, which get the state
-   *     {@link MembershipViewEntry.State#QUIET}
+   * @param quiet the members that became unreachable after pausing their I/O. These members enter
+   *     the state {@link MembershipViewEntry.State#QUIET}
    */
   static ClusterView restart(
       ClusterView current, Set<Incarnation> dead, Set<Incarnation> quiet, String cause) {
@@ -107,8 +107,9 @@ final class ClusterViewTransitionRules {
   }
 
   /**
-   * Returns the node that the arbiter chose last time, if that decision still applies. It applies
-   * only if all newly missing nodes lost that arbitration.
+   * Returns the node that the arbiter chose last time, if that decision still applies. The decision
+   * applies only if every node that has since died or become unreachable was a loser of that
+   * arbitration.
    */
   private static Optional<Incarnation> carriedOverWinner(ClusterView current, ClusterView next) {
     Set<Incarnation> missing = new HashSet<>(next.dead());
@@ -157,7 +158,7 @@ final class ClusterViewTransitionRules {
    * Returns a copy of the view that records whether the arbiters must be consulted.
    *
    * @param before the previous view. If all nodes that are now missing lost the arbitration in that
-   *     view, its winner remains the winner
+   *     view, the previous winner is kept
    */
   private static ClusterView withArbitration(ClusterView view, ClusterView before) {
     Set<Incarnation> up = new HashSet<>(view.ids(m -> m.state() == MembershipViewEntry.State.UP));
@@ -252,9 +253,9 @@ final class ClusterViewTransitionRules {
   }
 
   /**
-   * Records a member's report that it cannot reach another member. Two nodes may report each other
-   * in the same regroup. If the arbiters have already been consulted, the second report does not
-   * start another arbitration.
+   * Records a member's report that it cannot reach another member. It is possible for two nodes to
+   * report each other in the same regroup. If the arbiters have already been consulted, the second
+   * report does not start another arbitration.
    */
   static ClusterView reportUnreachable(
       ClusterView current, Incarnation reporter, Incarnation target) {
@@ -334,9 +335,9 @@ final class ClusterViewTransitionRules {
   /**
    * Returns whether an unreachable cluster member is known to have stopped its I/O. Call this
    * method only for a node that can no longer renew its lease. The result is true if the member has
-   * confirmed its pause and has not been told to resume since. The SETTLE stage is an exception,
-   * because nodes write to the disks as part of it. There, the result is true only once the node
-   * has finished the stage.
+   * confirmed that its I/O is paused, and has not been told to resume since. The SETTLE stage is an
+   * exception, because nodes write to the disks during that stage. In SETTLE, the result is true
+   * only if the member has finished the stage.
    */
   static boolean isQuiet(ClusterView view, MembershipViewEntry member) {
     return switch (view.stage()) {
@@ -349,8 +350,8 @@ final class ClusterViewTransitionRules {
 
   /**
    * Returns whether the current membership change (regroup) has reached the NEW_VIEW stage but not
-   * SETTLE. During that interval, no member of the cluster performs I/O: each has either paused or
-   * not yet started.
+   * SETTLE. During that interval, no member of the cluster performs I/O: each member has either
+   * paused its I/O or not yet started any.
    */
   private static boolean reachedNewView(ClusterView view) {
     return view.furthestStage().isAtLeast(Stage.NEW_VIEW)

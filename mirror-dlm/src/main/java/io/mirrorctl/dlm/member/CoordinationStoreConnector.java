@@ -16,9 +16,9 @@ public interface CoordinationStoreConnector {
    * @param sessionTimeout the timeout to request; the timeout that the servers grant takes
    *     precedence
    * @return a stage that fails with {@link io.mirrorctl.dlm.store.StoreException} if no session can
-   *     be opened. If a retry would also fail, the exception is of a permanent kind, and the join
-   *     fails. After a failure that is not permanent, this method is called again until the join
-   *     times out
+   *     be opened. If a retry would also fail, the exception's kind marks the failure as permanent,
+   *     and the join fails. After a failure that is not permanent, this method is called again
+   *     until the join times out
    */
   CompletionStage<Store> connect(Duration sessionTimeout);
 }

@@ -40,8 +40,8 @@ final class DeathDetector {
   /**
    * How long fencing is delayed after an outage of several nodes. The delay gives each node time to
    * rejoin and confirm that none of its old writes are still in flight. Nodes without a fence agent
-   * skip the delay. They rely on fencing by the disk servers, which blocks only the old incarnation
-   * and so does not harm a returning node.
+   * skip the delay, because they rely on fencing by the disk servers. A disk server blocks only the
+   * old incarnation, so it does not harm a returning node.
    *
    * <p>Nodes that run the first release of mirrorctl ignore the delay. They never confirm that
    * their own earlier incarnations have stopped writing, but they accept such confirmations from
@@ -70,7 +70,7 @@ final class DeathDetector {
      */
     WRITES_IN_FLIGHT,
 
-    /** The first request to the fence agent is in progress. */
+    /** The fence agent has been called for the first time and has not responded yet. */
     REQUESTED,
 
     /** The fence agent has not succeeded yet, and is retried until it succeeds. */
@@ -98,9 +98,9 @@ final class DeathDetector {
   }
 
   /**
-   * What is known about whether one node can still write to the disks. It can no longer write once
-   * it is {@link FenceState#FENCED} or its I/O is {@link LocalIo#ENDED}. The fencing state and the
-   * I/O state change independently of each other.
+   * The evidence that shows whether a node can still write to the disks. The node can no longer
+   * write once its fencing state is {@link FenceState#FENCED} or its I/O state is {@link
+   * LocalIo#ENDED}. The fencing state and the I/O state change independently of each other.
    */
   private static final class Evidence {
     FenceState fence = FenceState.NOT_REQUESTED;
@@ -177,8 +177,9 @@ final class DeathDetector {
   }
 
   /**
-   * Returns the unreachable members that may be removed from the view. For the other unreachable
-   * members, this method starts the timers and the fencing that will allow their removal.
+   * Returns the unreachable members that are safe to remove from the view. For the other
+   * unreachable members, this method starts the timers and the fencing that will allow their
+   * removal.
    */
   Set<Incarnation> advanceAndGetDead(ClusterView view) {
     evidence.keySet().removeIf(id -> view.member(id).isEmpty());
@@ -190,11 +191,12 @@ final class DeathDetector {
   }
 
   /**
-   * Returns the next view, given the members that are unreachable or have left. Members that are
-   * declared dead are removed. The regroup continues without the remaining unreachable members if
-   * all of them have already paused their I/O. If an unreachable member may still be doing I/O, the
-   * regroup is postponed. If a fenced member has to remain in the view, {@link
-   * #withConfirmedFences} flags it as fenced. Returns the same view if there is nothing to do.
+   * Computes the next view, which accounts for the members that are unreachable or have left.
+   * Members that are declared dead are removed. The regroup continues without the remaining
+   * unreachable members if all of them have already paused their I/O. If an unreachable member may
+   * still be doing I/O, the regroup is postponed. If a fenced member has to remain in the view,
+   * {@link #withConfirmedFences} flags it as fenced. Returns the same view if there is nothing to
+   * do.
    */
   ClusterView nextView(ClusterView view) {
     return withConfirmedFences(nextView(view, advanceAndGetDead(view)));
@@ -204,7 +206,8 @@ final class DeathDetector {
    * Returns a copy of the view that flags nodes as fenced if they can no longer write. A member is
    * flagged when this node's fence agent has confirmed the fence. This node's own earlier
    * incarnations are flagged without a fence agent, because the node knows that they have stopped
-   * writing. Other nodes then need not repeat the fencing, for which they may have no agent.
+   * writing. The flag spares other nodes from repeating the fencing, which they cannot do if they
+   * have no fence agent.
    */
   ClusterView withConfirmedFences(ClusterView view) {
     ClusterView next = view;
@@ -239,7 +242,10 @@ final class DeathDetector {
     return localIo(id) == LocalIo.ENDED;
   }
 
-  /** Returns whether the result of a fencing step is still needed. */
+  /**
+   * Returns whether this node has decided to fence the member and this detector is still open. If
+   * not, the result of a fencing step for that member is no longer needed.
+   */
   private boolean isBeingFenced(Incarnation id) {
     return !closed && !fenceState(id).isUndecided();
   }
@@ -261,8 +267,8 @@ final class DeathDetector {
 
   /**
    * Records that an earlier incarnation can no longer write. This method is called only after a
-   * safety delay that lets the incarnation's I/O drain. When a path breaks, its requests are
-   * reported as failed, but the disk may still execute them.
+   * safety delay that lets the incarnation's I/O drain. The delay is needed because a disk might
+   * still execute requests that were reported as failed when a path broke.
    */
   private void markIoEnded(Incarnation id) {
     if (localIo(id) != LocalIo.UNKNOWN) {
@@ -355,8 +361,8 @@ final class DeathDetector {
   }
 
   /**
-   * Returns how much longer this node waits before it asks its fence agent to fence the member. The
-   * member's lease has already expired.
+   * Returns how much longer this node waits before it asks its fence agent to fence the member.
+   * Called only after the member's lease has expired.
    */
   private Duration remainingGracePeriod(MembershipViewEntry member) {
     Incarnation id = member.id();
@@ -408,14 +414,14 @@ final class DeathDetector {
   }
 
   /**
-   * Returns whether this node's fence agent can be trusted when it confirms a fence. It can if it
-   * is a real agent rather than a placeholder, or if the cluster does not require fencing.
+   * Returns whether a confirmation from this node's fence agent can be trusted. A real agent is
+   * always trusted. A placeholder agent is trusted only if the cluster does not require fencing.
    */
   private boolean isAgentAuthoritative() {
     return !agent.isNone() || !fencing.isRequired();
   }
 
-  /** Returns whether another node may have a fence agent. */
+  /** Returns whether another node has, or might have, a fence agent. */
   private boolean mayPeerHaveAgent() {
     return !fencing.isKnown()
         || peers.liveMembers().stream()
@@ -432,9 +438,10 @@ final class DeathDetector {
   }
 
   /**
-   * Rereads the cluster view, and then calls the fence agent if the node still needs fencing.
-   * Fencing is unnecessary if another node has already confirmed that the member cannot write. The
-   * view is reread because this node may have been paused while another node confirmed the fencing.
+   * Rereads the cluster view, and then calls the fence agent if the given member still needs
+   * fencing. Fencing is unnecessary if another node has already confirmed that the member cannot
+   * write. The view is reread because this node may have been paused while another node confirmed
+   * the fencing.
    */
   private void requestFenceIfNeeded(Incarnation id) {
     loop.whenComplete(
@@ -525,8 +532,8 @@ final class DeathDetector {
   }
 
   /**
-   * Describes what must happen before the member is removed from the view. Returns empty unless the
-   * member is unreachable.
+   * Describes what must happen before the member is removed from the view. Returns empty if the
+   * member is reachable.
    */
   Optional<String> describeWait(MembershipViewEntry member) {
     if (!peers.isUnableToRenew(member.id()) || member.hasDeparted()) {

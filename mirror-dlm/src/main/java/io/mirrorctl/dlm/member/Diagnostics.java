@@ -17,8 +17,8 @@ import java.util.function.Predicate;
  * @param leaseLeft the time until the lease expires and I/O is paused
  * @param store the operation counts of this session
  * @param renewals how many of the session's commits were lease renewals
- * @param fencingRequired whether a node is declared dead only after a fence agent, or an operator
- *     in its place, has confirmed the fence
+ * @param fencingRequired whether a node is declared dead only after a fence agent or an operator
+ *     has confirmed the fence
  */
 public record Diagnostics(
     Optional<Incarnation> self,
@@ -59,7 +59,10 @@ public record Diagnostics(
       Agent fenceAgent,
       Agent arbiter) {}
 
-  /** Whether a node has a fence agent. The same values also report whether it has an arbiter. */
+  /**
+   * Indicates whether a node has a fence agent. This enum is also used to indicate whether a node
+   * has an arbiter.
+   */
   public enum Agent {
     YES,
     NO,

@@ -11,7 +11,7 @@ import java.util.function.Consumer;
 /**
  * An event loop wrapper that stops this node's cluster membership on an unexpected exception. If a
  * task or continuation throws, the wrapper ends the membership and passes the exception to the
- * loop's own handler. Without this wrapper, a future would swallow the exception.
+ * underlying loop's exception handler. Without this wrapper, a future would swallow the exception.
  */
 final class FailStopEventLoop implements Executor {
   private final Loop loop;
@@ -22,7 +22,7 @@ final class FailStopEventLoop implements Executor {
     this.onFailure = onFailure;
   }
 
-  /** Runs the task as {@link Loop#hop} does, and ends the membership if the task throws. */
+  /** Runs the task through {@link Loop#hop}, and ends the membership if the task throws. */
   void hop(Runnable task) {
     loop.hop(() -> run(task));
   }

@@ -23,17 +23,17 @@ public interface FenceAgent {
   }
 
   /**
-   * Fences the victim, or reports whether it is fenced. This method is called on the event loop,
-   * with at most one call in progress per victim. The returned stage may be completed on any
-   * thread. An exception means that the victim is not fenced yet. Several members may call their
-   * agents for the same victim.
+   * Fences the given node (the victim), or reports whether it is already fenced. This method is
+   * called on the event loop, with at most one call in progress per victim. The returned stage may
+   * be completed on any thread. An exception means that the victim is not fenced yet. Several
+   * members may call their agents for the same victim.
    */
   CompletionStage<Answer> fence(Incarnation victim);
 
   /**
    * Returns whether this object is only a placeholder for a node that has no fence agent. If the
-   * cluster requires fencing, the placeholder cannot confirm a fence, even though it reports
-   * success.
+   * cluster requires fencing, the success that the placeholder reports does not count as
+   * confirmation of a fence.
    */
   default boolean isNone() {
     return false;

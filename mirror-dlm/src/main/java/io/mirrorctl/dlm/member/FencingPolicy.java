@@ -10,13 +10,13 @@ import java.util.function.Consumer;
 /**
  * This node's copy of the cluster-wide setting that determines whether fencing is required. If
  * fencing is required, a node is declared dead only after a fence agent or an operator confirms
- * that it can no longer write. Changing the setting also rewrites the cluster's membership record
- * (the view). A node with an outdated setting therefore also has an outdated view, and cannot
- * commit a membership change.
+ * that the node can no longer write. Changing the setting also rewrites the cluster's membership
+ * record (the view). A node with an outdated setting therefore also has an outdated view, and
+ * cannot commit a membership change.
  *
  * <p>Nodes that run the first release of mirrorctl ignore the fencing setting. A first-release node
- * waits for fencing only if it has a fence agent of its own. These nodes are listed in the log and
- * in the output of {@code mirrorctl nodes}.
+ * waits for fencing only if it has a fence agent of its own. First-release nodes are listed in the
+ * log and in the output of {@code mirrorctl nodes}.
  *
  * <p>Threading: confined to the event loop.
  */
@@ -32,7 +32,7 @@ final class FencingPolicy {
   private boolean reading;
 
   /**
-   * Creates the policy, whose setting is unknown at first.
+   * Creates the policy. The setting is unknown until it has been read from the store.
    *
    * @param onKnown called whenever the setting becomes known
    * @param onFailure called with the reason if the entry cannot be used
@@ -44,7 +44,10 @@ final class FencingPolicy {
     this.onFailure = onFailure;
   }
 
-  /** Rereads the cluster's fencing setting from the store, because it may have changed. */
+  /**
+   * Rereads the cluster's fencing setting from the store. Called when the setting might have
+   * changed.
+   */
   void refresh() {
     stale = true;
     if (!reading) {

@@ -3,9 +3,9 @@ package io.mirrorctl.dlm.member;
 import java.time.Duration;
 
 /**
- * The timing parameters that determine how often a node renews its lease and when it is considered
- * unreachable. The first node that joins an empty cluster sets the parameters, and later nodes
- * inherit them.
+ * The timing parameters that determine how often a node renews its lease and when the node is
+ * considered unreachable. The first node that joins an empty cluster sets the parameters, and later
+ * nodes inherit them.
  *
  * @param clockPeriodMillis the length of a tick, {@value #MIN_CLOCK_PERIOD} to {@value
  *     #MAX_CLOCK_PERIOD}
@@ -48,8 +48,8 @@ public record Heartbeat(int clockPeriodMillis, int sendMultiple, int receiveMult
   }
 
   /**
-   * Returns the session timeout to request from the ZooKeeper servers. The servers may grant a
-   * different timeout, which then applies.
+   * Returns the session timeout to request from the ZooKeeper servers. If the servers grant a
+   * different timeout, the granted timeout applies.
    */
   public Duration sessionTimeout() {
     return Duration.ofMillis((long) clockPeriodMillis * sendMultiple * receiveMultiple);
@@ -60,7 +60,10 @@ public record Heartbeat(int clockPeriodMillis, int sendMultiple, int receiveMult
     return granted.dividedBy(receiveMultiple);
   }
 
-  /** Returns text such as {@code 500 ms x 3, 6}. */
+  /**
+   * Returns the tick length, the send multiple and the receive multiple as text, for example {@code
+   * 500 ms x 3, 6}.
+   */
   @Override
   public String toString() {
     return "%d ms x %d, %d".formatted(clockPeriodMillis, sendMultiple, receiveMultiple);

@@ -32,7 +32,7 @@ final class IoPauseTracker {
     return drained;
   }
 
-  /** Removes a cause, and resumes I/O if it was the last one. */
+  /** Removes a cause, and resumes I/O if no other cause remains. */
   CompletionStage<Void> release(HoldCause cause) {
     boolean removed = causes.remove(cause);
     if (removed && causes.isEmpty()) {

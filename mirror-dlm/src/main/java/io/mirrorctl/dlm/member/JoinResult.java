@@ -5,7 +5,7 @@ import java.time.Duration;
 /** The result of an attempt to join a cluster. */
 public sealed interface JoinResult {
 
-  /** Returns the result code, from which a program can take its exit status. */
+  /** Returns the result code, which determines the exit status of a program. */
   default MembershipResultCode status() {
     return switch (this) {
       case Joined _ -> MembershipResultCode.JOINED;
@@ -20,7 +20,8 @@ public sealed interface JoinResult {
   String text();
 
   /**
-   * The node has joined. The membership change is complete, and all other nodes know about it.
+   * The node has joined. The membership change is complete, and all other nodes have been notified
+   * of the join.
    *
    * @param sessionTimeout the session timeout that the ZooKeeper servers granted
    */
@@ -49,8 +50,8 @@ public sealed interface JoinResult {
   record Transient(String text) implements JoinResult {}
 
   /**
-   * This node must not join in its current configuration, or the ZooKeeper servers reject it. A
-   * retry will fail in the same way.
+   * Either this node's configuration does not allow it to join, or the ZooKeeper servers have
+   * rejected the node. A retry will fail in the same way.
    */
   record Fault(String text) implements JoinResult {}
 }

@@ -9,22 +9,25 @@ import org.jspecify.annotations.Nullable;
 
 /**
  * This node's time-limited permission to perform I/O (docs/protocols/membership.md, The lease). The
- * lease expires a fixed time after the last acknowledged renewal was <em>sent</em>. It expires as
- * soon as either the monotonic clock or the wall clock shows that this time has passed. A process
- * that resumes after a long suspension therefore sees immediately that its lease has expired. If
- * the wall clock is set back to before the last renewal, the age of the lease is unknown. A lease
- * of unknown age is invalid until the next renewal.
+ * lease expires a fixed time after the last acknowledged renewal was <em>sent</em>. The time is
+ * measured on both the monotonic clock and the wall clock, and the lease expires as soon as either
+ * clock reaches the deadline. A process that resumes after a long suspension therefore sees
+ * immediately that its lease has expired. If the wall clock is set back to before the last renewal,
+ * the age of the lease is unknown. A lease of unknown age is invalid until the next renewal.
  *
  * <p>Threading: one thread renews the lease, and any thread may check it without locking. The lease
- * gives no protection if the process pauses between checking the lease and making the system call,
- * or if both clocks were stopped.
+ * gives no protection if the process pauses between checking the lease and making the I/O system
+ * call, or if both clocks were stopped.
  */
 public final class Lease {
   private final Ticker ticker;
   private final InstantSource wallClock;
   private volatile Duration length = Duration.ZERO;
 
-  /** The time at which the last acknowledged renewal was sent, or null if there was none. */
+  /**
+   * The time at which the last acknowledged renewal was sent, or null if no renewal has been
+   * acknowledged.
+   */
   private volatile @Nullable DualClockTimestamp lastRenewal;
 
   private volatile boolean ended;
@@ -34,7 +37,7 @@ public final class Lease {
     wallClock = env.wallClock();
   }
 
-  /** Returns whether I/O may be submitted now. */
+  /** Returns whether the lease currently permits submitting I/O. */
   public boolean isValid() {
     return remaining().isPositive();
   }
@@ -42,7 +45,7 @@ public final class Lease {
   /**
    * Returns the time left on the lease, or zero if it has expired. No other node acquires this
    * node's locks before the lease expires. A caller that relies on a lock should therefore start an
-   * operation only if it will finish within the remaining time.
+   * operation only if the operation will finish within the remaining time.
    */
   public Duration remaining() {
     DualClockTimestamp sent = lastRenewal;

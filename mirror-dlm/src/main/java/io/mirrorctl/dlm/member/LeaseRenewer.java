@@ -15,8 +15,8 @@ import java.util.List;
 
 /**
  * The component that renews this node's lease periodically. A renewal is a write to the node's
- * lease entry in ZooKeeper. It fails if the node's membership entry has been modified, as happens
- * when the node is ejected. At most one renewal is in flight at a time.
+ * lease entry in ZooKeeper. The write fails if the node's membership entry has been modified, for
+ * example because the node was ejected. At most one renewal is in flight at a time.
  *
  * <p>Threading: confined to the event loop.
  */
@@ -55,7 +55,8 @@ final class LeaseRenewer {
   private boolean inFlight;
 
   /**
-   * The reason why the servers rejected the last renewal, or an empty string if they accepted it.
+   * The reason why the servers rejected the last renewal, or an empty string if the renewal
+   * succeeded.
    */
   private String lastFailure = "";
 
@@ -76,7 +77,7 @@ final class LeaseRenewer {
     this.listener = listener;
   }
 
-  /** Returns the content of the lease entry before the first renewal. */
+  /** Returns the content with which the lease entry is created. */
   static Bytes initialData() {
     return data(0);
   }

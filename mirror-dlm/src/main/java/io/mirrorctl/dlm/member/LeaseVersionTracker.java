@@ -15,9 +15,9 @@ import java.util.Set;
  *
  * <p>While a node is disconnected from ZooKeeper, it cannot see other members renew their leases.
  * Without this class, a node that reconnects would have to wait another full lease period before it
- * could take over from a dead member. Reconnecting is common after a host dies, because the node
- * was often connected to the ZooKeeper server on that host. If a lease entry has the same version
- * after the reconnection, the member has not renewed its lease in the meantime.
+ * could take over from a dead member. Such reconnections are common when a host dies, because a
+ * surviving node was often connected to the ZooKeeper server on the dead host. If a lease entry has
+ * the same version after the reconnection, the member has not renewed its lease in the meantime.
  *
  * <p>Threading: confined to the event loop.
  */
@@ -73,8 +73,8 @@ final class LeaseVersionTracker {
   }
 
   /**
-   * Records that a member has renewed its lease. The store always reports a renewal before any read
-   * can see it.
+   * Records that a member has renewed its lease. The store always delivers the notification of a
+   * renewal before any read returns the new version.
    */
   void onRenewed(Incarnation id) {
     observations.computeIfPresent(

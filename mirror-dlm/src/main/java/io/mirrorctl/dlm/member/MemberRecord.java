@@ -9,7 +9,8 @@ import java.util.SortedMap;
 
 /**
  * The content of a cluster node's ephemeral entry in ZooKeeper. The node describes itself in this
- * entry. If another node ejects it, the reason is added. See docs/reference/formats.md.
+ * entry. If the node is ejected, the reason for the ejection is added to the entry. See
+ * docs/reference/formats.md.
  *
  * @param ejectionReason which node ejected the member and why; empty if the member has not been
  *     ejected

@@ -17,13 +17,13 @@ import java.util.regex.Pattern;
  * @param version the version of the protocol between the nodes; must be the same on all nodes
  * @param parameters further values that must be the same on all nodes; a key consists of lowercase
  *     letters, digits, dots and dashes, and a value is a single line
- * @param heartbeat used if this node is the first member; otherwise the node inherits the cluster's
- *     heartbeat
+ * @param heartbeat the heartbeat that applies if this node is the first member; otherwise the node
+ *     inherits the cluster's heartbeat
  * @param ioMargin how long submitted I/O may still take effect after the lease has expired; must be
  *     the same on all nodes
- * @param stageLimit how long a member may take to complete one stage of a regroup (a membership
+ * @param stageLimit the time limit for a member to complete one stage of a regroup (a membership
  *     change); a slower member is ejected
- * @param arbitrationTimeout how long the arbiter may take to respond; no response counts as a
+ * @param arbitrationTimeout the time limit for the arbiter's response; a timeout counts as a
  *     refusal
  * @param equaliser the minimum delay between asking the arbiter and accepting its approval. The
  *     delay does not apply to the quorum owner, so the quorum owner wins if the arbiter would
@@ -44,8 +44,8 @@ public record MemberSettings(
     Duration fenceRetry) {
 
   /**
-   * The version of the stored records and the protocols between nodes. It also covers the packages
-   * that build on this one.
+   * The version of the stored records and the protocols between nodes. The version also applies to
+   * the packages that build on the membership package.
    */
   public static final int CURRENT_VERSION = 1;
 
@@ -121,8 +121,8 @@ public record MemberSettings(
   }
 
   /**
-   * Returns a copy with the given I/O margin, which is how long I/O may still take effect after the
-   * lease expires.
+   * Returns a copy with the given I/O margin. The margin is the time after the lease expires during
+   * which I/O might still take effect.
    */
   public MemberSettings withIoMargin(Duration other) {
     return copyWith(draft -> draft.ioMargin = other);
@@ -149,7 +149,7 @@ public record MemberSettings(
     return ioMargin.multipliedBy(2).plus(SHUTDOWN_ALLOWANCE);
   }
 
-  /** Returns all settings that must be the same on all nodes, by name. */
+  /** Returns the settings that must be the same on all nodes, keyed by name. */
   SortedMap<String, String> sharedParameters() {
     var all = new TreeMap<>(parameters);
     all.put("mirrorctl.version", Integer.toString(version));

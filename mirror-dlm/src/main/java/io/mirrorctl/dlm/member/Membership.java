@@ -28,7 +28,7 @@ public interface Membership extends AutoCloseable {
   enum Wait {
     /**
      * The result is delayed until any membership change (regroup) in progress has finished, and
-     * reflects the state after it.
+     * reflects the state after that change.
      */
     FOR_REGROUP,
     /**
@@ -41,8 +41,8 @@ public interface Membership extends AutoCloseable {
   /** Specifies whether an operator confirms that an ejected node can no longer write. */
   enum Vouch {
     /**
-     * The operator confirms that the node is fenced, so the fence agent does not have to. The
-     * cluster still waits for the node's lease to expire.
+     * The operator confirms that the node is fenced, so no confirmation from the fence agent is
+     * needed. The cluster still waits for the node's lease to expire.
      */
     FENCED,
     /** The fence agent, if there is one, must confirm that the node is fenced. */
@@ -59,9 +59,9 @@ public interface Membership extends AutoCloseable {
    * incarnation of itself has been removed. The node then enters the view and takes part in the
    * regroup (membership change) that notifies all nodes.
    *
-   * @param timeout how long the node tries to join before it abandons the join. This timeout should
-   *     be longer than the connector's own timeout; otherwise the result cannot include the error
-   *     from the servers
+   * @param timeout the time after which the node abandons the join. This timeout should be longer
+   *     than the connector's own timeout; otherwise the result cannot include the error from the
+   *     servers
    */
   CompletableFuture<JoinResult> join(Duration timeout);
 
@@ -82,10 +82,10 @@ public interface Membership extends AutoCloseable {
   /**
    * Ejects another node, with or without its cooperation. The ejected node can no longer renew its
    * lease. The cluster removes the ejected node from the view once its lease has certainly expired
-   * and the fence agent has confirmed the fence. The future completes as soon as the node can no
-   * longer renew its lease; {@link MembershipListener#nodeDown} reports the removal. For a node
-   * that is already down, this method only records any confirmation from the operator that it is
-   * fenced.
+   * and the fence agent has confirmed the fence. The future completes earlier, as soon as the node
+   * can no longer renew its lease. {@link MembershipListener#nodeDown} reports the removal. If the
+   * node is already down, this method only records the operator's confirmation of the fence, if one
+   * was given.
    *
    * @param reason the text that is shown to the ejected node and in the diagnostics
    */
@@ -109,8 +109,8 @@ public interface Membership extends AutoCloseable {
   /**
    * Reports that this node cannot reach another node, and starts a regroup to test whether the
    * other node still responds. A node that does not respond is ejected when the time limit for the
-   * regroup stage expires. The {@link Arbiter} decides which nodes keep running if the cluster has
-   * only these two members, or if half of the members have been reported unreachable.
+   * regroup stage expires. If the cluster has only these two members, or if half of the members
+   * have been reported unreachable, the {@link Arbiter} decides which nodes keep running.
    */
   CompletableFuture<ServiceResult> nodeUnreachable(int node);
 
@@ -136,8 +136,9 @@ public interface Membership extends AutoCloseable {
   CompletableFuture<ServiceResult> requireFencing(boolean required);
 
   /**
-   * Returns why this node lost its membership, if it did so involuntarily. A failed join also has a
-   * halt code if the node lost its session or was removed from the view.
+   * Returns the reason why this node lost its membership, or empty if it has not lost the
+   * membership involuntarily. A failed join also has a halt code if the node lost its session or
+   * was removed from the view.
    */
   Optional<HaltCode> haltCode();
 
@@ -168,8 +169,8 @@ public interface Membership extends AutoCloseable {
    * Makes a node the quorum owner, which is the node that wins an arbitration in case of a tie. If
    * there is no owner, any member can assign ownership to itself or to another active member. Once
    * there is an owner, only the owner can transfer ownership. If an arbitration takes place while
-   * this request is pending, only its winner can become the owner. A request for any other node is
-   * then rejected, and the result names the winner.
+   * this request is pending, only the arbitration winner can become the owner. A request for any
+   * other node is then rejected, and the result names the winner.
    */
   CompletableFuture<QuorumResult> setQuorumOwner(int node, Wait wait);
 
@@ -181,8 +182,8 @@ public interface Membership extends AutoCloseable {
   CompletableFuture<QuorumResult> giveUpQuorum(Wait wait);
 
   /**
-   * Returns this node's lease, which controls whether the node may perform I/O. The lease is
-   * invalid before the join and after the incarnation has ended.
+   * Returns this node's lease, which controls whether the node is allowed to perform I/O. The lease
+   * is invalid before the join and after the incarnation has ended.
    */
   Lease lease();
 
@@ -207,8 +208,9 @@ public interface Membership extends AutoCloseable {
 
   /**
    * Ends the session without leaving the cluster, so the other nodes treat this node as dead. This
-   * method has no effect if the node has already left the cluster. A halted node first gets a short
-   * time to finish its I/O, and is treated as dead only if that I/O hangs.
+   * method has no effect if the node has already left the cluster. If the node has halted, it is
+   * given a short time to finish its I/O before the session ends. A halted node is treated as dead
+   * only if that I/O hangs.
    */
   @Override
   void close();

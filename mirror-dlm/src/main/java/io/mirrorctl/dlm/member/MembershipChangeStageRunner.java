@@ -86,7 +86,10 @@ final class MembershipChangeStageRunner {
     };
   }
 
-  /** Passes a new membership view to any arbitration in progress, which may then stop waiting. */
+  /**
+   * Passes a new membership view to the arbitration in progress, if there is one. The new view can
+   * end the arbitration's wait.
+   */
   void onViewChanged(ClusterView newer) {
     arbitration.onViewChanged(newer);
   }

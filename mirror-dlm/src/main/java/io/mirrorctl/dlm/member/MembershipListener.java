@@ -7,9 +7,9 @@ import java.util.concurrent.CompletionStage;
 /**
  * A listener through which an application receives the events of a node's cluster membership. The
  * listener is called on the membership's event loop and must not block. A callback must run slow
- * work on another thread, and may complete the returned {@code CompletionStage} from any thread.
- * Every member of the cluster receives the same events in the same order. During a regroup, all
- * members complete each stage before any member enters the next.
+ * work on another thread, and is allowed to complete the returned {@code CompletionStage} from any
+ * thread. Every member of the cluster receives the same events in the same order. During a regroup,
+ * all members complete each stage before any member enters the next.
  *
  * <p>If a callback throws an exception or its {@code CompletionStage} fails, the node halts with
  * {@link HaltCode#CALLBACK_FAILED}. However, the failure is ignored if the regroup has restarted
@@ -37,8 +37,8 @@ public interface MembershipListener {
   /**
    * Called when a member is dead and its lease has expired, but the member has not been fenced. The
    * cluster does not act on the death until a fence agent confirms the fence or an operator ejects
-   * the member with {@link Membership.Vouch#FENCED}. This method is called once. The call can come
-   * before this node has finished joining.
+   * the member with {@link Membership.Vouch#FENCED}. This method is called once for each such
+   * member. The call can come before this node has finished joining.
    */
   default void unfenced(Incarnation node, String why) {}
 
@@ -76,9 +76,9 @@ public interface MembershipListener {
 
   /**
    * Lets the surviving nodes resolve the operations that dead nodes left unfinished. I/O is still
-   * paused, but this callback may write to shared disks. It therefore runs only after all other
-   * nodes have stopped writing under earlier membership views. If two nodes could write
-   * concurrently, they might write different superblocks with the same event count.
+   * paused, but this callback is allowed to write to shared disks. The callback therefore runs only
+   * after all other nodes have stopped writing under earlier membership views. If two nodes could
+   * write concurrently, they might write different superblocks with the same event count.
    */
   default CompletionStage<Void> settle(ClusterInfo cluster) {
     return CompletableFuture.completedFuture(null);
@@ -91,9 +91,10 @@ public interface MembershipListener {
    * finished. The stage callbacks are {@link #holdIo}, {@link #cleanUpFirst}, {@link
    * #cleanUpSecond}, {@link #settle} and {@link #resumeIo}.
    *
-   * <p>A stage callback that is still running may be waiting for a member that has died. The
+   * <p>A stage callback that is still running might be waiting for a member that has died. The
    * listener must complete any waiting callback immediately, because the next stage cannot begin
-   * until then. The callback may complete normally or exceptionally, and a failure is ignored.
+   * until that callback has completed. It does not matter whether the callback completes normally
+   * or exceptionally.
    */
   default void regroupRestarted(long epoch) {}
 

@@ -319,8 +319,8 @@ final class MembershipOperations {
   }
 
   /**
-   * Returns a rejection if an unreachable node would stall a membership change (regroup). That node
-   * must first return or be declared dead.
+   * Returns a rejection if an unreachable node would stall a membership change (regroup). A regroup
+   * can be requested again once that node has returned or been declared dead.
    */
   Optional<ServiceResult> regroupRejection(ClusterView view) {
     DeathDetector detector = member.session().deathDetector();

@@ -16,9 +16,9 @@ import java.util.stream.Collectors;
 
 /**
  * This node's side of the cluster membership protocol. This class renews the node's lease and
- * ejects members that fall behind. It performs the node's part of each stage of a regroup, in which
- * the nodes agree on a new member list (view). It also removes members from the view once they are
- * confirmed dead or have left.
+ * ejects members that fall behind. It performs the node's part of each stage of a regroup, the
+ * protocol by which the nodes agree on a new member list (view). It also removes members from the
+ * view once they are confirmed dead or have left.
  *
  * <p>Threading: runs on the event loop, except that the methods used by lockspaces may be called
  * from any thread.
@@ -43,8 +43,8 @@ final class MembershipProtocolParticipant implements Standing {
   private Stage stage = Stage.STABLE;
 
   /**
-   * The members that have not completed the current stage of the regroup. Each entry records when
-   * this node last saw the member make progress.
+   * The members that have not completed the current stage of the regroup. Each entry records the
+   * time at which this node last saw the member make progress.
    */
   private final Map<Incarnation, PendingStage> pendingStages = new HashMap<>();
 
@@ -161,9 +161,10 @@ final class MembershipProtocolParticipant implements Standing {
 
   /**
    * Ejects the members that are late in renewing their lease or in completing a stage of a regroup.
-   * Lateness is judged as of the moment this node sent its last successful renewal. ZooKeeper's
-   * reply guarantees that this node has seen all events up to that moment. Using the current time
-   * could eject a healthy node, because newer events may still be queued after a process pause.
+   * The deadlines are compared with the moment at which this node sent its last successful renewal,
+   * not with the current time. ZooKeeper's reply guarantees that this node has seen all events up
+   * to that moment. Using the current time could eject a healthy node, because newer events may
+   * still be queued after a process pause.
    */
   private void ejectLaggingMembers(long sent) {
     ClusterView view = session.viewStore().view();

@@ -24,8 +24,8 @@ final class MembershipSession {
     void onPeersChanged();
 
     /**
-     * Called when the state of the session changes. After a reconnection, the session starts to
-     * reread the cluster view and the state of the peers before it makes this call.
+     * Called when the state of the session changes. After a reconnection, the rereading of the
+     * cluster view and of the peers' state has already started when this method is called.
      */
     void onSessionEvent(SessionEvent event);
   }
@@ -84,8 +84,8 @@ final class MembershipSession {
 
   /**
    * Starts watching the cluster's entries. The returned future completes once the watch is
-   * registered, so that no change can be missed. Once the watch is registered, this method also
-   * starts a read of the view.
+   * registered; from then on, no change can be missed. A read of the view also starts at that
+   * point.
    */
   CompletableFuture<Void> open() {
     return store
@@ -97,9 +97,9 @@ final class MembershipSession {
   }
 
   /**
-   * Returns a future that completes when this node has seen all changes made before this call.
-   * Changes that only other nodes have observed so far are included. The future also completes when
-   * the session ends.
+   * Returns a future that completes when this node has seen all changes made before this call. This
+   * includes changes that so far only other nodes have observed. The future also completes when the
+   * session ends.
    */
   CompletableFuture<Void> catchUp() {
     var done = new CompletableFuture<Void>();

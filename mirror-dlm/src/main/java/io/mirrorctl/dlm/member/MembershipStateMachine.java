@@ -20,10 +20,10 @@ import java.util.function.Function;
 import java.util.function.UnaryOperator;
 
 /**
- * The state machine of one incarnation of a node. It reacts to changes of the view, the peers and
- * the node's own lease, from the join until the incarnation ends. {@link
- * ClusterViewTransitionRules} contains the rules for regroups, and {@link MembershipOperations}
- * implements the operations that callers can request.
+ * The state machine of one incarnation of a node. From the join until the incarnation ends, the
+ * state machine reacts to changes in the view, in the state of the peers and in the node's own
+ * lease. {@link ClusterViewTransitionRules} contains the rules for regroups, and {@link
+ * MembershipOperations} implements the operations that callers can request.
  *
  * <p>Threading: confined to the event loop, except for the methods that {@link
  * ThreadSafeMembership} calls from other threads.
@@ -313,7 +313,7 @@ final class MembershipStateMachine {
   }
 
   /**
-   * Ends this incarnation after it has lost its membership. This method reads the node's own
+   * Ends this incarnation after the node has lost its membership. This method reads the node's own
    * membership entry to determine whether the node was ejected.
    */
   void haltWithRecordedCause(HaltCode code, String detail) {
@@ -383,10 +383,10 @@ final class MembershipStateMachine {
   }
 
   /**
-   * Records that this incarnation has stopped writing, as soon as its last I/O completes. The
-   * caller is responsible for ending the lease. This method does not block. When the node rejoins,
-   * it uses the record to confirm that its previous incarnation no longer writes. The record is
-   * made even if this incarnation's event loop has already been closed.
+   * Once this incarnation's last I/O has completed, records that the incarnation has stopped
+   * writing. The caller is responsible for ending the lease. This method does not block. When the
+   * node rejoins, it uses the record to confirm that its previous incarnation no longer writes. The
+   * record is made even if this incarnation's event loop has already been closed.
    */
   private void recordIoEndAfter(CompletionStage<Void> ioEnded) {
     CompletableFuture<Void> end =
@@ -472,7 +472,7 @@ final class MembershipStateMachine {
     return Optional.ofNullable(participant).map(MembershipProtocolParticipant::id);
   }
 
-  /** Returns the session. May be called only after this node has entered the view. */
+  /** Returns the session. Must not be called until this node has entered the view. */
   MembershipSession session() {
     return participant.session();
   }
@@ -519,7 +519,10 @@ final class MembershipStateMachine {
     return ioPause;
   }
 
-  /** Returns the operation counts of the session, which are zero before there is a session. */
+  /**
+   * Returns the number of store operations that the session has performed. The counts are zero
+   * until a session exists.
+   */
   StoreCounts storeCounts() {
     return participant == null ? StoreCounts.NONE : participant.session().store().counts();
   }

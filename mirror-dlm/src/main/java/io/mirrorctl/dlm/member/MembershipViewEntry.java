@@ -73,8 +73,8 @@ record MembershipViewEntry(
   }
 
   /**
-   * Returns the length of a lease, which is measured from the time at which the last acknowledged
-   * renewal was sent.
+   * Returns the length of a lease for the given session timeout. A lease runs from the time at
+   * which the last acknowledged renewal was sent.
    */
   static Duration leaseLength(long timeoutMillis) {
     return Duration.ofMillis(timeoutMillis * 2 / 3);

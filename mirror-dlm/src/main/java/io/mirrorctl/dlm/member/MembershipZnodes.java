@@ -18,9 +18,9 @@ final class MembershipZnodes {
 
   /**
    * Returns the path of the marker entry that advertises the capabilities of a node's incarnation.
-   * By creating the marker, a node declares that it can cope with entries that are removed and
-   * recreated. It also declares that it supports the reuse of node numbers. The marker disappears
-   * when the incarnation's session ends. Nodes that run the first release do not create the marker.
+   * The marker declares that the node supports both the removal and recreation of entries and the
+   * reuse of node numbers. The marker disappears when the incarnation's session ends. Nodes that
+   * run the first release do not create the marker.
    */
   static String capabilityMarker(Incarnation id) {
     return CLUSTER + "/" + CAPABILITY_PREFIX + name(id);

@@ -43,8 +43,9 @@ public final class PastIncarnationIoTracker {
   }
 
   /**
-   * Returns a future that completes when the cluster member has no more I/O in flight. Returns
-   * empty unless the member is an earlier incarnation that ran in this process.
+   * Returns a future that completes when the cluster member has no more I/O in flight. The future
+   * is available only for an earlier incarnation that ran in this process; for any other member,
+   * the result is empty.
    */
   synchronized Optional<CompletableFuture<Void>> whenDrained(MembershipViewEntry member) {
     return Optional.ofNullable(

@@ -15,13 +15,14 @@ import java.util.stream.Collectors;
 
 /**
  * A tracker of the members' liveness as seen by this node. It records when each member last renewed
- * its lease, and which members can no longer do so because they have lost their session or were
- * ejected.
+ * its lease. It also records which members can no longer renew, because they have lost their
+ * session or were ejected.
  *
- * <p>This node sees a lease renewal only after the member has sent it, so it never overestimates
- * the age of a lease. While this node is connected to ZooKeeper, it sees every renewal; it can miss
- * only those sent before it connected or reconnected. Once {@link #sinceRenewal} reaches the lease
- * duration, the member's lease has therefore expired according to any accurate clock.
+ * <p>The tracker never overestimates the age of a lease, because a renewal is observed only after
+ * the member has sent it. Every renewal is observed while this node is connected to ZooKeeper. Only
+ * renewals that were sent before this node connected or reconnected can be missed. Once {@link
+ * #sinceRenewal} reaches the lease duration, the member's lease has therefore expired according to
+ * any accurate clock.
  *
  * <p>A member's lease can still be valid after its ZooKeeper session has ended. When a member
  * renews its lease through a ZooKeeper follower, the leader resets the member's session timer late
@@ -193,8 +194,9 @@ final class PeerLivenessTracker {
   }
 
   /**
-   * Returns why a node was ejected according to its membership entry, or empty if it was not
-   * ejected. If the entry has been modified and cannot be decoded, its owner counts as ejected.
+   * Returns the ejection reason that is recorded in a node's membership entry, or empty if the node
+   * was not ejected. If the entry has been modified and cannot be decoded, the node counts as
+   * ejected.
    */
   static Optional<String> ejectionReason(String path, StoreEntry entry) {
     if (entry.version() == 0) {
@@ -227,9 +229,9 @@ final class PeerLivenessTracker {
 
   /**
    * Returns whether the given member may have been lost in an outage that also affected other
-   * nodes. An outage is assumed if any other node has also missed lease renewals since the member
-   * fell silent. This node's own missed renewals count too. An outage is also assumed if this node
-   * has seen no renewal from the member since joining or reconnecting.
+   * nodes. An outage is assumed if any other node has also missed lease renewals since the given
+   * member's last renewal. This node's own missed renewals count too. An outage is also assumed if
+   * this node has seen no renewal from the member since joining or reconnecting.
    */
   boolean isOutage(Incarnation id) {
     PeerState dead = peers.get(id);
@@ -291,8 +293,8 @@ final class PeerLivenessTracker {
   }
 
   /**
-   * Returns the time since this node last saw the member renew its lease. If this node may have
-   * missed a renewal, it assumes that the renewal happened as late as possible.
+   * Returns the time since this node last saw the member renew its lease. If a renewal might have
+   * been missed, it is assumed to have happened as late as possible.
    */
   Duration sinceRenewal(Incarnation id) {
     return sinceRenewal(id, ticker.read());

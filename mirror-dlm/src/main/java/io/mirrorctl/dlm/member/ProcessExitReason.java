@@ -12,6 +12,8 @@ public sealed interface ProcessExitReason permits MembershipResultCode, HaltCode
    */
   int exitCode();
 
-  /** Returns a general description that does not depend on the specific occurrence. */
+  /**
+   * Returns a general description of this reason, without the details of any specific occurrence.
+   */
   String text();
 }

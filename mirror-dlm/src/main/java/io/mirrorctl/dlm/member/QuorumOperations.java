@@ -57,8 +57,8 @@ final class QuorumOperations {
   }
 
   /**
-   * Runs the operation immediately or, if {@code wait} allows waiting, after the current regroup
-   * has finished.
+   * Runs the operation after the current regroup has finished, or immediately if {@code wait} does
+   * not allow waiting.
    */
   private CompletableFuture<QuorumResult> afterRegroup(
       Wait wait, Supplier<CompletableFuture<QuorumResult>> operation) {

@@ -5,7 +5,7 @@ import java.util.Optional;
 /** The result of a request that concerns the arbitration winner or the quorum owner. */
 public sealed interface QuorumResult {
 
-  /** Returns the result code, from which a program can take its exit status. */
+  /** Returns the result code, which determines the exit status of a program. */
   default MembershipResultCode status() {
     return switch (this) {
       case Chosen _ -> MembershipResultCode.DONE;
@@ -34,8 +34,8 @@ public sealed interface QuorumResult {
   }
 
   /**
-   * The request was rejected, because a different node has already been chosen or because the
-   * choice is up to another node.
+   * The request was rejected, because a different node has already been chosen or because only
+   * another node is entitled to make the choice.
    *
    * @param chosen the node that was chosen, or empty if the current regroup has not chosen one yet
    */

@@ -3,7 +3,7 @@ package io.mirrorctl.dlm.member;
 /** The result of a membership operation other than a join. */
 public sealed interface ServiceResult {
 
-  /** Returns the result code, from which a program can take its exit status. */
+  /** Returns the result code, which determines the exit status of a program. */
   default MembershipResultCode status() {
     return switch (this) {
       case Done _ -> MembershipResultCode.DONE;

@@ -1,8 +1,8 @@
 package io.mirrorctl.dlm.member;
 
 /**
- * The stages of a regroup, which is the protocol by which the members agree on a membership change.
- * A stage is complete when every participating member of the new view has finished it.
+ * The stages of a regroup. A regroup is the protocol by which the members agree on a membership
+ * change. A stage is complete when every participating member of the new view has finished it.
  */
 public enum Stage {
   /**

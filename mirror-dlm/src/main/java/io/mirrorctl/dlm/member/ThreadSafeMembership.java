@@ -8,15 +8,18 @@ import java.util.concurrent.CompletableFuture;
 import java.util.function.Supplier;
 
 /**
- * A thread-safe facade for a {@link MembershipStateMachine}, which runs each call on the member's
- * event loop.
+ * A thread-safe facade for a {@link MembershipStateMachine}. The facade runs each call on the
+ * member's event loop.
  */
 final class ThreadSafeMembership implements Membership {
   private final MembershipStateMachine member;
   private final FailStopEventLoop loop;
   private final QuorumOperations quorum;
 
-  /** Whether the membership has finished using the event loop, which may now be closed. */
+  /**
+   * Whether the membership has finished using the event loop. Once this is true, the loop might
+   * already be closed.
+   */
   private volatile boolean loopReleased;
 
   ThreadSafeMembership(MembershipStateMachine member) {
@@ -35,8 +38,8 @@ final class ThreadSafeMembership implements Membership {
   }
 
   /**
-   * Runs a request once this node has seen all earlier cluster changes. Otherwise, outdated state
-   * could cause the request to be refused.
+   * Runs a request once this node has seen all earlier cluster changes. The wait prevents the
+   * request from being refused because of outdated state.
    */
   private <R> CompletableFuture<R> callAfterCatchUp(Supplier<CompletableFuture<R>> operation) {
     return callOnLoop(() -> {

@@ -38,7 +38,7 @@ final class TimeLimitedArbiterClient {
 
   /**
    * Returns the arbiter's decision on whether this node keeps running after the given membership
-   * change (regroup). The decision is meaningless if the regroup has restarted since.
+   * change (regroup). The decision is meaningless if the regroup has restarted in the meantime.
    */
   CompletableFuture<Vote> vote(ClusterView view, Incarnation self) {
     if (!view.arbitrate() || view.epoch() != latestView.epoch() || view.hasCarriedOverWinner()) {

@@ -8,7 +8,7 @@ import java.nio.ByteOrder;
 
 /**
  * The response of a receiver that has processed a message. The response is encoded in at most 36
- * bytes. It travels in a small data field (the note) of the receiver's {@code ack} lock; see
+ * bytes. It is transmitted in a small data field (the note) of the receiver's {@code ack} lock; see
  * docs/reference/formats.md.
  */
 public sealed interface Answer {
@@ -19,8 +19,8 @@ public sealed interface Answer {
   record Accepted() implements Answer {}
 
   /**
-   * The receiver cannot apply the message and has applied no part of it. A receiver may refuse only
-   * messages of type {@code Proposal}.
+   * The receiver cannot apply the message and has applied no part of it. Only messages of type
+   * {@code Proposal} can be refused.
    *
    * @param reason at most 36 bytes of UTF-8 without control characters; {@link #refused} truncates
    *     longer text
@@ -115,8 +115,8 @@ public sealed interface Answer {
   byte FAILING = 1;
 
   /**
-   * The first byte of an encoded answer if a write did not reach every member disk. The answer's
-   * list of failing members may be empty.
+   * The first byte of an encoded answer that reports a write that did not reach every member disk.
+   * Such an answer also lists the failing members, and the list can be empty.
    */
   byte MISSED = 2;
 }

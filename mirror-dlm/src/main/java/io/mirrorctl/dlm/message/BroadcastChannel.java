@@ -14,27 +14,27 @@ import java.util.function.Function;
 /**
  * A channel for broadcasting messages among the members of a lockspace. It uses the protocol of
  * Linux's md-cluster, which is built on the locks {@code token}, {@code message} and {@code ack}
- * (docs/protocols/messages.md). Only the holder of the {@code token} lock may send.
+ * (docs/protocols/messages.md). Only the holder of the {@code token} lock is allowed to send.
  *
  * <p>Every member applies every message exactly once, in the same order, before the sender
  * continues (invariant I6). A node never sends and receives at the same time, and does not receive
- * its own messages. A sender may die partway through a broadcast. If any node may have seen the
- * message, all nodes receive it before the next one. If the interrupted message is a {@code
- * Proposal} (a request that receivers may refuse), it is undone after delivery. If a node dies
- * during a transaction, later transactions report the interruption through {@link
+ * its own messages. If a sender dies partway through a broadcast and any node might have seen the
+ * message, all nodes receive that message before the next one. If the interrupted message is a
+ * {@code Proposal} (a request that receivers are allowed to refuse), it is undone after delivery.
+ * If a node dies during a transaction, later transactions report the interruption through {@link
  * Transaction#interrupted}.
  *
  * <p>A node takes part in the channel once it has called {@link #join}. The channel must receive
  * the events of its lockspace even before {@code join} is called. The caller must therefore forward
- * every {@link LockspaceListener} callback to the channel first.
+ * every {@link LockspaceListener} callback to the channel before handling the callback itself.
  *
  * <p>A sender waits indefinitely for the {@code token} lock, unless the request is cancelled. If a
  * member does not answer a message within the timeout, the sender requests the member's ejection.
  * The sender then waits until the ejected member has left the lockspace. If the sender has to stop
- * during that wait, it halts its whole cluster membership instead of just leaving the lockspace. A
- * node also halts if it has to stop after sending a message but before ending the transaction.
- * Leaving cleanly would release the {@code token} lock, as if the node had finished its work. In
- * fact, another node may need to take over its slot.
+ * during that wait, the whole node halts instead of just leaving the lockspace. A node also halts
+ * if it has to stop after sending a message but before ending the transaction. A clean departure
+ * would release the {@code token} lock and suggest that the node had finished its work, although
+ * another node might need to take over its slot.
  *
  * <p>Methods may be called from any thread. The channel completes its futures and calls its
  * listener on the event loop, which must be the lockspace's loop. A channel obtained from {@code
@@ -53,7 +53,7 @@ public final class BroadcastChannel implements LockspaceListener {
   /**
    * Creates a channel that has not joined yet.
    *
-   * @param answerTimeout how long a member may take to answer; typically the timeout of a member
+   * @param answerTimeout the time limit for a member's answer; typically the timeout of a member
    *     disk plus five seconds
    */
   public static BroadcastChannel of(
@@ -86,8 +86,8 @@ public final class BroadcastChannel implements LockspaceListener {
 
   /**
    * Joins the channel and begins a transaction. The node reads its initial state (view,
-   * superblocks, value blocks) inside this transaction, where no other node can change it. Once the
-   * transaction ends, the node receives messages and must answer them promptly.
+   * superblocks, value blocks) during this transaction, while no other node can change that state.
+   * Once the transaction ends, the node receives messages and must answer them promptly.
    */
   public Pending<Begun> join() {
     return begin(true);
@@ -126,7 +126,7 @@ public final class BroadcastChannel implements LockspaceListener {
    * Broadcasts one message. The outcome {@link Delivery.Delivered} means that every other member
    * has applied the message. The outcome {@link Delivery.Refused} means that a member has refused
    * the message. After a refusal, the other members have received an {@link ClusterMessage.Abort}
-   * that names the refused message's sequence number.
+   * with the sequence number of the refused message.
    */
   public Pending<Delivery> send(ClusterMessage message) {
     var delivery = new CompletableFuture<Delivery>();
@@ -161,7 +161,7 @@ public final class BroadcastChannel implements LockspaceListener {
 
   /**
    * Stops participating in the channel. This method cancels the requests that are waiting for the
-   * token, completes any message in flight, and waits for any open transaction. The future
+   * token, completes any message in flight, and waits for any open transaction to end. The future
    * completes when this node no longer blocks any other node.
    */
   public CompletableFuture<Void> close() {

@@ -52,16 +52,19 @@ final class BroadcastChannelState {
     return answer;
   }
 
-  /** Records the last message that this node has processed and the answer that it gave. */
+  /**
+   * Records the sequence number of the last message that this node has processed, together with
+   * this node's answer.
+   */
   void recordApplied(int newSequence, Answer reply) {
     sequence = newSequence;
     answer = reply;
   }
 
   /**
-   * Returns whether this node has ruled out a partly delivered message from a dead sender. The
-   * death of a node resets the result to false. This node must then acquire the {@code token} lock
-   * and check again.
+   * Returns whether this node has verified that no dead sender has left a message partly delivered.
+   * When another node dies, the result is reset to false. This node must then acquire the {@code
+   * token} lock and check again.
    */
   boolean verified() {
     return verified;

@@ -26,8 +26,9 @@ import java.util.function.Consumer;
  * <ul>
  *   <li>Lockspace callbacks are forwarded to the channel and then to the listener of the layer
  *       above.
- *   <li>A member that delays a message too long is ejected from the cluster. Only the incarnation
- *       that holds the slot is ejected, so a node that has since rejoined is not affected.
+ *   <li>A member that takes too long to answer a message is ejected from the cluster. Only the
+ *       incarnation that holds the slot is ejected, so a node that has since rejoined is not
+ *       affected.
  *   <li>A node halts ({@link Membership#halt}) if it cannot stay consistent with the other nodes,
  *       or if it is no longer in the lockspace. Halting stops the node's I/O and causes its locks
  *       to be purged.
@@ -70,8 +71,8 @@ public final class BroadcastChannelWiring {
 
   /**
    * Joins the lockspace. If the outcome is {@link JoinOutcome.Joined}, {@link #channel} returns the
-   * broadcast channel. The caller must then call {@link BroadcastChannel#join} before the channel
-   * takes part in messaging.
+   * broadcast channel. The channel does not take part in messaging until the caller has also called
+   * {@link BroadcastChannel#join}.
    *
    * @param answerTimeout the answer timeout; see {@link BroadcastChannel#of}
    */

@@ -67,8 +67,8 @@ final class BroadcastDeliveryProcedure {
   }
 
   /**
-   * Waits for the answers to a message that is already published. The caller sent it as part of a
-   * larger batch of lock requests.
+   * Waits for the answers to a message that is already published. The caller has published the
+   * message as part of a larger batch of lock requests.
    */
   void awaitAnswers(Envelope envelope, RunOutcome outcome, Consumer<Delivery> onDelivery) {
     collect(outcome, envelope.sequence(), answers -> handleAnswers(envelope, answers, onDelivery));
@@ -128,7 +128,7 @@ final class BroadcastDeliveryProcedure {
 
   /**
    * Resets the messaging locks to their idle modes after a delivery. This node keeps the {@code
-   * token} lock, and with it the right to send.
+   * token} lock, so it can send again.
    */
   void resetLocks(Runnable next) {
     List<ResourceRequest> requests = protocol.releaseRequests();

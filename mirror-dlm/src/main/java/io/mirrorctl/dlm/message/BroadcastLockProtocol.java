@@ -31,8 +31,8 @@ interface BroadcastLockProtocol {
    *
    * @param outcome the outcome of a batch that ends with the requests from {@link #publishRequests}
    * @param sequence the sequence number of the message
-   * @param callback receives the answers by slot; {@link Answer.Lost#UNKNOWN} may be substituted
-   *     for a missing answer
+   * @param callback receives the answers by slot; {@link Answer.Lost#UNKNOWN} can stand in for an
+   *     answer that never arrived
    */
   void collectAnswers(RunOutcome outcome, int sequence, Consumer<Map<Integer, Answer>> callback);
 

@@ -16,7 +16,7 @@ import java.util.concurrent.CompletableFuture;
 interface BroadcastProtocolLocks {
   /**
    * The name of the lock resource that serializes senders. Only the node that holds this lock in EX
-   * mode may send.
+   * mode is allowed to send.
    */
   String TOKEN = "token";
 

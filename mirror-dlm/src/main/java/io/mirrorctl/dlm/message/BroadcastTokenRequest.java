@@ -3,8 +3,8 @@ package io.mirrorctl.dlm.message;
 import java.util.concurrent.CompletableFuture;
 
 /**
- * A request by this node to use the {@code token} lock, which serializes senders. It lasts until
- * the node releases that lock.
+ * A request by this node to use the {@code token} lock, which serializes senders. The request stays
+ * active until this node releases the {@code token} lock.
  */
 sealed interface BroadcastTokenRequest
     permits BroadcastTokenRequest.SingleMessage,

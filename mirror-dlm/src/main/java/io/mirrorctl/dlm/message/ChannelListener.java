@@ -7,16 +7,16 @@ package io.mirrorctl.dlm.message;
  */
 public interface ChannelListener extends MessageListener {
   /**
-   * Requests the ejection of a node that does not answer or cannot apply a mandatory message (a
-   * {@link ClusterMessage.Fact}). The channel calls this method repeatedly as long as the member
-   * does not answer. The node that sent the message waits until the member has been removed from
-   * the lockspace.
+   * Requests the ejection of a member that does not answer a message, or that cannot apply a
+   * mandatory message (a {@link ClusterMessage.Fact}). The channel calls this method repeatedly as
+   * long as the member does not answer. The node that sent the message waits until the member has
+   * been removed from the lockspace.
    */
   void eject(int slot, String reason);
 
   /**
-   * Reports that this node cannot stay consistent with the others. The node must stop its I/O and
-   * leave as if it had died. No further callbacks follow.
+   * Reports that this node cannot stay consistent with the other nodes. The node must stop its I/O
+   * and leave as if it had died. No further callbacks follow.
    */
   void halt(String reason);
 }

@@ -13,11 +13,11 @@ import java.util.function.Function;
  * The settings with which a node joins a lockspace and its broadcast channel.
  *
  * @param lockspace the lockspace settings, which must be the same on all members
- * @param limit how long a member may take to answer a message
- * @param first an action that loads this node's initial state before the first message arrives. An
- *     example is the state that messages modify. The action runs on the event loop as part of the
- *     join transaction. No other node sends messages during the join transaction. The transaction
- *     ends when the action's returned stage completes.
+ * @param limit the time limit for a member's answer to a message
+ * @param first an action that loads this node's initial state before the first message arrives, for
+ *     example the state that later messages will modify. The action runs on the event loop as part
+ *     of the join transaction, during which no other node sends messages. The transaction ends when
+ *     the stage that the action returns completes.
  */
 public record ChannelSettings(
     LockspaceSettings lockspace, Duration limit, Function<Transaction, CompletionStage<?>> first) {

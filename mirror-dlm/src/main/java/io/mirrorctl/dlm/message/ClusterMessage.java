@@ -17,9 +17,10 @@ import java.util.stream.IntStream;
  * member disks (docs/protocols/array.md, A change of members). Programs with their own lockspace
  * send {@link Application} messages.
  *
- * <p>A {@link Proposal} is a message that any receiver may refuse. If one receiver refuses, all
- * nodes undo the proposed change. A {@link Fact} is a message about something that has already
- * happened. A node that cannot apply such a message halts (docs/protocols/messages.md, Answers).
+ * <p>A {@link Proposal} is a message that any receiver is allowed to refuse. If one receiver
+ * refuses, all nodes undo the proposed change. A {@link Fact} is a message about something that has
+ * already happened. A node that cannot apply such a message halts (docs/protocols/messages.md,
+ * Answers).
  *
  * <p>Sizes are in sectors of 512 bytes. Member disks are numbered from 0 to 255.
  *
@@ -28,22 +29,23 @@ import java.util.stream.IntStream;
  */
 public sealed interface ClusterMessage {
 
-  /** A message that a receiver may refuse. */
+  /** A message that a receiver is allowed to refuse. */
   sealed interface Proposal extends ClusterMessage {}
 
   /** A message that a receiver must not refuse. */
   sealed interface Fact extends ClusterMessage {}
 
   /**
-   * Proposes to add a disk under the given member number, or to resume writes to the disk under
-   * that number. A node accepts the proposal if it has the disk or can find it. A node refuses the
-   * proposal if earlier I/O to the disk is still in flight.
+   * Proposes to add a disk under the given member number, or to resume writes to the disk that
+   * already has that number. A node accepts the proposal if it has the disk or can find it. A node
+   * refuses the proposal if earlier I/O to the disk is still in flight.
    *
    * @param device the UUID of the disk, as stored in its superblock
    */
   record NewDisk(UUID device, int number) implements Proposal {
     /**
-     * The refusal reason that a node gives if it cannot find the disk. The proposal may be retried.
+     * The refusal reason that a node gives if it cannot find the disk. The sender can retry the
+     * proposal.
      */
     public static final String NOT_FOUND = "not found";
 
@@ -53,8 +55,8 @@ public sealed interface ClusterMessage {
   }
 
   /**
-   * One part of a disk's name. Before a {@link NewDisk} message, the sender transmits the name by
-   * which it knows the disk, in one or more parts.
+   * One part of a disk's name. Before a {@link NewDisk} message, the sender transmits its local
+   * name for the disk, split into one or more parts.
    *
    * @param part the index of this part, counted from 0
    * @param parts the total number of parts
@@ -121,8 +123,8 @@ public sealed interface ClusterMessage {
    * Reports that the sender has lost its session with a member's disk server. Each receiver asks
    * the disk server to terminate the lost session. A receiver succeeds if the server terminates the
    * session and the disk is reachable. Because an acceptance carries no text, success is encoded as
-   * a refusal with the reason {@code cut}. Accepting the message means that the receiver could not
-   * confirm success.
+   * a refusal with the reason {@code cut}. An acceptance therefore means that the receiver could
+   * not confirm the termination.
    */
   record Cut(int number, LostSession session) implements Proposal {
     public Cut {
@@ -216,7 +218,10 @@ public sealed interface ClusterMessage {
   enum Change {
     /** Members have failed. */
     FAILED,
-    /** Any other change: members are added, become active or change roles. */
+    /**
+     * A change other than a disk failure or a node's death: members are added, become active or
+     * change roles.
+     */
     OTHER,
     /**
      * A node died while changing the set of member disks. This change makes the superblocks
@@ -228,7 +233,7 @@ public sealed interface ClusterMessage {
   /**
    * Announces that the superblocks have changed and are durable on all remaining members. Receivers
    * read and adopt the new superblocks. This message is the second step of a change to the set of
-   * member disks. If a change does not affect I/O, this message is its only step.
+   * member disks. A change that does not affect I/O consists of this message alone.
    *
    * @param events the event count in the new superblocks
    * @param source the number of a member that has the new superblock
@@ -243,7 +248,7 @@ public sealed interface ClusterMessage {
   /**
    * The last step of a change to the set of member disks. This message resumes I/O.
    *
-   * @param events the event count of the previous step
+   * @param events the event count that the preceding {@link MetadataUpdated} message announced
    */
   record Resume(long events) implements Fact {
     public Resume {
@@ -269,9 +274,9 @@ public sealed interface ClusterMessage {
   record ResyncFinished() implements Fact {}
 
   /**
-   * Announces that the sender is leaving with bits set in its bitmap. This message type comes from
-   * Linux's md-cluster. Arrays never send this message and ignore it on receipt, because the slot's
-   * state already gives the same information.
+   * Announces that the sender is leaving while its bitmap slot still has dirty bits. This message
+   * type comes from Linux's md-cluster. Arrays in mirrorctl neither send this message nor act on
+   * it, because the slot's state already gives the same information.
    *
    * @param slot the slot whose bitmap must be taken over, from 0 to 65535
    */
@@ -294,9 +299,9 @@ public sealed interface ClusterMessage {
   }
 
   /**
-   * Announces that every node's bitmap has been resized, so that clients may now see the array's
-   * new size. This message type comes from Linux's md-cluster. Arrays neither send nor act on this
-   * message, because the superblocks convey the same information.
+   * Announces that every node's bitmap has been resized, so the array's new size can now be exposed
+   * to clients. This message type comes from Linux's md-cluster. Arrays in mirrorctl neither send
+   * this message nor act on it, because the superblocks convey the same information.
    */
   record ChangeCapacity(long sectors) implements Fact {
     public ChangeCapacity {

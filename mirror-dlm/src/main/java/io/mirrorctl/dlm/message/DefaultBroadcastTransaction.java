@@ -108,8 +108,8 @@ final class DefaultBroadcastTransaction implements Transaction, BroadcastTokenRe
   }
 
   /**
-   * Runs the task once the previous message's locks have been released. They may still be held when
-   * its delivery is reported.
+   * Runs the task once the locks for the previous message have been released. The delivery of a
+   * message can be reported before its locks are released.
    */
   private void whenIdle(Runnable task) {
     if (busy) {
@@ -122,7 +122,7 @@ final class DefaultBroadcastTransaction implements Transaction, BroadcastTokenRe
 
   /**
    * Records that the previous message's locks have been released, and runs the next waiting task.
-   * This node keeps the {@code token} lock, and with it the right to send.
+   * This node keeps the {@code token} lock, so it can send again.
    */
   void onLocksIdle() {
     busy = false;

@@ -23,15 +23,16 @@ public sealed interface Delivery {
   record Refused(int slot, String reason) implements Delivery {}
 
   /**
-   * No node has seen or will see the message, because it was cancelled or the channel is closed.
+   * No node has seen or will see the message, because the request was cancelled or the channel is
+   * closed.
    */
   record NotSent(String reason) implements Delivery {}
 
   /**
    * This node dropped out of the lockspace before all members had answered. If any member has
    * received the message, all members will receive it. If the message proposes a change, the
-   * members normally undo that change. However, this node may have released the {@code token} lock
-   * without receiving a confirmation. In that case, the change is final.
+   * members normally undo that change. However, the change is final if this node had already
+   * released the {@code token} lock and only the confirmation of the release was lost.
    */
   record Lost(String reason) implements Delivery {}
 }

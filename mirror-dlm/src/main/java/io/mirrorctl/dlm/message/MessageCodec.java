@@ -31,7 +31,7 @@ import java.util.List;
 import java.util.UUID;
 
 /**
- * The encoder and decoder for messages, each of which fills the 64-byte value block of a cluster
+ * The encoder and decoder for messages. Each message fills the 64-byte value block of a cluster
  * lock. The layout is defined in docs/reference/formats.md.
  *
  * <p>The first eight bytes have the same meaning in every version, so that a node can answer a
@@ -96,8 +96,8 @@ public final class MessageCodec {
   }
 
   /**
-   * Decodes a message. Input of any content and length yields one of the three kinds of {@link
-   * DecodeResult}.
+   * Decodes a message. This method returns a {@link DecodeResult} for any input, regardless of its
+   * content and length.
    */
   public static DecodeResult decode(Bytes bytes) {
     if (bytes.size() != BYTES) {
@@ -187,8 +187,8 @@ public final class MessageCodec {
   }
 
   /**
-   * Decodes the body of a message. For invalid values, the exception from the message's constructor
-   * is propagated.
+   * Decodes the body of a message. If a field has an invalid value, this method propagates the
+   * exception that the message's constructor throws.
    */
   private static ClusterMessage decodeBody(ByteBuffer b, int kind) {
     return switch (kind) {
@@ -288,7 +288,7 @@ public final class MessageCodec {
      *
      * @param sender the slot of the sender
      * @param sequence the sequence number of the message
-     * @param fact whether the message is a fact, which cannot be refused
+     * @param fact whether the message is a {@link ClusterMessage.Fact}, which cannot be refused
      * @param reason why the message cannot be decoded
      */
     record Unreadable(int sender, int sequence, boolean fact, String reason)

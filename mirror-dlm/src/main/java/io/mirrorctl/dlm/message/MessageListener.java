@@ -7,11 +7,11 @@ import java.util.function.Consumer;
 @FunctionalInterface
 public interface MessageListener {
   /**
-   * Applies a message from another node, or refuses it if it is a proposal that this node cannot
-   * accept. The sender waits until the returned future has completed on every receiver. If the
-   * future never completes, this node is ejected. A {@link ClusterMessage.Fact} is a message that
-   * must be applied, so this node halts if it refuses one or if the future fails. For a proposal, a
-   * failed future counts as a refusal.
+   * Applies a message from another node, or refuses a proposal that this node cannot accept. The
+   * sender waits until the returned future has completed on every receiver. If the future never
+   * completes, this node is ejected. A {@link ClusterMessage.Fact} is a message that must be
+   * applied. This node halts if the listener refuses such a message or if the future fails. For a
+   * proposal, a failed future counts as a refusal.
    *
    * <p>Each message is delivered once and in the same order on all nodes. A message is delivered
    * only after the previous one has been applied. No message is delivered while this node has a
@@ -20,7 +20,8 @@ public interface MessageListener {
   CompletableFuture<Answer> receive(Envelope envelope);
 
   /**
-   * Returns a listener that applies each message immediately, without waiting, and refuses none.
+   * Returns a listener that applies each message immediately, without waiting, and never refuses a
+   * message.
    */
   static MessageListener applying(Consumer<Envelope> action) {
     return envelope -> {

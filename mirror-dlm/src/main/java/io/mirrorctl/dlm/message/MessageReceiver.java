@@ -45,15 +45,15 @@ final class MessageReceiver {
     return ackRequested;
   }
 
-  /** Forgets that another node has requested the {@code ack} lock. */
+  /** Clears the flag that records that another node has requested the {@code ack} lock. */
   void clearRequest() {
     ackRequested = false;
   }
 
   /**
-   * Stops waiting for the sender to finish delivering the current message. This applies only if
-   * this node accepted the message and had nothing to report. After any other answer, this node
-   * keeps waiting so that the sender can read the answer.
+   * Stops waiting for the sender to finish delivering the current message. The wait is cancelled
+   * only if this node accepted the message and had nothing to report. After any other answer, this
+   * node keeps waiting so that the sender can read the answer.
    */
   void stopWaiting() {
     if (stage == Stage.ANSWERED && state.answer() instanceof Answer.Accepted) {

@@ -21,8 +21,8 @@ import java.util.function.Consumer;
  *
  * <p>Normally, one commit both acquires the {@code token} lock and publishes the message. Another
  * sender may have died in the middle of a delivery, leaving a message that some members have not
- * answered. After a node has died, this node therefore checks the {@code message} lock for a partly
- * delivered message, and finishes delivering it before sending anything else. See
+ * answered. After any node has died, this node therefore checks the {@code message} lock for a
+ * partly delivered message. It finishes delivering that message before sending anything else. See
  * docs/protocols/messages.md.
  */
 final class MessageSender {
@@ -74,7 +74,9 @@ final class MessageSender {
     return holdsToken;
   }
 
-  /** Returns whether this node's {@code MessageReceiver} may request its locks now. */
+  /**
+   * Returns whether this node's {@code MessageReceiver} is currently allowed to request its locks.
+   */
   boolean allowsReceiving() {
     return !holdsToken && !combinedRequestPending;
   }
@@ -126,8 +128,8 @@ final class MessageSender {
 
   /**
    * Handles the death of a lockspace member. The dead node may have left a message partly
-   * delivered, so this node must check before it sends again. No check is needed if this node holds
-   * the {@code token} lock, because no other node can have been sending.
+   * delivered, so this node must check for such a message before sending again. No check is needed
+   * if this node holds the {@code token} lock, because no other node can have been sending.
    */
   void onMemberDeath() {
     if (joined && (!holdsToken || releasingToken)) {
@@ -314,7 +316,7 @@ final class MessageSender {
    * was only partly delivered.
    *
    * @param exclusive whether this node holds the lock in EX mode rather than NL
-   * @param joining whether this node was not a member when the value was written
+   * @param joining whether this node was not a member when the value block was written
    */
   private void recoverPartialDelivery(Bytes value, boolean exclusive, boolean joining) {
     if (state.end().isPresent()) {
@@ -385,8 +387,8 @@ final class MessageSender {
 
   /**
    * Releases the {@code token} lock and reports the outcome of the send. A proposal (a message that
-   * receivers may refuse) becomes final only when the lock is released. The outcome of a proposal
-   * is therefore reported after the release.
+   * receivers are allowed to refuse) becomes final only when the lock is released. The outcome of a
+   * proposal is therefore reported after the release.
    */
   private void releaseAndReport(ClusterMessage last, Runnable completion) {
     boolean isProposal = last instanceof ClusterMessage.Proposal;

@@ -2,7 +2,7 @@ package io.mirrorctl.dlm.message;
 
 import java.util.concurrent.CompletableFuture;
 
-/** A handle for a request to the channel that may still be cancelled. */
+/** A handle through which the caller can await or cancel a request to the broadcast channel. */
 public final class Pending<T> {
   private final CompletableFuture<T> outcome;
   private final Runnable cancel;

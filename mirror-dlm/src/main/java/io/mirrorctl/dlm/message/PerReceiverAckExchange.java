@@ -17,9 +17,9 @@ import java.util.function.Consumer;
  *
  * <p>A receiver reads the {@code message} resource without locking it. Reading without a lock is
  * safe, because a message is never overwritten until the receiver has answered it. A receiver may
- * read a message before the sender requests an answer. Each answer therefore states which message
- * it is for. If the sender requests an answer to a message that the receiver has already applied,
- * the receiver repeats its earlier answer.
+ * read a message before the sender requests an answer. Each answer therefore identifies the message
+ * to which it responds. If the sender requests an answer to a message that the receiver has already
+ * applied, the receiver repeats its earlier answer.
  */
 final class PerReceiverAckExchange implements BroadcastLockProtocol {
   private final BroadcastChannelState state;
@@ -128,8 +128,8 @@ final class PerReceiverAckExchange implements BroadcastLockProtocol {
   /**
    * Returns the lock requests that repeat this node's answer to the previous message. This method
    * is needed when another node has requested the {@code ack} lock but sent no message, for example
-   * because it died. This node must respond anyway, because only converting the lock re-enables
-   * notification of the next request.
+   * because that node died. This node must respond anyway, because it is not notified of the next
+   * request until it has converted the lock.
    */
   @Override
   public List<ResourceRequest> skipRequests() {

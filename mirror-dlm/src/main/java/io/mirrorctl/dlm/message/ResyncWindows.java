@@ -51,10 +51,10 @@ public record ResyncWindows(List<SectorRange> ranges, Bits256 mask) {
   }
 
   /**
-   * Creates the announcement for the given resync windows. A bit mask shows which parts of the last
-   * window will be copied. One mask bit covers a fixed range (a granule), so each part is widened
-   * to whole granules. The first window needs no mask, because an earlier announcement already
-   * described it.
+   * Creates the announcement for the given resync windows. There are at most two windows. A bit
+   * mask shows which parts of the most recent window will be copied. One mask bit covers a fixed
+   * range (a granule), so each part is widened to whole granules. The older window needs no mask,
+   * because an earlier announcement already described it.
    */
   public static ResyncWindows of(List<Window> windows) {
     Window last = windows.getLast();

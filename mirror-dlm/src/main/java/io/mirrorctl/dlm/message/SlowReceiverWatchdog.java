@@ -7,7 +7,7 @@ import java.util.Set;
 
 /**
  * A timer that detects members that are too slow to answer a broadcast message. Once the sender has
- * waited longer than the timeout, the timer repeatedly requests their ejection.
+ * waited longer than the timeout, the timer repeatedly requests the ejection of those members.
  */
 final class SlowReceiverWatchdog {
   private final BroadcastChannelState state;

@@ -6,10 +6,10 @@ import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
 
 /**
- * The value block of the {@code token} lock, which lets only one node send at a time. Each holder
- * writes this block when it releases the lock. The sequence number in this block normally matches
- * the one in the value block of the {@code message} lock. If the two sequence numbers differ, a
- * sender died before all members had answered its message.
+ * The value block of the {@code token} lock. That lock lets only one node send at a time, and each
+ * holder writes this block when releasing the lock. The sequence number in this block normally
+ * matches the one in the value block of the {@code message} lock. If the two sequence numbers
+ * differ, a sender died before all members had answered its message.
  *
  * @param sequence the sequence number of the last message that every member has applied
  * @param interrupted whether a holder died and no node has resolved that holder's incomplete work
@@ -32,7 +32,7 @@ record TokenLockValueBlock(int sequence, boolean interrupted) {
    * Decodes the value block. An invalid block means that the last holder of the {@code token} lock
    * died without releasing the lock.
    *
-   * @throws IllegalArgumentException if another version wrote the block
+   * @throws IllegalArgumentException if the block was written in another format version
    */
   static TokenLockValueBlock decode(ValueBlock block) {
     if (block.content().equals(ValueBlock.ZERO.content())) {

@@ -5,7 +5,7 @@ import java.util.concurrent.CompletableFuture;
 /**
  * A sequence of messages that one node sends without any messages from other nodes in between. The
  * node holds the {@code token} lock, which serializes senders, for the whole transaction. Only one
- * message may be in flight at a time. A send fails with {@link IllegalStateException} if another
+ * message can be in flight at a time. A send fails with {@link IllegalStateException} if another
  * message is in flight or the transaction has ended. Methods may be called from any thread; futures
  * complete on the event loop.
  */

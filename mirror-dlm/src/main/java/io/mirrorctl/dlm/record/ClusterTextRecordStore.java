@@ -126,8 +126,8 @@ public final class ClusterTextRecordStore {
   }
 
   /**
-   * Runs a task whenever a record may have changed. The watch becomes active when the returned
-   * future completes, and stays active until the caller closes the watch.
+   * Registers a watch that runs a task whenever a record might have changed. The watch becomes
+   * active when the returned future completes, and stays active until the caller closes the watch.
    */
   public CompletableFuture<StoreWatch> watch(Runnable task) {
     node.store()
@@ -213,8 +213,8 @@ public final class ClusterTextRecordStore {
     }
 
     /**
-     * Creates the parent entry, which is needed for the first record in this collection. It is
-     * harmless if another node creates the entry concurrently.
+     * Creates the collection's parent entry, which must exist before the first record can be
+     * stored. It is harmless if another node creates the entry concurrently.
      */
     private void createParent() {
       commit(
@@ -225,9 +225,9 @@ public final class ClusterTextRecordStore {
     }
 
     /**
-     * Checks whether an earlier attempt already stored the change. An attempt can succeed even
-     * though its response is lost. The store then rejects the retry, so a rejection does not prove
-     * that the change failed.
+     * Checks whether an earlier attempt already stored the change. If an attempt succeeds but its
+     * response is lost, the store rejects the retry. A rejection therefore does not prove that the
+     * change failed.
      */
     private void checkAlreadyCommitted(int index, Reason reason) {
       BackgroundTasks.onCompletion(

@@ -21,7 +21,10 @@ public sealed interface CommitResult {
 
   /** The reason why an operation failed. */
   enum Reason {
-    /** The entry does not exist or, for a creation, its parent does not exist. */
+    /**
+     * The entry does not exist. For an operation that creates an entry, this reason means that the
+     * parent does not exist.
+     */
     NO_ENTRY,
     /** The entry to be created already exists. */
     EXISTS,

@@ -19,7 +19,10 @@ public final class EntryVersionArithmetic {
 
   private EntryVersionArithmetic() {}
 
-  /** Returns the version after one change. Creating an entry changes {@link #NONE} to 0. */
+  /**
+   * Returns the version after one change. When an entry is created, its version goes from {@link
+   * #NONE} to 0.
+   */
   public static int next(int version) {
     return version == LAST ? 0 : version + 1;
   }

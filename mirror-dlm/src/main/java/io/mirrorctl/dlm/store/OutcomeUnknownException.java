@@ -3,8 +3,8 @@ package io.mirrorctl.dlm.store;
 import com.google.common.base.Throwables;
 
 /**
- * Signals that the connection was lost before the response to a commit arrived. The commit may have
- * been applied, may not have been, or may still be applied.
+ * Signals that the connection was lost before the response to a commit arrived. It is unknown
+ * whether the commit was applied. If it was not, it might still be applied later.
  */
 public final class OutcomeUnknownException extends StoreException {
   private static final long serialVersionUID = 1;

@@ -12,7 +12,7 @@ public enum SessionEvent {
    */
   RECONNECTED,
   /**
-   * The session has ended: either the servers reported its end, or they did not respond for too
+   * The session has ended: either the servers reported its end, or they were unresponsive for too
    * long. No further events follow.
    */
   LOST

@@ -23,14 +23,14 @@ import java.util.function.Consumer;
  * and reports changes and session events. Responses and notifications are delivered in the order in
  * which they arrived from the servers. The notification of a change arrives before the result of
  * any read that sees the change. The notification also arrives before the result of any later
- * commit. If this session made the change, the notification arrives before the result of the commit
- * that made it.
+ * commit. If this session made the change, the notification even arrives before the result of that
+ * commit.
  */
 public interface Store extends AutoCloseable {
   /**
-   * The maximum size of a commit, counting paths, data, and {@link #PART_BYTES} for each operation.
-   * ZooKeeper servers close the connection at 1,048,575 bytes, unless their {@code jute.maxbuffer}
-   * is larger.
+   * The maximum size of a commit in bytes. The size includes the paths, the data, and {@link
+   * #PART_BYTES} for each operation. A ZooKeeper server closes the connection if a request exceeds
+   * its {@code jute.maxbuffer} setting, which defaults to 1,048,575 bytes.
    */
   int COMMIT_BYTES = 1_000_000;
 
@@ -64,12 +64,12 @@ public interface Store extends AutoCloseable {
    * Applies the operations atomically, as one commit. The store never retries a commit. If the
    * connection is lost before the response arrives, the future fails with {@link
    * OutcomeUnknownException}. To find out whether a commit was applied, the caller waits for {@link
-   * SessionEvent#RECONNECTED} and reads the entries. Once the session has reconnected, the commit
-   * has either been applied or never will be. If the connection is already down, a commit fails
-   * immediately with {@code OutcomeUnknownException}.
+   * SessionEvent#RECONNECTED} and reads the entries. Once the session has reconnected, the outcome
+   * is final: a commit that has not been applied by then never will be. If the connection is
+   * already down, a commit fails immediately with {@code OutcomeUnknownException}.
    *
-   * <p>An operation may depend on earlier operations in the list. For example, if an entry is put
-   * twice, the second put sees a version that is higher by one.
+   * <p>An operation may depend on earlier operations in the list. For example, if the list writes
+   * the same entry twice, the second write must expect a version that is higher by one.
    *
    * @param ops at least one operation
    * @throws IllegalArgumentException if there is no operation, an operation has the version {@link
@@ -84,7 +84,8 @@ public interface Store extends AutoCloseable {
    * outage are not reported. After {@link SessionEvent#RECONNECTED}, the watch is active again, and
    * the caller must reread the entries that it depends on.
    *
-   * @return a future that completes once no later commit can be missed
+   * @return a future that completes when the watch is active, so that it cannot miss any later
+   *     commit
    */
   CompletableFuture<StoreWatch> watch(
       String path, WatchDepth depth, Consumer<StoreChangeEvent> onChange);

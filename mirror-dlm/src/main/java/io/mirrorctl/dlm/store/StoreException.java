@@ -9,11 +9,14 @@ public class StoreException extends Exception {
     /** No server of the ensemble responds. */
     UNREACHABLE(false),
     /**
-     * Some servers are running, but they cannot open a session because too few of them are up or
-     * they are too slow.
+     * Some servers are running, but no session can be opened, because the servers lack a quorum or
+     * respond too slowly.
      */
     NO_QUORUM(false),
-    /** The servers, or the store's entries, deny access to the configured user. */
+    /**
+     * The configured user is denied access, either by the servers or by the permissions of the
+     * store's entries.
+     */
     USER_REFUSED(true),
     /** The store's root path holds unrelated data, which is left unchanged. */
     FOREIGN_ROOT(true),

@@ -26,7 +26,8 @@ public final class StorePath {
   }
 
   /**
-   * Validates a path, which may be the root, and returns it unchanged.
+   * Validates a path and returns it unchanged. Unlike {@link #checkEntry}, this method accepts the
+   * root.
    *
    * @throws IllegalArgumentException if the path is malformed
    */

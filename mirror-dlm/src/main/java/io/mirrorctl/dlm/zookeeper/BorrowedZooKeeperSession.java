@@ -24,8 +24,8 @@ import org.apache.zookeeper.ZooKeeper;
 import org.apache.zookeeper.proto.CreateRequest;
 
 /**
- * The current session of an application's ZooKeeper client. The session outlives the store, so the
- * store must explicitly remove its ephemeral znodes and watches when it is closed.
+ * The current session of an application's ZooKeeper client. The session outlives the store. When
+ * the store is closed, it must therefore remove its ephemeral znodes and watches explicitly.
  *
  * <p>Two stores must not use the same ephemeral path, because closing a store deletes every
  * ephemeral znode that it tried to create.
@@ -37,7 +37,8 @@ final class BorrowedZooKeeperSession implements ZooKeeperSessionHandle {
 
   /**
    * The identity of a watch on the server. The server keeps only one watch per session and znode.
-   * If several stores share a watch, only the last remaining store may remove it.
+   * If several stores share a watch, the watch must not be removed until the last of them has
+   * finished with it.
    */
   private record ServerWatch(long session, String znode) {}
 
@@ -61,8 +62,9 @@ final class BorrowedZooKeeperSession implements ZooKeeperSessionHandle {
 
   /**
    * Subscribes to session events by watching an unused path. A watcher is used instead of a Curator
-   * listener, because it receives session events in the correct order relative to ZooKeeper's
-   * replies. Unlike a Curator listener, a watcher also receives no events from other sessions.
+   * listener, because a watcher receives session events in the correct order relative to
+   * ZooKeeper's replies. Unlike a Curator listener, a watcher also receives no events from other
+   * sessions.
    */
   void subscribe(String unusedPath) throws KeeperException {
     var reply = new CompletableFuture<Integer>();
@@ -149,8 +151,8 @@ final class BorrowedZooKeeperSession implements ZooKeeperSessionHandle {
   }
 
   /**
-   * Deletes znodes from newest to oldest. An older znode may act as a reservation for the names of
-   * newer ones, so it must be deleted after them.
+   * Deletes znodes from newest to oldest. The order matters because an older znode can act as a
+   * reservation for the names of newer ones.
    */
   private void delete(List<String> znodes) {
     if (znodes.isEmpty() || !session.getState().isAlive()) {

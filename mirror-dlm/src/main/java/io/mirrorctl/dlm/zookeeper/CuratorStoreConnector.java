@@ -16,7 +16,10 @@ import org.apache.zookeeper.data.ACL;
 import org.apache.zookeeper.proto.CreateRequest;
 import org.jspecify.annotations.Nullable;
 
-/** Opens stores on an application's Curator client, with its credentials, namespace and ACLs. */
+/**
+ * Opens stores on an application's Curator client, using that client's credentials, namespace and
+ * ACLs.
+ */
 public final class CuratorStoreConnector {
   private static final System.Logger LOG = Slf4jLoggerBridge.of(CuratorStoreConnector.class);
 
@@ -32,7 +35,10 @@ public final class CuratorStoreConnector {
     this.root = StorePath.checkEntry(root);
   }
 
-  /** Opens a store on the client's current session. Blocks for as long as the client retries. */
+  /**
+   * Opens a store on the client's current session. This method blocks for as long as the Curator
+   * client retries its requests.
+   */
   public CompletableFuture<ZooKeeperStore> open(Loop loop) {
     if (curator.getState() != CuratorFrameworkState.STARTED) {
       return failure(

@@ -16,7 +16,7 @@ import org.jspecify.annotations.Nullable;
  * <p>A reinstalled server has lost the transactions that it acknowledged. If a reinstalled server
  * and a lagging server formed a majority, the ensemble would lose acknowledged transactions. A
  * server without data therefore does not vote until it has synchronized with a leader that the
- * others have elected.
+ * other servers have elected.
  *
  * <p>ZooKeeper already ignores a server's vote if the server's last transaction ID is -1. However,
  * ZooKeeper relies on the operator to say whether an ensemble is new. This class decides
@@ -25,7 +25,7 @@ import org.jspecify.annotations.Nullable;
 final class DataLossGuardedQuorumPeer extends QuorumPeer {
   private static final System.Logger LOG = Slf4jLoggerBridge.of(DataLossGuardedQuorumPeer.class);
 
-  /** The first transaction of the first epoch. */
+  /** The ID (zxid) of the first transaction in ZooKeeper's first epoch. */
   private static final long FIRST_ZXID = (1L << 32) + 1;
 
   private volatile boolean abstaining;

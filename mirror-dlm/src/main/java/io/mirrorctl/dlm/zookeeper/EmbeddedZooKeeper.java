@@ -18,15 +18,16 @@ import org.apache.zookeeper.server.ZooKeeperServerMain;
 import org.apache.zookeeper.util.ServiceUtils;
 
 /**
- * An in-process ZooKeeper server for nodes that all run on this host. Every acknowledged change is
- * durable, because the log is flushed before each response. The server is not an ensemble: when
- * this process exits, the store is unavailable until the server is started again.
+ * An in-process ZooKeeper server, for a cluster whose nodes all run on this host. Every
+ * acknowledged change is durable, because the log is flushed before each response. The server is
+ * not an ensemble: when this process exits, the store is unavailable until the server is started
+ * again.
  *
  * <p>The server has no authentication and no TLS. Any client that can reach the port has full
  * access, so the server listens on the loopback address unless configured otherwise.
  *
- * <p>This class disables ZooKeeper's admin server for the whole process, and prevents ZooKeeper
- * from exiting the process when a disk fails; {@link #ended} reports such a failure.
+ * <p>This class disables ZooKeeper's admin server for the whole process. It also prevents ZooKeeper
+ * from terminating the process when a disk fails. {@link #ended} reports a disk failure instead.
  *
  * <p>Threading: {@code start} and {@code close} block. All methods are safe to call from any
  * thread.

@@ -16,7 +16,7 @@ record EnsembleConfiguration(long version, Set<String> members) {
 
   /**
    * Matches a line such as {@code server.1=host:2888:3888:participant;0.0.0.0:2181}. The client
-   * address may be missing.
+   * address, which follows the semicolon, is optional.
    */
   private static final Pattern SERVER =
       Pattern.compile(

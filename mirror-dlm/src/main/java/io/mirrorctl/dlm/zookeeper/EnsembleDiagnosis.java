@@ -39,8 +39,8 @@ final class EnsembleDiagnosis {
   private static final Pattern VERSION = Pattern.compile("version: ([0-9.]+)");
 
   /**
-   * Matches the TLS alerts about certificates. Servers use many different alerts, and all except
-   * {@code unknown_ca} contain the word "certificate".
+   * Matches the TLS alerts about certificates. Servers send many different alerts for certificate
+   * problems. The names of all of them except {@code unknown_ca} contain the word "certificate".
    */
   private static final Pattern CERTIFICATE_ALERT =
       Pattern.compile("fatal alert: (\\w*certificate\\w*|unknown_ca)");
@@ -152,8 +152,8 @@ final class EnsembleDiagnosis {
   }
 
   /**
-   * Classifies a failed TLS handshake. A closed connection is ambiguous: the server may not use
-   * TLS, or it may be shutting down.
+   * Classifies a failed TLS handshake. A closed connection is ambiguous: either the server does not
+   * use TLS, or it is shutting down.
    */
   private Finding diagnoseFailedHandshake(InetSocketAddress address, IOException failure) {
     if (classifyTlsFailure(failure) == ServerState.TLS_REJECTED) {
@@ -241,8 +241,8 @@ final class EnsembleDiagnosis {
   }
 
   /**
-   * Waits briefly for a TLS alert from the server before sending anything. Sending data first could
-   * break the connection and lose the server's alert.
+   * Waits briefly for a TLS alert from the server before sending anything. If this node sent data
+   * first, the connection could break and the server's alert would be lost.
    */
   private static void awaitTlsAlert(SSLSocket socket) throws IOException {
     socket.setSoTimeout(ALERT_WAIT_MILLIS);

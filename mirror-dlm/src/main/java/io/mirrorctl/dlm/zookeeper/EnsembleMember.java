@@ -18,8 +18,8 @@ import org.apache.zookeeper.server.quorum.QuorumPeerMain;
 
 /**
  * One server of an Apache ZooKeeper ensemble. Unlike {@link EmbeddedZooKeeper}, an ensemble server
- * needs a process of its own, because ZooKeeper exits the process on errors that could make the
- * replicas diverge.
+ * needs a process of its own, because ZooKeeper terminates the process on errors that could make
+ * the replicas diverge.
  */
 public final class EnsembleMember implements Closeable {
   private final DataLossGuardedQuorumPeer peer;
@@ -99,7 +99,10 @@ public final class EnsembleMember implements Closeable {
     return peer.isAbstaining();
   }
 
-  /** Returns a future that completes when the server stops, exceptionally if it has failed. */
+  /**
+   * Returns a future that completes when the server stops. The future completes exceptionally if
+   * the server has failed.
+   */
   public CompletableFuture<Void> stopped() {
     return stopped.copy();
   }

@@ -10,8 +10,8 @@ public final class EnsembleProbe {
   private EnsembleProbe() {}
 
   /**
-   * Returns a map from each server's {@code host:port} to whether that server is serving clients.
-   * This method can block for several seconds.
+   * Returns whether each server is serving clients, keyed by the server's {@code host:port}. This
+   * method can block for several seconds.
    */
   public static Map<String, Boolean> serving(ZooKeeperOptions options) throws IOException {
     try {

@@ -21,10 +21,11 @@ import org.apache.zookeeper.Watcher;
 import org.apache.zookeeper.ZooKeeper;
 
 /**
- * A tracker for the current servers of a ZooKeeper ensemble. Dynamic reconfiguration may replace
- * the servers one by one. The tracker starts with the locally configured list of servers. A server
- * that joins the ensemble is added only if it responds at its configured address. An address that
- * this host cannot reach is therefore never added. A server that leaves the ensemble is removed.
+ * A tracker for the current servers of a ZooKeeper ensemble. The set of servers can change, because
+ * dynamic reconfiguration can replace them one by one. The tracker starts with the locally
+ * configured list of servers. A server that joins the ensemble is added only if it responds at its
+ * configured address. An address that this host cannot reach is therefore never added. A server
+ * that leaves the ensemble is removed.
  *
  * <p>Threading: safe to call from any thread.
  */
@@ -80,7 +81,10 @@ final class EnsembleServerTracker {
     return ENSEMBLES.containsKey(configured);
   }
 
-  /** Starts watching the ensemble's configuration, so that the session follows changes. */
+  /**
+   * Starts watching the ensemble's configuration, so that the session's list of servers is updated
+   * when the configuration changes.
+   */
   void watchConfiguration() {
     session.getConfig(
         (Watcher) this::onWatchEvent,
