@@ -125,7 +125,7 @@ final class AttachWorkerSupervisor implements Closeable {
         long start = env.millis();
         int status = currentWorker().serve(state.node(), detachRequested, this::handle);
         if (!firstReport.isDone()) {
-          firstReport.completeExceptionally(new IOException("it exited with status " + status));
+          firstReport.completeExceptionally(new IOException("the process exited with status " + status));
           return;
         }
         if (env.millis() - start >= STABLE_MILLIS) {

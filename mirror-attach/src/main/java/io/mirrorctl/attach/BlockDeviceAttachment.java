@@ -558,7 +558,7 @@ public final class BlockDeviceAttachment implements Closeable {
     } catch (IOException e) {
       LOG.log(
           Level.WARNING,
-          "{0}: cannot save the state, so attach --list is out of date: {1}",
+          "{0}: cannot save the state of the attachment, so the output of attach --list may be out of date: {1}",
           request.array(),
           e);
     }

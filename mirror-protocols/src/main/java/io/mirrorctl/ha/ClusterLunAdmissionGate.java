@@ -240,7 +240,7 @@ public final class ClusterLunAdmissionGate implements LunAdmissionGate {
       if (replica.isLost()) {
         if (lock.isShared()) {
           throw new IOException(
-              "the LUN record is missing, but another node may still restore it from a copy");
+              "the missing LUN record cannot be replaced, because another node may still restore it from a copy");
         }
         store.restore(replica.record());
       }

@@ -28,9 +28,9 @@ final class ArrayUuidVerifier {
     if (expectedUuid != null && !uuid.equals(expectedUuid)) {
       throw new DeviceException(
           IoFailure.GONE,
-          ("on the node, this name now belongs to another array (UUID %s instead of %s);"
-                  + " restore the original array on the node, or detach the device and attach the"
-                  + " new array")
+          ("the node now serves a different array under this name (UUID %s instead of "
++ "%s); restore the original array on the node, or detach the device and attach"
++ " the new array")
               .formatted(uuid, expectedUuid));
     }
     expectedUuid = uuid;

@@ -18,7 +18,7 @@ class ArrayUuidVerifierTest {
     array.check(ONE.replace("vol", "other"));
     assertThatCode(() -> array.check("mirrorctl array vol")).doesNotThrowAnyException();
     assertThatThrownBy(() -> array.check(ONE.replace("2,", "3,").replace("00000002", "00000003")))
-        .hasMessageContaining("on the node, this name now belongs to another array")
+        .hasMessageContaining("the node now serves a different array under this name")
         .hasMessageContaining(MdUuid.format(new UUID(1, 3)));
   }
 }

@@ -544,10 +544,10 @@ class ArrayIdentityTest {
 
     String message = run("detail", "v").err();
     assertThat(message)
-        .contains("when the array was last in use here, ")
-        .contains("had been marked as failed, and the array was running on " + at("b"))
+        .contains("had failed when this node last used the array")
+        .contains("which kept running on " + at("b"))
         .doesNotContain("run: true");
-    assertThat(run("assemble", "--scan").out()).contains("had been marked as failed");
+    assertThat(run("assemble", "--scan").out()).contains("had failed when this node last used");
     assertThat(run("stop", "v").code()).isZero();
     Path old = at(renamed ? "b" : "a");
     assertThat(run("assemble", "v", old, "--run").code()).isEqualTo(4);

@@ -583,7 +583,7 @@ class NodeCommandsTest {
         .startsWith("mirrorctl: m: ")
         .contains("loses", "repeat the command with --force");
     assertThat(rig.run("grow", "m", "--size", "1T").err())
-        .startsWith("mirrorctl: m: 2147483648 sectors do not fit");
+        .startsWith("mirrorctl: m: the array cannot be resized to 2147483648 sectors");
     assertThat(rig.run("grow", "m", "--members", "9").code()).isEqualTo(2);
     succeed("stop", "m");
     assertThat(rig.run("assemble", "m", disks.get(0)).err())

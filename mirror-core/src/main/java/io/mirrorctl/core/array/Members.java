@@ -211,7 +211,7 @@ public final class Members {
             || !isAnyResponding(others))) {
       String unresponsiveDisk = others.getFirst().disk();
       throw ArrayException.refused(
-          "%s does not respond, so failing %s would leave no responding disk that has all data; if %s is the broken disk, run mirrorctl fail %s %s"
+          "%s does not respond, so failing %s would leave the array without a working copy of its data; if %s is the broken disk, run mirrorctl fail %s %s"
               .formatted(
                   unresponsiveDisk,
                   failing.disk(),

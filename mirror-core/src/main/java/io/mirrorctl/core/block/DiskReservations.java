@@ -123,10 +123,10 @@ final class DiskReservations {
             : "sg_persist --out --register --param-rk";
     return new DeviceException(
         IoFailure.BUSY,
-        ("%s: this host's identity is already registered with the key of another node"
-                + " (%s), so the disk could not fence that node and this one separately. If"
-                + " this host is a clone, give it its own %s and reconnect the disk. If the"
-                + " other node ran on this host and has stopped, remove its key: %s=0x%x %s")
+        ("%s: the disk already holds the reservation key of another node (%s) for this"
++ " host, so it cannot fence the two nodes separately. If this host is a clone,"
++ " give it its own %s and reconnect the disk. If the other node ran on this "
++ "host and has stopped, remove its key: %s=0x%x %s")
             .formatted(name, other, identity, removal, other.encode(), ShellQuoter.quote(name)));
   }
 

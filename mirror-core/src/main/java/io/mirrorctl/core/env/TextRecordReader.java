@@ -59,7 +59,7 @@ public final class TextRecordReader {
     String found = lines.value(kind);
     if (!found.equals(Integer.toString(version))) {
       throw new IllegalArgumentException(
-          "it has version %s of %s, but this program supports version %d; use a newer release"
+          "the record has version %s of the format %s, but this program supports version %d; use a newer release"
               .formatted(found, kind, version));
     }
     T record = content.apply(lines);

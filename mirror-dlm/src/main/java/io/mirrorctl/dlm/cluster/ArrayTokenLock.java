@@ -252,11 +252,11 @@ final class ArrayTokenLock {
     return switch (Await.uninterruptibly(sent, "notifying the other nodes")) {
       case Delivery.Delivered(var losses) -> losses;
       case Delivery.Refused(int slot, var reason) ->
-          throw new IOException("the node of slot %d refused %s: %s".formatted(slot, name, reason));
+          throw new IOException("the node in bitmap slot %d refused the %s request: %s".formatted(slot, name, reason));
       case Delivery.NotSent(var reason) ->
-          throw new IOException("%s was not sent to the other nodes: %s".formatted(name, reason));
+          throw new IOException("the %s request was not sent to the other nodes: %s".formatted(name, reason));
       case Delivery.Lost(var reason) ->
-          throw new IOException("not all nodes have answered %s: %s".formatted(name, reason));
+          throw new IOException("not all nodes have responded to the %s request: %s".formatted(name, reason));
     };
   }
 }

@@ -336,7 +336,7 @@ public final class ClusterArray implements Mirror {
         leaveLockspace(clean ? Lockspace.Leaving.CLEAN : Lockspace.Leaving.NEEDS_TAKEOVER);
     LOG.log(
         Level.INFO,
-        "{0}: released slot {1}, {2}",
+        "{0}: released bitmap slot {1} ({2})",
         name(),
         slot(),
         clean ? "clean" : "with bits set");
@@ -380,7 +380,7 @@ public final class ClusterArray implements Mirror {
     diskWithOutstandingWrites.ifPresent(disk ->
         LOG.log(
             Level.WARNING,
-            "{0}: bitmap slot {1} is kept until {2} has completed all writes",
+            "{0}: this node keeps bitmap slot {1} until disk {2} has completed all writes",
             name(),
             slot(),
             disk));

@@ -26,9 +26,9 @@ record ClusterRedoAreaCoordinator(
             DlmClusterCoordinator.REDO_SETTING, DlmClusterCoordinator.settingValue(use)),
         "checking which nodes have the array in use")) {
       throw ArrayException.failed(
-          "the redo area for atomic writes can be created or released only while no"
-              + " other node has the array in use; stop it there first, and assemble it again"
-              + " afterwards");
+          "the redo area for atomic writes cannot be created or released while other "
++ "nodes are using the array; stop it on those nodes first, and assemble it "
++ "again afterwards");
     }
     if (use == RedoUse.CHANGING && pendingTakeovers.value() < 0) {
       // The takeover also covers a node that has just stopped the array with bitmap bits still set.

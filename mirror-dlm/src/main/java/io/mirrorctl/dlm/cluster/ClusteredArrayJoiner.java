@@ -454,8 +454,8 @@ final class ClusteredArrayJoiner {
     var _ = held.send(new ClusterMessage.Rewrite(first.get()));
     LOG.log(
         Level.WARNING,
-        "{0}: late writes of this node may have damaged the metadata, so the other"
-            + " nodes have rewritten it",
+        "{0}: the other nodes have rewritten the metadata, because this node may have"
++ " damaged it with writes that completed after its lease had expired",
         name);
   }
 

@@ -86,7 +86,7 @@ public final class DegradedStartSafetyCheck {
     Optional<InSyncDisksRecord> stored = inSyncStore.current();
     if (stored.isEmpty() || stored.get().seal().isEmpty()) {
       throw ArrayException.refused(
-          "the array was stopped by an operator, or was last used with an earlier release or outside this cluster");
+          "the cluster cannot confirm which disks are current. The array was stopped by an operator, used with an earlier release, or used outside this cluster");
     }
     InSyncDisksRecord record = stored.get();
     ClusterJoinCounter.Summary joins = new ClusterJoinCounter(node).read();

@@ -229,7 +229,7 @@ final class DiskPathFailureCheck {
       throws IOException {
     LOG.log(
         Level.WARNING,
-        "member {0} is unreachable from this node; asking the other nodes: {1}",
+        "member {0} is unreachable from this node; checking whether the other nodes can reach it: {1}",
         number,
         cause);
     Optional<Delivery.Refused> refused = held.propose(new ClusterMessage.Probe(number));

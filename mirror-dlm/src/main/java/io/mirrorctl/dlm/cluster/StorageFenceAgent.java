@@ -62,14 +62,14 @@ final class StorageFenceAgent implements FenceAgent {
         if (fenceAtDisks(victim) instanceof Answer.NotYet) {
           LOG.log(
               Level.INFO,
-              "fencing of {0} failed on some disks; this node will not use any such disk until fencing has succeeded on it",
+              "fencing of {0} failed on some disks; this node will not use those disks until fencing has succeeded on them",
               victim);
         }
       });
     } catch (RejectedExecutionException | OutOfMemoryError noThread) {
       LOG.log(
           Level.WARNING,
-          "no thread is available to fence {0} now; it will be fenced before its slots are taken over",
+          "no thread is available to fence {0} now; that node will be fenced before its bitmap slots are taken over",
           victim);
     }
   }

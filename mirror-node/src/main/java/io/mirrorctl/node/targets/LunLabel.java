@@ -170,7 +170,7 @@ public record LunLabel(
   public static LunLabel decode(String text) throws IOException {
     List<String> lines = text.lines().limit(HEADER_LINES).toList();
     if (lines.size() < HEADER_LINES || !lines.getFirst().equals(MAGIC)) {
-      throw new IOException("it does not begin with \"%s\"".formatted(MAGIC));
+      throw new IOException("the label does not begin with \"%s\"".formatted(MAGIC));
     }
     String number = value(lines.get(3), "lun ");
     if (!number.matches("\\d{1,3}")) {

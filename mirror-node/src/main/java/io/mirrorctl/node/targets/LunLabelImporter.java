@@ -189,7 +189,7 @@ final class LunLabelImporter {
       }
       throw new CommandException(
           ExitCode.PROTECTED,
-          "cannot read the LUN label of %s: %s; if no host relies on a reservation, add --copy, which assigns a new WWID, and specify the LUN's previous --block-size"
+          "cannot read the LUN label of %s: %s; to ignore the label, add --copy and specify the LUN's previous --block-size. The LUN then gets a new WWID. Do this only if no host relies on a reservation"
               .formatted(request.array(), e.getMessage()));
     }
   }

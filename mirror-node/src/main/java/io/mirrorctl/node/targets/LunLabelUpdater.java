@@ -143,7 +143,7 @@ final class LunLabelUpdater {
     if (foreignLabel.isPresent()) {
       LOG.log(
           Level.ERROR,
-          "{0} is not served because its LUN label shows that the array was {1}: {2}",
+          "{0} was last mapped as {1} and is not served: {2}",
           lun.array(),
           foreignLabel.get(),
           TargetStatus.foreign(target, lun.number(), lun.array()));
@@ -176,7 +176,7 @@ final class LunLabelUpdater {
           && !labelRecord.get().reservations().equals(localRecord.reservations())) {
         LOG.log(
             Level.ERROR,
-            "{0} is not served, because its current reservations are unknown: the LUN label and this node have different copies, and both may be outdated. Stop the hosts that rely on reservations. Then unmap the LUN and map it again, which clears the reservations",
+            "{0} is not served, because its current reservations are unknown: the reservations on the disks differ from those stored on this node, and both sets may be outdated. Stop the hosts that rely on reservations. Then unmap the LUN and map it again, which clears the reservations",
             lun.array());
         return false;
       }

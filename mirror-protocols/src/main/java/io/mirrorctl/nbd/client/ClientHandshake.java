@@ -192,7 +192,7 @@ final class ClientHandshake {
       throw unsupported("the server no longer identifies its clients");
     }
     if (!found.equals(expected)) {
-      throw new DeviceException(IoFailure.OTHER, "the server's storage has changed");
+      throw new DeviceException(IoFailure.OTHER, "the server now exports different storage");
     }
     fence(victims);
     server.abort();
@@ -214,7 +214,7 @@ final class ClientHandshake {
             NbdProtocolConstants.OPT_CUT, new SessionId(lost.device(), lost.number()).toBytes());
     if (!reply.isAck()) {
       throw new DeviceException(
-          IoFailure.OTHER, "the server did not terminate the session" + reply.messageSuffix());
+          IoFailure.OTHER, "the server did not terminate the previous session" + reply.messageSuffix());
     }
     server.abort();
   }

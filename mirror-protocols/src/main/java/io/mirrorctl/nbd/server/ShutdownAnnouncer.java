@@ -97,8 +97,8 @@ final class ShutdownAnnouncer {
       } else if (hasElapsed(Timeouts.DISK_RELEASE, releaseStart)) {
         LOG.log(
             Level.WARNING,
-            "the disk server is stopping, although a node has not released the disk in"
-                + " time; that node''s clients may stall briefly");
+            "the disk server is stopping, although at least one node has not released the"
++ " disk in time; the clients of that node may stall briefly");
         return;
       }
       wait(RECHECK_MILLIS);

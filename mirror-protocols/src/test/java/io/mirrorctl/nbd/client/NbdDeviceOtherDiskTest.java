@@ -260,7 +260,7 @@ class NbdDeviceOtherDiskTest {
             .isThrownBy(() ->
                 new ClientHandshake(socket, address(), NbdClientTls.DEFAULT, deadline)
                     .fence(node(1, 6), List.of(node(2, 7)), Optional.of(new UUID(7, 8))))
-            .withMessageContaining("storage has changed");
+            .withMessageContaining("now exports different storage");
       } finally {
         socket.abort();
       }

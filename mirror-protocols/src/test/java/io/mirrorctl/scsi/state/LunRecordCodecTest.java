@@ -69,7 +69,7 @@ class LunRecordCodecTest {
   void aLaterVersionIsRefusedByName() {
     refused(
         TEXT.replace("mirrorctl-lun 1", "mirrorctl-lun 2"),
-        "it has version 2 of mirrorctl-lun, but this program supports version 1; use a newer release");
+        "the record has version 2 of the format mirrorctl-lun, but this program supports version 1; use a newer release");
   }
 
   @Test

@@ -111,7 +111,7 @@ abstract class ArraySubcommand extends NodeSubcommand {
     if (damaged > 0) {
       throw new CommandException(
           ExitCode.FAILED,
-          "the rebuild is complete, but %s did not match the checksums on any disk; mirrorctl check %s --mend repairs what it can and lists the remaining sectors"
+          "the rebuild is complete, but no disk had a copy that matched the checksums for %s of data; run mirrorctl check %s --mend to repair what is recoverable and list the remaining sectors"
               .formatted(ByteSize.format(damaged), array()));
     }
   }

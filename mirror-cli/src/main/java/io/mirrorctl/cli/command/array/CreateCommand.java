@@ -227,7 +227,7 @@ public final class CreateCommand extends DiskSubcommand {
     checkChecksums(kind);
     List<String> typed = disks.stream().filter(disk -> !disk.equals(MISSING)).toList();
     if (typed.isEmpty()) {
-      throw usage("an array needs a disk; specify at least one in addition to %s", MISSING);
+      throw usage("an array needs at least one disk; specify a disk in addition to %s", MISSING);
     }
     List<String> members = disks(typed);
     List<String> allTyped = new ArrayList<>(typed);

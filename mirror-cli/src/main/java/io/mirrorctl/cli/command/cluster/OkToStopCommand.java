@@ -78,7 +78,7 @@ public final class OkToStopCommand extends NodeSubcommand {
         .orElseThrow(() ->
             new CommandException(
                 ExitCode.FAILED,
-                "the node runs an earlier release without this check; use mirrorctl status --test to verify that no array is degraded"));
+                "the node runs an earlier release that does not support this check; use mirrorctl status --test to verify that no array is degraded"));
   }
 
   private static CommandOutputReport render(HostShutdownReadiness report) {

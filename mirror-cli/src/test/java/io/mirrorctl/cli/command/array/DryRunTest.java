@@ -114,7 +114,7 @@ class DryRunTest {
     assertThat(dryRun("replace", "m", disks.get(0), "--with", disks.get(1)).err())
         .contains("is in-sync, and is not a spare; name a spare or a new disk");
     assertThat(dryRun("grow", "m", "--members", "1").err()).contains("2 members are in use");
-    assertThat(dryRun("grow", "m", "--size", "1T").err()).contains("do not fit");
+    assertThat(dryRun("grow", "m", "--size", "1T").err()).contains("cannot be resized to");
     assertThat(dryRun("grow", "m", "--size", "1M").code()).isEqualTo(4);
     assertThat(dryRun("eject", "n2").err()).contains("belongs to no cluster");
   }
@@ -122,7 +122,7 @@ class DryRunTest {
   @Test
   void aGrowthThatIsRefusedInPartIsRefusedAsAWhole() throws IOException {
     Map<String, Object> before = snapshot();
-    assertThat(rig.run("grow", "m", "--members", "3", "--size", "1T").err()).contains("do not fit");
+    assertThat(rig.run("grow", "m", "--members", "3", "--size", "1T").err()).contains("cannot be resized to");
     assertThat(rig.run("grow", "m", "--members", "3", "--size", "1M").code()).isEqualTo(4);
     assertThat(snapshot()).isEqualTo(before);
   }

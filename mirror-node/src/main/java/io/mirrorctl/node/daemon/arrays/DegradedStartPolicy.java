@@ -94,7 +94,7 @@ public final class DegradedStartPolicy {
     } catch (IOException e) {
       LOG.log(
           Level.WARNING,
-          "cannot record in the cluster that array {0} was stopped: {1}",
+          "cannot record in ZooKeeper that array {0} was stopped: {1}",
           MdUuid.format(array),
           e.getMessage());
     }

@@ -76,7 +76,7 @@ final class DiskFailureFileStore implements DiskFailureRecordStore {
       if (!unsaved) {
         LOG.log(
             Level.WARNING,
-            "cannot write {0} ({1}); after a restart of this node, faulty disks will need mirrorctl re-add",
+            "cannot write {0} ({1}); if this node restarts, it will not re-add faulty disks automatically, and you must run mirrorctl re-add",
             path,
             e.getMessage());
       }
@@ -91,7 +91,7 @@ final class DiskFailureFileStore implements DiskFailureRecordStore {
       }
     } catch (IOException e) {
       throw new IOException(
-          "cannot record in %s which disks must stay out of the array; make that file's directory writable and try again"
+          "cannot update %s, which lists the disks that must not be re-added automatically; make that file's directory writable and try again"
               .formatted(path),
           e);
     }

@@ -246,7 +246,7 @@ public final class PeerAddedDiskLocator {
     ImmutableList<AnnouncedDisk> found =
         pending.stream().filter(one -> Objects.equals(one.array, array)).collect(toImmutableList());
     if (found.isEmpty()) {
-      throw ArrayException.failed("this node has no new disk to confirm for %s".formatted(array));
+      throw ArrayException.failed("no disk that is being added to %s is waiting for confirmation on this node".formatted(array));
     }
     return found;
   }

@@ -459,10 +459,9 @@ public final class AssemblyDiskSelector {
         && members.stream().map(FoundMember::device).noneMatch(last.get().holders()::contains)) {
       refuseStaleMembers(array); // This refusal names the correct disks, if they are present.
       throw ArrayException.refused(
-              ("when the array was last in use here, %s had been marked as failed, and the"
-                      + " array was running on %s; start the array with one of those disks. If all of"
-                      + " them are permanently lost, use --run --force; all writes that the stale"
-                      + " disk missed are then lost")
+              ("%s had failed when this node last used the array, which kept running on %s; "
++ "start the array with one of those disks. If all of them are permanently "
++ "lost, use --run --force; all writes that the stale disk missed are then lost")
                   .formatted(
                       members.joinedNames(), String.join(" and ", last.get().displayNames())))
           .withRemedy(ArrayException.Remedy.OPERATOR);

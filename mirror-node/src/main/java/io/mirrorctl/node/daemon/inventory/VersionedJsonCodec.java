@@ -35,8 +35,8 @@ public final class VersionedJsonCodec {
         return ControlSocketJsonSettings.MAPPER.treeToValue(tree, type);
       }
     } catch (JacksonException e) {
-      throw new IOException("it is damaged or incomplete", e);
+      throw new IOException("the record is damaged or incomplete", e);
     }
-    throw new IOException("it is empty or has another format");
+    throw new IOException("the record is empty or has another format");
   }
 }

@@ -366,7 +366,7 @@ final class ClusterIscsiTargetService implements ClusterMembership.MembershipLis
       CompletableFuture<LockOutcome> grant = lock.convert(LockMode.EX);
       LOG.log(
           Level.INFO,
-          "node {0} is on standby: {1} serves iSCSI",
+          "node {0} is on standby, because {1} serves iSCSI",
           name,
           targets.registry().head().orElse("another node"));
       if (targets.registry().head().filter(head -> !head.equals(name)).isPresent()) {

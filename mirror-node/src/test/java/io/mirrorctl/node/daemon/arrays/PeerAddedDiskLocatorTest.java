@@ -184,10 +184,10 @@ class PeerAddedDiskLocatorTest {
   void aDiskThatNoNodeIsAddingCannotBeConfirmed() throws IOException {
     PeerAddedDiskLocator node = locator();
     assertThatThrownBy(() -> node.confirm("m", disk.toString()))
-        .hasMessageContaining("no new disk to confirm for m");
-    assertThatThrownBy(() -> node.markMissing("m")).hasMessageContaining("no new disk to confirm");
+        .hasMessageContaining("no disk that is being added to m is waiting for confirmation");
+    assertThatThrownBy(() -> node.markMissing("m")).hasMessageContaining("no disk that is being added to m");
     assertThat(find(node, disk)).isInstanceOf(PeerAddedDiskFinder.Found.class);
-    assertThatThrownBy(() -> node.markMissing("m")).hasMessageContaining("no new disk to confirm");
+    assertThatThrownBy(() -> node.markMissing("m")).hasMessageContaining("no disk that is being added to m");
   }
 
   @Test

@@ -210,9 +210,9 @@ class AssemblyDiskSelectorTest {
 
     assertThatThrownBy(() -> catalog.selectDisks(request, Optional.empty(), Set.of()))
         .isInstanceOf(ArrayException.class)
-        .hasMessageContaining("when the array was last in use here, ")
+        .hasMessageContaining("had failed when this node last used the array")
         .hasMessageContaining(
-            "had been marked as failed, and the array was running on " + disks.get(1));
+            "which kept running on " + disks.get(1));
   }
 
   /** Another node may have re-added the disk. */

@@ -213,8 +213,8 @@ public final class RedoAreaReservation {
     }
     if (!cluster.ordersRequests()) {
       throw ArrayException.failed(
-          "several nodes can use the array, and their writes are not serialized; stop"
-              + " it on all nodes, and assemble it with --coherent");
+          "atomic writes on a clustered array require coherent mode; stop the array on "
++ "all nodes, and assemble it with --coherent");
     }
     int slots = slotsNeeded();
     long bytes = ioPath.fullSizeBytes();

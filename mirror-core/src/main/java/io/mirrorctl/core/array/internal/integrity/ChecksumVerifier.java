@@ -340,7 +340,7 @@ public final class ChecksumVerifier implements ReadRepairDataVerifier {
     if (!copies.areEqualAt(block)) {
       throw new DeviceException(
           IoFailure.MEDIUM,
-          "sectors %s differ between the disks, and none matches its checksum"
+          "sectors %s differ between the disks, and no copy matches its checksum"
               .formatted(SectorRange.coveringBytes(start, BLOCK_BYTES)));
     }
     ByteBuffer correctData = copies.blocks(copies.images().keySet().iterator().next(), block, 1);

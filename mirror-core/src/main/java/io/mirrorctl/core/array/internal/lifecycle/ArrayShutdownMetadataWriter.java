@@ -155,7 +155,7 @@ public final class ArrayShutdownMetadataWriter {
     MemberSet set = members.current();
     if (bitmap.neededChunks() > 0 || !set.recovering().isEmpty()) {
       throw ArrayException.failed(
-          "data is being copied between its members; wait until it is done");
+          "data is being copied between the array's members; wait until the copy has finished");
     }
     if (next.kind() == BitmapKind.CLUSTERED) {
       redo.checkNotReserved(); // Each slot needs its own space in the redo area.

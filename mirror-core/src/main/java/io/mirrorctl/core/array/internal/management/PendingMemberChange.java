@@ -131,7 +131,7 @@ public final class PendingMemberChange {
             .acquire(removedRange, WRITE_DRAIN_TIMEOUT_NANOS, env)
             .orElseThrow(() ->
                 ArrayException.failed(
-                    "writes beyond sector %d did not complete in time"
+                    "timed out waiting for writes beyond the new end of the array (sector %d)"
                         .formatted(removedRange.start())));
     synchronized (this) {
       if (!closed) {

@@ -46,7 +46,7 @@ final class ReAddAttempt implements ReAddPreconditionCheck {
     if (!own.deviceUuid().equals(history.disk().uuid())
         || !history.failure().matchesEventCount(own.events())) {
       throw ArrayException.refused(
-          "the disk has been used or restored since its failure was recorded");
+          "the disk has been used elsewhere or restored from a copy since its failure was recorded");
     }
     boolean hasBitmap = members.current().superblock().has(SuperblockFeature.BITMAP_OFFSET);
     // A disk that was never used, or was still being rebuilt, holds no copy that is worth keeping.

@@ -251,7 +251,7 @@ public final class AbandonableDevice extends DelegatingBlockDevice {
       // For example, memory ran out. The retry on a thread determines the result.
       LOG.log(
           Level.WARNING,
-          "{0}: cannot submit a request asynchronously, so it is retried on a worker thread: {1}",
+          "{0}: cannot submit a request asynchronously, so the request is retried on a worker thread: {1}",
           name(),
           e);
     }

@@ -179,7 +179,7 @@ public final class DiskIdentityMonitor {
     var cause =
         new DeviceException(
             IoFailure.GONE,
-            "another disk is at this address, and it has " + mismatch.description());
+            "a different disk has appeared at this address; the new disk has " + mismatch.description());
     String reason = "%s has %s".formatted(leg.member(), mismatch.description());
     if (mismatch.isUsedElsewhere()) {
       onForeignOwner.accept(reason);
@@ -266,7 +266,7 @@ public final class DiskIdentityMonitor {
       recordResult(mismatch);
       if (mismatch.isPresent()) {
         throw new WrongDiskException(
-            "another disk now responds at this address, and it has "
+            "a different disk now responds at this address; the new disk has "
                 + mismatch.get().description());
       }
     }

@@ -208,7 +208,7 @@ final class MemberChangeOutcome {
   MemberSet memberSetAfterInterruption() throws ArrayException {
     if (events() < before.events()) {
       throw ArrayException.failed(
-          "the superblocks are older than expected: this node has event count %d, but the disks have only %d"
+          "the superblocks are older than expected: this node has event count %d, but the disks have event count %d"
               .formatted(before.events(), events()));
     }
     boolean allRead =

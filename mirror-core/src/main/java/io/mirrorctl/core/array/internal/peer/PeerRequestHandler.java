@@ -383,7 +383,7 @@ public final class PeerRequestHandler implements ArrayControl {
     MemberChangeOutcome outcome = readOutcome(OptionalLong.of(events));
     if (outcome.events() < events) {
       throw ArrayException.failed(
-          "another node wrote superblocks with event count %d, but this node reads event count %d: these are not the same disks"
+          "another node wrote superblocks with event count %d, but this node reads event count %d, so the two nodes are not using the same disks"
               .formatted(events, outcome.events()));
     }
     adoptSet(outcome, outcome.memberSet());

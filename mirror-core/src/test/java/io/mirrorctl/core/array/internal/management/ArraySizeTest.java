@@ -123,7 +123,7 @@ class ArraySizeTest {
       awaitInSync(mirror);
       assertThat(mirror.array().status().degraded()).isFalse();
       assertThatThrownBy(() -> mirror.array().members().growSize(full + 8, false, false))
-          .hasMessageContaining("do not fit");
+          .hasMessageContaining("cannot be resized to");
     }
     after = reopen(after);
     assertEqualData(after.get(0), after.get(1));
