@@ -19,7 +19,8 @@ import org.jspecify.annotations.Nullable;
  * two concurrent flushes, one could therefore succeed even though writes were lost. For this
  * reason, this class keeps at most one flush in flight. After every failed flush, the connection is
  * replaced and the unflushed writes are replayed. A failed flush is retried until the number of
- * failures exceeds the number of nodes. The failure is reported only after the last retry.
+ * failures exceeds the number of nodes. Failures that are caused by a lack of space do not count
+ * towards this limit. The failure is reported only after the last retry.
  */
 final class FlushCoordinator {
   private static final Duration MAX_TIMEOUT = Duration.ofHours(12);

@@ -32,10 +32,10 @@ public enum ReadPolicy {
   BALANCED,
   /**
    * The policy for an array that other nodes also write to. The array is divided into units of 1
-   * MiB. Each unit is always read from the same member, on every node and after every restart. The
-   * member for each unit is chosen by rendezvous hashing of the unit and the device UUID (decision
-   * 5 in docs/decisions.md). A resync copies each unit from the same member that clients read it
-   * from.
+   * MiB. Each unit is always read from the same member, on every node and after every restart
+   * (decision 5 in docs/decisions.md). The member for each unit is chosen by rendezvous hashing of
+   * the unit and the device UUID. A resync copies each unit from the same member that clients read
+   * it from.
    *
    * <p>A read waits for the chosen member even if that member is slow. Reading from another member
    * would be unsafe, because a write from another node might still be in flight and might have

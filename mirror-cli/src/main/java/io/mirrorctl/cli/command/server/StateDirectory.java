@@ -30,7 +30,8 @@ final class StateDirectory {
   /**
    * Returns the state directory that is actually in use. This is normally {@code standard}.
    * However, container images of earlier releases used {@code standard} as their home directory,
-   * and therefore stored their state in the subdirectory {@code .local/state/mirrorctl}.
+   * and therefore stored their state in the subdirectory {@code .local/state/mirrorctl}. That
+   * subdirectory is returned if it exists and {@code standard} holds no state.
    */
   static Path inUse(Path standard) {
     Path legacy = standard.resolve(HOME_SUBDIRECTORY).resolve("mirrorctl");

@@ -139,7 +139,8 @@ public final class UnresponsiveDiskPolicy {
   /**
    * Returns whether this member is the last usable one, because all other in-sync members are known
    * to be unreachable. The last in-sync member cannot be marked as failed, because no disk would be
-   * left on which to record the failure.
+   * left on which to record the failure. If the result is true, this method also notifies the
+   * cluster that all members have failed.
    */
   private boolean areAllOthersGone(MirrorLeg leg) {
     Member member = leg.member();
