@@ -3,7 +3,7 @@ package io.mirrorctl.it;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
-import io.mirrorctl.attach.worker.Worker;
+import io.mirrorctl.attach.worker.AttachWorkerMain;
 import io.mirrorctl.core.Manual;
 import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.HostPrerequisites;
@@ -96,7 +96,7 @@ class AttachWorkerIT {
     var command = new ArrayList<>(Jvm.mirrorctl());
     int classPath = command.indexOf("-cp") + 1;
     command.set(classPath, command.get(classPath) + ":" + entry);
-    command.addAll(1, Worker.JAVA_OPTIONS);
+    command.addAll(1, AttachWorkerMain.JAVA_OPTIONS);
     installScript(
         "exec "
             + command.stream().map(ShellQuoter::quote).collect(Collectors.joining(" "))
@@ -116,7 +116,7 @@ class AttachWorkerIT {
     return ProcessHandle.of(supervisor.pid())
         .orElseThrow()
         .children()
-        .filter(child -> child.info().commandLine().orElse("").contains(Worker.COMMAND))
+        .filter(child -> child.info().commandLine().orElse("").contains(AttachWorkerMain.COMMAND))
         .findFirst()
         .orElseThrow();
   }

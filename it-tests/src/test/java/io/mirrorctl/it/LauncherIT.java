@@ -2,7 +2,7 @@ package io.mirrorctl.it;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.attach.worker.Worker;
+import io.mirrorctl.attach.worker.AttachWorkerMain;
 import io.mirrorctl.core.block.HostPrerequisites;
 import io.mirrorctl.node.daemon.process.JavaCommandLine;
 import java.io.IOException;
@@ -317,11 +317,11 @@ class LauncherIT {
     assertThat(attach.environment("MIRRORCTL_JAVA_OPTS", "-Xmx1g").run().out())
         .contains(String.join(" ", JavaCommandLine.SMALL_HEAP_OPTIONS) + " -Xmx1g");
     assertThat(
-            mirrorctl(Worker.COMMAND, "ctl")
+            mirrorctl(AttachWorkerMain.COMMAND, "ctl")
                 .environment("MIRRORCTL_JAVA_OPTS", "-Xmx1g")
                 .run()
                 .out())
-        .contains(Worker.JAVA_OPTIONS)
+        .contains(AttachWorkerMain.JAVA_OPTIONS)
         .contains(String.join(" ", JavaCommandLine.SMALL_HEAP_OPTIONS) + " -Xmx1g")
         .doesNotContain("TieredStopAtLevel");
   }

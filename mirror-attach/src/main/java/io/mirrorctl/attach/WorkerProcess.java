@@ -4,7 +4,7 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 
 import com.google.common.base.Splitter;
 import io.mirrorctl.attach.worker.SupervisorWorkerChannel;
-import io.mirrorctl.attach.worker.Worker;
+import io.mirrorctl.attach.worker.AttachWorkerMain;
 import io.mirrorctl.attach.worker.WorkerConfig;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.BackgroundTasks;
@@ -69,10 +69,10 @@ final class WorkerProcess {
   static List<String> installedCommand(Path socket) {
     String launcher = System.getenv("MIRRORCTL_LAUNCHER");
     return launcher != null
-        ? List.of(launcher, Worker.COMMAND, socket.toString())
+        ? List.of(launcher, AttachWorkerMain.COMMAND, socket.toString())
         : JavaCommandLine.command(
-            AttachmentProcessLauncher.javaOptions(Worker.JAVA_OPTIONS),
-            List.of(Worker.COMMAND, socket.toString()));
+            AttachmentProcessLauncher.javaOptions(AttachWorkerMain.JAVA_OPTIONS),
+            List.of(AttachWorkerMain.COMMAND, socket.toString()));
   }
 
   /**

@@ -1,7 +1,7 @@
 package io.mirrorctl.cli;
 
 import io.mirrorctl.attach.PrctlIoFlusherFlag;
-import io.mirrorctl.attach.worker.Worker;
+import io.mirrorctl.attach.worker.AttachWorkerMain;
 import io.mirrorctl.cli.command.Mirrorctl;
 import io.mirrorctl.node.answer.ExitCode;
 import java.io.PrintWriter;
@@ -19,8 +19,8 @@ public final class Main {
     }
     OutOfMemoryExitHandler.install();
     LogSetup.enable();
-    if (args.length == 2 && args[0].equals(Worker.COMMAND)) {
-      Worker.run(Path.of(args[1]));
+    if (args.length == 2 && args[0].equals(AttachWorkerMain.COMMAND)) {
+      AttachWorkerMain.run(Path.of(args[1]));
     }
     CommandLine commandLine = Mirrorctl.commandLineFor(args);
     // Standard output, which scripts read, is reserved for the command; ZooKeeper's server would

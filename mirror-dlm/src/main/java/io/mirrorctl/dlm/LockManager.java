@@ -6,7 +6,7 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.Loop;
 import io.mirrorctl.dlm.callback.CallbackExecutor;
 import io.mirrorctl.dlm.callback.CallbackExecutorProxies;
-import io.mirrorctl.dlm.lock.ApplicationLockspace;
+import io.mirrorctl.dlm.lock.CallbackDispatchingLockspace;
 import io.mirrorctl.dlm.lock.JoinOutcome;
 import io.mirrorctl.dlm.lock.Lockspace;
 import io.mirrorctl.dlm.lock.LockspaceListener;
@@ -236,7 +236,7 @@ public final class LockManager implements AutoCloseable {
    */
   public Lockspace lockspace(String name, LockspaceSettings settings, LockspaceListener listener)
       throws IOException {
-    return new ApplicationLockspace(
+    return new CallbackDispatchingLockspace(
         internalLockspace(name, settings, wrapListener(listener)), callbacks);
   }
 
@@ -300,7 +300,7 @@ public final class LockManager implements AutoCloseable {
       channels.add(channel);
     }
     channel.relayThrough(callbacks);
-    return new LockspaceChannel(new ApplicationLockspace(lockspace, callbacks), channel);
+    return new LockspaceChannel(new CallbackDispatchingLockspace(lockspace, callbacks), channel);
   }
 
   /** Removes this node from the lockspace. The node can join the lockspace again afterwards. */
@@ -319,7 +319,7 @@ public final class LockManager implements AutoCloseable {
     String what = "joining the broadcasts of lockspace " + name;
     switch (await(channel.join().outcome(), what)) {
       case Begun.Open(var transaction) -> {
-        var first = new ChannelJoinTransaction(transaction);
+        var first = new BroadcastChannelJoinTransaction(transaction);
         boolean done = false;
         try {
           var completion = new CompletableFuture<Void>();
@@ -339,7 +339,7 @@ public final class LockManager implements AutoCloseable {
     }
   }
 
-  private void abandonJoin(ChannelJoinTransaction first, String what) {
+  private void abandonJoin(BroadcastChannelJoinTransaction first, String what) {
     if (first.hasSent()) {
       membership.halt(
           what

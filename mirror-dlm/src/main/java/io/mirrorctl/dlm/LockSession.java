@@ -72,7 +72,7 @@ final class LockSession {
     MemberSettings settings;
     try {
       store = Await.uninterruptibly(connector.open(loop), "connecting to ZooKeeper");
-      settings = settings(NodeNumberClaim.reserve(store, env));
+      settings = settings(NodeNumberReservation.reserve(store, env));
     } catch (IOException | RuntimeException e) {
       if (store != null) {
         store.close();
@@ -99,7 +99,7 @@ final class LockSession {
     MemberSettings defaults = MemberSettings.of(1);
     return new MemberSettings(
         node,
-        NodeNumberClaim.MAX_NUMBER,
+        NodeNumberReservation.MAX_NUMBER,
         defaults.version(),
         defaults.parameters(),
         defaults.heartbeat(),

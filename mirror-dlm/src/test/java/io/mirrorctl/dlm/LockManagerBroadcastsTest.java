@@ -19,7 +19,7 @@ import io.mirrorctl.dlm.message.Begun;
 import io.mirrorctl.dlm.message.ChannelSettings;
 import io.mirrorctl.dlm.message.ClusterMessage.ChangeCapacity;
 import io.mirrorctl.dlm.message.Delivery;
-import io.mirrorctl.dlm.message.MemberFailureReport;
+import io.mirrorctl.dlm.message.DiskFailureReport;
 import io.mirrorctl.dlm.message.MessageListener;
 import io.mirrorctl.dlm.message.Transaction;
 import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
@@ -48,7 +48,7 @@ class LockManagerBroadcastsTest {
   private static final ChannelSettings SHORT_TIMEOUTS =
       ChannelSettings.DEFAULT.withLimit(Duration.ofSeconds(3));
 
-  private static final Delivery DELIVERED = new Delivery.Delivered(MemberFailureReport.NONE);
+  private static final Delivery DELIVERED = new Delivery.Delivered(DiskFailureReport.NONE);
 
   @TempDir private Path directory;
   private EmbeddedZooKeeper servers;

@@ -255,7 +255,7 @@ class LocksTest {
             return system.random().nextLong();
           }
         };
-    return NodeNumberClaim.reserve(
+    return NodeNumberReservation.reserve(
         store,
         new Env(system.ticker(), system.wallClock(), ascending, system.io(), system.timer()));
   }

@@ -6,7 +6,7 @@ import io.mirrorctl.core.block.SharedRanges.Visit;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.ha.link.InterlinkRequestResult;
 import io.mirrorctl.ha.link.InterlinkSession;
-import io.mirrorctl.ha.link.LentBuffer.Region;
+import io.mirrorctl.ha.link.PeerAccessibleBuffer.Region;
 import io.mirrorctl.net.ProtocolViolation;
 import io.mirrorctl.scsi.ForwardedInitiatorSession;
 import io.mirrorctl.scsi.ScsiCommand;

@@ -10,9 +10,9 @@ import io.mirrorctl.core.block.SharedRanges.Visit;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.ha.link.InterlinkRequestResult;
 import io.mirrorctl.ha.link.InterlinkSession;
-import io.mirrorctl.ha.link.LentBuffer;
-import io.mirrorctl.ha.link.LentBuffer.Access;
-import io.mirrorctl.ha.link.LentBuffer.Region;
+import io.mirrorctl.ha.link.PeerAccessibleBuffer;
+import io.mirrorctl.ha.link.PeerAccessibleBuffer.Access;
+import io.mirrorctl.ha.link.PeerAccessibleBuffer.Region;
 import io.mirrorctl.net.ProtocolViolation;
 import io.mirrorctl.scsi.LunMasterCommandForwarder.ForwardedCommand;
 import io.mirrorctl.scsi.LunMasterCommandForwarder.MasterLostException;
@@ -284,7 +284,7 @@ final class ForwardedCommandSender {
      */
     private @Nullable ByteBuffer dataInBuffer;
 
-    private @Nullable LentBuffer loan;
+    private @Nullable PeerAccessibleBuffer loan;
 
     /**
      * The deadline for the other head to start the command, measured on this head's monotonic

@@ -11,10 +11,10 @@ import java.util.UUID;
  * <p>Threading: safe to call from any thread.
  */
 public final class ForwardedInitiatorSession implements Closeable {
-  private final DefaultNexus nexus;
+  private final InitiatorTargetNexus nexus;
   private volatile boolean closed;
 
-  ForwardedInitiatorSession(DefaultNexus nexus) {
+  ForwardedInitiatorSession(InitiatorTargetNexus nexus) {
     this.nexus = nexus;
   }
 

@@ -163,7 +163,7 @@ public final class LogicalUnit {
    * head, this head still has to abort the commands of the given nexus. The result is false if
    * another head forwards the nexus's commands, because that head aborts them itself.
    */
-  private static boolean isRemoteReset(LunRecord.Change change, DefaultNexus nexus) {
+  private static boolean isRemoteReset(LunRecord.Change change, InitiatorTargetNexus nexus) {
     return change.cause() == LunRecord.Cause.RESET
         && !nexus.isForwarded()
         && change.originator().filter(by -> by.head() != nexus.session().head()).isPresent();
@@ -297,7 +297,7 @@ public final class LogicalUnit {
    * @param requester the nexus that requested the reset; it receives no responses to its own
    *     aborted commands
    */
-  Nexus.PendingAbort reset(DefaultNexus requester) {
+  Nexus.PendingAbort reset(InitiatorTargetNexus requester) {
     var abortedSets = new ArrayList<TaskSet>();
     for (LunNexusState nexusState : nexuses) {
       boolean own = nexusState.nexus().equals(requester);
@@ -313,7 +313,7 @@ public final class LogicalUnit {
     };
   }
 
-  private void clearStateAfterReset(DefaultNexus requester)
+  private void clearStateAfterReset(InitiatorTargetNexus requester)
       throws InterruptedException, TimeoutException {
     try {
       LunRecord _ =

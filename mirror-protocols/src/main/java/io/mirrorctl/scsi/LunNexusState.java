@@ -29,7 +29,7 @@ final class LunNexusState {
   private static final System.Logger LOG = System.getLogger(LunNexusState.class.getName());
 
   private final LogicalUnit unit;
-  private final DefaultNexus nexus;
+  private final InitiatorTargetNexus nexus;
   private final UnitAttentions attentions = new UnitAttentions();
   private final ExtendedCopyResults copyResults = new ExtendedCopyResults();
   private final AtomicReference<TaskSet> tasks = new AtomicReference<>(new TaskSet());
@@ -42,14 +42,14 @@ final class LunNexusState {
    */
   private volatile long acknowledgedLosses;
 
-  LunNexusState(LogicalUnit unit, DefaultNexus nexus) {
+  LunNexusState(LogicalUnit unit, InitiatorTargetNexus nexus) {
     this.unit = unit;
     this.nexus = nexus;
     attentions.add(UnitAttentions.NEW_SESSION);
     acknowledgedLosses =
         unit.losses()
             .reportedTo(
-                nexus.session().registrant(), nexus.kind() == DefaultNexus.Kind.FORWARDED_RESUMED);
+                nexus.session().registrant(), nexus.kind() == InitiatorTargetNexus.Kind.FORWARDED_RESUMED);
     lostWrites = new LostWriteReporter(unit.device(), acknowledgedLosses);
     unit.addNexus(this);
   }
@@ -58,7 +58,7 @@ final class LunNexusState {
     return unit;
   }
 
-  DefaultNexus nexus() {
+  InitiatorTargetNexus nexus() {
     return nexus;
   }
 

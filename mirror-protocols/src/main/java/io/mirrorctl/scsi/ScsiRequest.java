@@ -19,7 +19,7 @@ import org.jspecify.annotations.Nullable;
 sealed class ScsiRequest permits ScsiTask {
   static final ByteBuffer NO_DATA = ByteBuffer.allocate(0);
 
-  private final DefaultNexus nexus;
+  private final InitiatorTargetNexus nexus;
   private final @Nullable LunNexusState unit;
   private final Cdb cdb;
   private final ScsiCommandDefinition definition;
@@ -39,7 +39,7 @@ sealed class ScsiRequest permits ScsiTask {
    *
    * @param unit the addressed unit, or null if there is none at this LUN
    */
-  ScsiRequest(DefaultNexus nexus, @Nullable LunNexusState unit, Cdb cdb) {
+  ScsiRequest(InitiatorTargetNexus nexus, @Nullable LunNexusState unit, Cdb cdb) {
     this.nexus = nexus;
     this.unit = unit;
     this.cdb = cdb;
@@ -62,7 +62,7 @@ sealed class ScsiRequest permits ScsiTask {
     return cdbError;
   }
 
-  DefaultNexus nexus() {
+  InitiatorTargetNexus nexus() {
     return nexus;
   }
 

@@ -86,10 +86,10 @@ public final class ScsiTarget {
    */
   public Nexus connect(InitiatorPort initiator, int group) {
     var registrant = new Registrant(initiator, new TargetPort(name, group));
-    return new DefaultNexus(
+    return new InitiatorTargetNexus(
         this,
         new NexusSession(registrant, headIncarnation, lastSessionNumber.incrementAndGet()),
-        DefaultNexus.Kind.LOCAL);
+        InitiatorTargetNexus.Kind.LOCAL);
   }
 
   /**
@@ -101,9 +101,9 @@ public final class ScsiTarget {
    */
   public ForwardedInitiatorSession acceptForwardedSession(NexusSession session, boolean resumed) {
     return new ForwardedInitiatorSession(
-        new DefaultNexus(
+        new InitiatorTargetNexus(
             this,
             session,
-            resumed ? DefaultNexus.Kind.FORWARDED_RESUMED : DefaultNexus.Kind.FORWARDED));
+            resumed ? InitiatorTargetNexus.Kind.FORWARDED_RESUMED : InitiatorTargetNexus.Kind.FORWARDED));
   }
 }

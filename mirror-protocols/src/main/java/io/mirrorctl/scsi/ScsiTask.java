@@ -84,7 +84,7 @@ final class ScsiTask extends ScsiRequest {
    *
    * @param unit the addressed unit, or null if there is none at this LUN
    */
-  ScsiTask(DefaultNexus nexus, @Nullable LunNexusState unit, Cdb cdb) {
+  ScsiTask(InitiatorTargetNexus nexus, @Nullable LunNexusState unit, Cdb cdb) {
     this(
         nexus,
         unit,
@@ -95,7 +95,7 @@ final class ScsiTask extends ScsiRequest {
   }
 
   private ScsiTask(
-      DefaultNexus nexus,
+      InitiatorTargetNexus nexus,
       @Nullable LunNexusState unit,
       Cdb cdb,
       TaskSet tasks,

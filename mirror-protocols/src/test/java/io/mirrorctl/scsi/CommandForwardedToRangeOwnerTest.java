@@ -152,7 +152,7 @@ class CommandForwardedToRangeOwnerTest {
   @Test
   void aCommandFromTheOtherHeadIsNotForwardedAgain() {
     ForwardedInitiatorSession guest =
-        target.acceptForwardedSession(((DefaultNexus) initiator.nexus()).session(), false);
+        target.acceptForwardedSession(((InitiatorTargetNexus) initiator.nexus()).session(), false);
     ScsiCommand command = guest.accept(Initiator.properties(512).identity(), cdb(), 0);
 
     assertThat(command.admitAsRangeOwner()).isEqualTo(SharedRanges.Visit.REFUSED);

@@ -380,7 +380,7 @@ class CommandForwardingSchedulesTest {
 
   private static ScsiCommand writeOfGuest(Head at, Initiator of) {
     ForwardedInitiatorSession guest =
-        at.target.acceptForwardedSession(((DefaultNexus) of.nexus()).session(), false);
+        at.target.acceptForwardedSession(((InitiatorTargetNexus) of.nexus()).session(), false);
     byte[] cdb = HexFormat.of().parseHex(WRITE.replace(" ", ""));
     return guest.accept(Initiator.properties(BLOCK).identity(), cdb, 0);
   }

@@ -311,7 +311,7 @@ class ScsiTaskTest {
     ScsiCommand second = initiator.take(WRITE);
     UUID unit = Initiator.properties(512).identity();
     ForwardedInitiatorSession guest =
-        target.acceptForwardedSession(((DefaultNexus) resetting.nexus()).session(), false);
+        target.acceptForwardedSession(((InitiatorTargetNexus) resetting.nexus()).session(), false);
 
     Nexus.PendingAbort ending = resetting.nexus().reset(0).orElseThrow();
     ScsiCommand later = resetting.take(WRITE);

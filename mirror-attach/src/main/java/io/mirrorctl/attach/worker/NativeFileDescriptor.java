@@ -80,7 +80,7 @@ public record NativeFileDescriptor(int descriptor) implements Closeable {
 
   /**
    * Returns the descriptor of a socket without taking ownership of it. The JVM must have been
-   * started with {@link Worker#JAVA_OPTIONS}.
+   * started with {@link AttachWorkerMain#JAVA_OPTIONS}.
    */
   static NativeFileDescriptor of(SocketChannel socket) {
     try {

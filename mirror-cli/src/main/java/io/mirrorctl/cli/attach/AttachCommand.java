@@ -155,7 +155,7 @@ public final class AttachCommand extends DiskSubcommand {
     }
     BlockDeviceBackend backend =
         via.isPresent() ? via.get().requireAvailable() : BlockDeviceBackend.firstAvailable();
-    DiscoveredNodes found = nodes(array, console);
+    AttachNodeList found = nodes(array, console);
     if (directory.isPresent()) {
       Files.createDirectories(directory.get());
     }
@@ -254,16 +254,16 @@ public final class AttachCommand extends DiskSubcommand {
     return new NodeClient(socket.orElseGet(ControlSocketFile::defaultClientPath).toAbsolutePath());
   }
 
-  private DiscoveredNodes nodes(String array, Console console)
+  private AttachNodeList nodes(String array, Console console)
       throws IOException, InterruptedException {
     NbdClientTls tls = diskTls();
     if (nbd.isEmpty()) {
-      DiscoveredNodes found = DiscoveredNodes.discover(this::node, array, waitForNode, console);
-      return tls.equals(NbdClientTls.DEFAULT) ? found : new DiscoveredNodes(found.nodes(), tls);
+      AttachNodeList found = AttachNodeList.discover(this::node, array, waitForNode, console);
+      return tls.equals(NbdClientTls.DEFAULT) ? found : new AttachNodeList(found.nodes(), tls);
     }
     try {
-      return new DiscoveredNodes(
-          nbd.stream().map(address -> DiscoveredNodes.uri(address, array)).toList(), tls);
+      return new AttachNodeList(
+          nbd.stream().map(address -> AttachNodeList.uri(address, array)).toList(), tls);
     } catch (IllegalArgumentException e) {
       throw usage("--nbd: %s", e.getMessage());
     }

@@ -67,7 +67,7 @@ public final class SetupCommand extends Subcommand {
     if (!Files.isWritable(host.path("/etc"))) {
       throw new CommandException(ExitCode.FAILED, "setup cannot write to /etc; run it as root");
     }
-    List<Installer.Step> steps = new ArrayList<>();
+    List<HostConfigInstaller.Step> steps = new ArrayList<>();
     List<String> summary;
     try (var _ =
         LockFile.tryAcquire(host.path("/run/mirrorctl-setup"))
@@ -76,7 +76,7 @@ public final class SetupCommand extends Subcommand {
                     "another setup is running on this host; wait until it has finished"))) {
       Optional<SetupState> state = SetupState.load(host);
       var installer =
-          new Installer(
+          new HostConfigInstaller(
               host,
               state,
               dryRun.isGiven(),
@@ -118,7 +118,7 @@ public final class SetupCommand extends Subcommand {
     return new NodeClient(host.path("/run/mirrorctl/node.sock"));
   }
 
-  private List<String> uninstall(Optional<HostSetupSettings> previous, Installer installer)
+  private List<String> uninstall(Optional<HostSetupSettings> previous, HostConfigInstaller installer)
       throws IOException, InterruptedException {
     checkArgument(
         requireNonNull(spec().mixins().get("options")).options().stream()
@@ -137,7 +137,7 @@ public final class SetupCommand extends Subcommand {
         "The disks and the data in /var/lib/mirrorctl/ are unchanged.");
   }
 
-  private List<String> install(Optional<HostSetupSettings> previous, Installer installer)
+  private List<String> install(Optional<HostSetupSettings> previous, HostConfigInstaller installer)
       throws IOException, InterruptedException {
     HostSetupSettings settings =
         new SetupPlanner(options, previous, network).plan(HostName.local());

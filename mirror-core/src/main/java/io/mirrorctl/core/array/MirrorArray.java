@@ -4,7 +4,7 @@ import static com.google.common.collect.ImmutableList.toImmutableList;
 
 import com.google.common.collect.ImmutableList;
 import io.mirrorctl.core.array.internal.assembly.AssembledArrayState;
-import io.mirrorctl.core.array.internal.assembly.MissingMembers;
+import io.mirrorctl.core.array.internal.assembly.MissingMemberCheck;
 import io.mirrorctl.core.array.internal.atomic.AtomicWriteCrashRecovery;
 import io.mirrorctl.core.array.internal.atomic.AtomicWrites;
 import io.mirrorctl.core.array.internal.atomic.DeadNodeAtomicWriteReplayer;
@@ -62,7 +62,7 @@ import io.mirrorctl.core.array.internal.membership.UnresponsiveDiskPolicy;
 import io.mirrorctl.core.array.internal.metadata.BitmapSlotStorage;
 import io.mirrorctl.core.array.internal.metadata.DiskIdentityMonitor;
 import io.mirrorctl.core.array.internal.metadata.MemberSetChangeApplier;
-import io.mirrorctl.core.array.internal.metadata.MemberVerifier;
+import io.mirrorctl.core.array.internal.metadata.MemberMetadataVerifier;
 import io.mirrorctl.core.array.internal.metadata.MetadataAreaLocator;
 import io.mirrorctl.core.array.internal.metadata.SuperblockWriter;
 import io.mirrorctl.core.array.internal.peer.PeerRequestHandler;
@@ -172,7 +172,7 @@ public final class MirrorArray implements Closeable {
     this.bitmap = new WriteIntentBitmap(assembly.geometry(), assembly.header(), storage, env);
     boolean isSoleWriter = !isShared && !options.readOnly();
     var memberVerifier =
-        new MemberVerifier(members, bitmap, cluster.slot(), isShared, isSoleWriter);
+        new MemberMetadataVerifier(members, bitmap, cluster.slot(), isShared, isSoleWriter);
     this.identityMonitor =
         new DiskIdentityMonitor(members, memberVerifier, isShared, events, env.ticker());
     var areas = new MetadataAreaLocator(kind, bitmap);
@@ -401,7 +401,7 @@ public final class MirrorArray implements Closeable {
     var recordUpdater =
         new DiskFailureRecordUpdater(
             members,
-            MissingMembers.of(assembly.plan().placements(), assembly.plan().freshest()).numbers(),
+            MissingMemberCheck.of(assembly.plan().placements(), assembly.plan().freshest()).numbers(),
             cluster.otherSlots().isEmpty(),
             options.run() && options.force());
     this.reAdd =

@@ -21,7 +21,7 @@ final class BlockingFileIo {
       MemorySegment.ofBuffer(new AlignedBuffers(0).acquire(PIECE_BYTES)).asReadOnly();
 
   private final String name;
-  private final OpenDeviceFile file;
+  private final DeviceFileHandle file;
   private final LongSupplier sizeBytes;
 
   /** Whether RWF_DSYNC works for this file, as far as is known. */
@@ -37,7 +37,7 @@ final class BlockingFileIo {
    *
    * @param sizeBytes supplies the last known size of the device
    */
-  BlockingFileIo(String name, OpenDeviceFile file, LongSupplier sizeBytes) {
+  BlockingFileIo(String name, DeviceFileHandle file, LongSupplier sizeBytes) {
     this.name = name;
     this.file = file;
     this.sizeBytes = sizeBytes;

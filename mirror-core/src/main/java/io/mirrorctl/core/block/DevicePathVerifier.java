@@ -32,7 +32,7 @@ final class DevicePathVerifier {
    */
   private final boolean wasAccessible;
 
-  DevicePathVerifier(Path path, OpenDeviceFile file, boolean readOnly) {
+  DevicePathVerifier(Path path, DeviceFileHandle file, boolean readOnly) {
     this.path = path.toAbsolutePath();
     this.statusAtOpen = file.status();
     this.descriptor = file.descriptor();

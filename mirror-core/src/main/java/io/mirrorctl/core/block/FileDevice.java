@@ -57,7 +57,7 @@ public final class FileDevice implements KernelDisk {
   private static final long RANGE_PIECE_BYTES = 256L << 20;
 
   private final String name;
-  private final OpenDeviceFile file;
+  private final DeviceFileHandle file;
   private final RefCountedDescriptor descriptor;
   private final TruncationDetector truncationDetector;
   private final DevicePathVerifier pathVerifier;
@@ -77,7 +77,7 @@ public final class FileDevice implements KernelDisk {
 
   private volatile Consumer<DiskCalls> closeHook = _ -> {};
 
-  private FileDevice(Path path, OpenDeviceFile file, DeviceAccess access) {
+  private FileDevice(Path path, DeviceFileHandle file, DeviceAccess access) {
     this.name = path.toString();
     this.file = file;
     this.descriptor =
@@ -133,7 +133,7 @@ public final class FileDevice implements KernelDisk {
 
   private static FileDevice open(Path path, DeviceAccess access, boolean direct)
       throws IOException {
-    OpenDeviceFile file = OpenDeviceFile.open(path, access, direct);
+    DeviceFileHandle file = DeviceFileHandle.open(path, access, direct);
     try {
       return new FileDevice(path, file, access);
     } catch (RuntimeException | Error e) {

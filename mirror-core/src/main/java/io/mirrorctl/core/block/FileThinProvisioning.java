@@ -25,7 +25,7 @@ final class FileThinProvisioning implements ThinProvisioningOperations {
   private static final int MAX_EXTENTS = 1024;
 
   private final String name;
-  private final OpenDeviceFile file;
+  private final DeviceFileHandle file;
   private final boolean canPunchHoles;
 
   /**
@@ -33,7 +33,7 @@ final class FileThinProvisioning implements ThinProvisioningOperations {
    *
    * @param writable whether holes may be punched in the file
    */
-  FileThinProvisioning(String name, OpenDeviceFile file, boolean writable) {
+  FileThinProvisioning(String name, DeviceFileHandle file, boolean writable) {
     this.name = name;
     this.file = file;
     // Probe past the end of the file, where there is no data.

@@ -25,7 +25,7 @@ public final class PartialDiskImage implements Closeable {
 
   /** Returns whether the host has the library that can probe these images. */
   public static boolean isSupported() {
-    return Blkid.installed().isPresent();
+    return LibblkidBinding.installed().isPresent();
   }
 
   /**
@@ -44,7 +44,7 @@ public final class PartialDiskImage implements Closeable {
    * fails, or is not installed.
    */
   public ImmutableList<String> signatures() {
-    return Blkid.installed()
+    return LibblkidBinding.installed()
         .filter(_ -> intact && !blank)
         .map(library -> ImmutableList.copyOf(library.probeTypes(fd)))
         .orElse(ImmutableList.of());

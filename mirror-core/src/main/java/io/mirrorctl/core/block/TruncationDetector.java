@@ -25,7 +25,7 @@ final class TruncationDetector {
    *
    * @param expectedSize supplies the file's minimum length in bytes
    */
-  TruncationDetector(String name, OpenDeviceFile file, LongSupplier expectedSize) {
+  TruncationDetector(String name, DeviceFileHandle file, LongSupplier expectedSize) {
     this.name = name;
     this.isLocalFile = file.status().isRegularFile() && file.local();
     this.isBlockDevice = file.status().isBlockDevice();

@@ -248,7 +248,7 @@ class DeviceAccessTest {
     try (var loop = LoopDevice.over(file, 512)) {
       FileDevice closing = FileDevice.open(loop.path(), EXCLUSIVE);
       int fd =
-          OpenDeviceFile.openExclusively(
+          DeviceFileHandle.openExclusively(
               loop.path(), FileStatus.of(loop.path()), Libc.O_RDONLY, () -> close(closing));
       assertThat(fd).isPositive();
       Libc.close(fd);

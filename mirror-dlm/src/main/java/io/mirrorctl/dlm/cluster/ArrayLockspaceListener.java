@@ -18,13 +18,13 @@ final class ArrayLockspaceListener implements LockspaceListener {
     return true;
   }
 
-  private final PendingTakeoverCounter pendingTakeovers;
+  private final NodeDeathCounter pendingTakeovers;
   private final ArrayMessageHandler messageHandler;
   private volatile Optional<DeadNodeTakeover> takeover = Optional.empty();
   private volatile Runnable onSlotFreed = () -> {};
 
   ArrayLockspaceListener(
-      PendingTakeoverCounter pendingTakeovers, ArrayMessageHandler messageHandler) {
+      NodeDeathCounter pendingTakeovers, ArrayMessageHandler messageHandler) {
     this.pendingTakeovers = pendingTakeovers;
     this.messageHandler = messageHandler;
   }

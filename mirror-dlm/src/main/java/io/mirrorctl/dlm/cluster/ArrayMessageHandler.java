@@ -17,7 +17,7 @@ import io.mirrorctl.dlm.message.ClusterMessage.Resume;
 import io.mirrorctl.dlm.message.ClusterMessage.ResyncFinished;
 import io.mirrorctl.dlm.message.ClusterMessage.Resyncing;
 import io.mirrorctl.dlm.message.Envelope;
-import io.mirrorctl.dlm.message.MemberFailureReport;
+import io.mirrorctl.dlm.message.DiskFailureReport;
 import io.mirrorctl.dlm.message.MessageListener;
 import io.mirrorctl.dlm.message.ResyncWindows;
 import java.io.ByteArrayOutputStream;
@@ -192,8 +192,8 @@ final class ArrayMessageHandler implements MessageListener {
       case Hold(var _, long _, var failing) -> {
         ArrayControl.Held held = array.hold(toSet(failing), envelope.sender() == holderSlot);
         holderSlot = envelope.sender();
-        var losses = new MemberFailureReport(toBits(held.failing()), held.missed());
-        if (!losses.equals(MemberFailureReport.NONE)) {
+        var losses = new DiskFailureReport(toBits(held.failing()), held.missed());
+        if (!losses.equals(DiskFailureReport.NONE)) {
           return new Answer.Lost(losses);
         }
       }

@@ -6,7 +6,7 @@ import io.mirrorctl.dlm.message.Begun;
 import io.mirrorctl.dlm.message.BroadcastChannel;
 import io.mirrorctl.dlm.message.ClusterMessage;
 import io.mirrorctl.dlm.message.Delivery;
-import io.mirrorctl.dlm.message.MemberFailureReport;
+import io.mirrorctl.dlm.message.DiskFailureReport;
 import io.mirrorctl.dlm.message.Pending;
 import io.mirrorctl.dlm.message.Transaction;
 import java.io.IOException;
@@ -174,7 +174,7 @@ final class ArrayTokenLock {
      * @return the member failures that the other nodes reported in response to a {@link
      *     ClusterMessage.Hold}
      */
-    MemberFailureReport send(ClusterMessage message) throws IOException {
+    DiskFailureReport send(ClusterMessage message) throws IOException {
       return awaitAnswers(message, transaction.send(message));
     }
 
@@ -246,7 +246,7 @@ final class ArrayTokenLock {
    *
    * @throws IOException if a node refused the message or did not answer
    */
-  static MemberFailureReport awaitAnswers(ClusterMessage message, CompletableFuture<Delivery> sent)
+  static DiskFailureReport awaitAnswers(ClusterMessage message, CompletableFuture<Delivery> sent)
       throws IOException {
     String name = message.getClass().getSimpleName();
     return switch (Await.uninterruptibly(sent, "notifying the other nodes")) {

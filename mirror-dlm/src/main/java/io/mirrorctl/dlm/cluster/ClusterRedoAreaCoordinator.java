@@ -14,7 +14,7 @@ import java.io.IOException;
  *     currently possible
  */
 record ClusterRedoAreaCoordinator(
-    Lockspace lockspace, PendingTakeoverCounter pendingTakeovers, Runnable takeover) {
+    Lockspace lockspace, NodeDeathCounter pendingTakeovers, Runnable takeover) {
   /**
    * Publishes the new state of the redo area to the cluster. This method fails if another node is
    * using the array, or if the incomplete writes of a dead node must first be recovered with the

@@ -86,7 +86,7 @@ final class ClusteredArrayJoiner {
   private final ArrayOptions options;
   private final WriteCoherenceMode coherence;
   private final ClusterNode.StartOptions startOptions;
-  private final PendingTakeoverCounter pendingTakeovers = new PendingTakeoverCounter();
+  private final NodeDeathCounter pendingTakeovers = new NodeDeathCounter();
   private final DiskPathFailureCheck pathCheck;
   private final NewDiskFencingGuard newDiskGuard;
   private final ArrayMessageHandler messageHandler;

@@ -32,7 +32,7 @@ final class DlmClusterCoordinator implements ClusterPort {
   private final Lockspace lockspace;
   private final BitmapSlotLocks slots;
   private final ArrayTokenLock token;
-  private final PendingTakeoverCounter pendingTakeovers;
+  private final NodeDeathCounter pendingTakeovers;
   private final ClusterRedoAreaCoordinator redo;
   private final MemberChangeCoordinator changes;
   private final InSyncDiskRecordStore inSyncStore;
@@ -56,7 +56,7 @@ final class DlmClusterCoordinator implements ClusterPort {
       Lockspace lockspace,
       BitmapSlotLocks slots,
       ArrayTokenLock token,
-      PendingTakeoverCounter pendingTakeovers,
+      NodeDeathCounter pendingTakeovers,
       Runnable takeover,
       MemberChangeCoordinator changes,
       InSyncDiskRecordStore inSyncStore,

@@ -16,7 +16,7 @@ import io.mirrorctl.dlm.message.ClusterMessage.NewDisk;
 import io.mirrorctl.dlm.message.ClusterMessage.Remove;
 import io.mirrorctl.dlm.message.ClusterMessage.Resume;
 import io.mirrorctl.dlm.message.Delivery;
-import io.mirrorctl.dlm.message.MemberFailureReport;
+import io.mirrorctl.dlm.message.DiskFailureReport;
 import java.io.IOException;
 import java.time.Duration;
 import java.util.HashSet;
@@ -250,7 +250,7 @@ final class MemberChangeCoordinator {
         failing.isEmpty() ? other : Change.FAILED, events, ArrayMessageHandler.toBits(failing));
   }
 
-  private static void applyReport(SetChange change, MemberFailureReport report) {
+  private static void applyReport(SetChange change, DiskFailureReport report) {
     if (!report.failing().isEmpty()) {
       change.alsoFailing(ArrayMessageHandler.toSet(report.failing()));
     }
@@ -266,12 +266,12 @@ final class MemberChangeCoordinator {
    * method therefore repeats the pause request until no node reports another unresponsive disk.
    */
   private static void pausePeers(
-      ArrayTokenLock.Handle held, Supplier<Hold> message, Consumer<MemberFailureReport> listener)
+      ArrayTokenLock.Handle held, Supplier<Hold> message, Consumer<DiskFailureReport> listener)
       throws IOException {
     var known = new HashSet<Integer>();
     boolean hasNewFailures = true;
     while (hasNewFailures) {
-      MemberFailureReport report = held.send(message.get());
+      DiskFailureReport report = held.send(message.get());
       listener.accept(report);
       hasNewFailures = known.addAll(ArrayMessageHandler.toSet(report.failing()));
     }

@@ -27,7 +27,7 @@ import java.util.Set;
  * <p>When a record is deleted and created again, its version restarts at 0. A commit based on the
  * old record could then succeed by mistake. To prevent this, each deletion also increments the
  * version of the lockspace's view, which every lock commit checks. A deletion also changes the base
- * value from which grant numbers are computed ({@link GrantNumberBaseCodec}). The new base warns
+ * value from which grant numbers are computed ({@link GrantNumberOffsetCodec}). The new base warns
  * the other nodes that records in their caches may have been deleted. The cleaner deletes records
  * only if every member supports deletions ({@link Standing#awareness}). A member that does not
  * support deletions can still join later, and may then issue grant numbers that are lower than
@@ -138,7 +138,7 @@ final class LockRecordCleaner {
 
   /**
    * Returns whether all members are known to compute their grant numbers from the shared base
-   * value; see {@link GrantNumberBaseCodec}.
+   * value; see {@link GrantNumberOffsetCodec}.
    */
   boolean allSupportGrantBase() {
     return members().stream().allMatch(other -> capableIncarnations.contains(other.incarnation()));
@@ -352,7 +352,7 @@ final class LockRecordCleaner {
     ops.add(lockspace.standing().check());
     ops.add(
         new StoreOp.Put(viewTracker.viewEntry().path(), LockspaceViewCodec.encode(now), version));
-    ops.add(grantBase.writeOp(GrantNumberBaseCodec.encode(next)));
+    ops.add(grantBase.writeOp(GrantNumberOffsetCodec.encode(next)));
     ops.addAll(changes);
     lockspace.commit(
         ops,

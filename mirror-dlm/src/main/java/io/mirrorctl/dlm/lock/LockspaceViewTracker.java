@@ -38,7 +38,7 @@ final class LockspaceViewTracker {
             LockspaceMembershipRecord.initial(settings));
     grantBase =
         new CachedStoreEntry<>(
-            lockspace, lockspace.paths().grantBase(), GrantNumberBaseCodec::decode, 0L);
+            lockspace, lockspace.paths().grantBase(), GrantNumberOffsetCodec::decode, 0L);
     watch = new OnDemandStoreWatch(lockspace, view.path(), this::onViewChanged, this::refresh);
     purger = new DeadMemberLockPurger(lockspace, this);
   }

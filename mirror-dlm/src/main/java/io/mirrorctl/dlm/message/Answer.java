@@ -42,16 +42,16 @@ public sealed interface Answer {
    * reports failed member disks or missed writes. The sender must take the report into account when
    * it changes the array's members.
    */
-  record Lost(MemberFailureReport losses) implements Answer {
+  record Lost(DiskFailureReport losses) implements Answer {
     /**
      * Reports that a departing node's writes may not have reached every disk. The node either does
      * not know which disks are affected or cannot report them.
      */
-    public static final Lost UNKNOWN = new Lost(new MemberFailureReport(Bits256.NONE, true));
+    public static final Lost UNKNOWN = new Lost(new DiskFailureReport(Bits256.NONE, true));
 
     public Lost {
       checkArgument(
-          !losses.equals(MemberFailureReport.NONE),
+          !losses.equals(DiskFailureReport.NONE),
           "the report contains no failing member and no missed write");
     }
   }
@@ -97,11 +97,11 @@ public sealed interface Answer {
     }
     ByteBuffer b = note.buffer().order(ByteOrder.LITTLE_ENDIAN);
     if (b.get(0) == FAILING || b.get(0) == MISSED) {
-      MemberFailureReport losses =
+      DiskFailureReport losses =
           b.limit() == 1 + Bits256.SIZE / 8
-              ? new MemberFailureReport(MessageCodec.getBits(b, 1), b.get(0) == MISSED)
-              : MemberFailureReport.NONE;
-      return losses.equals(MemberFailureReport.NONE)
+              ? new DiskFailureReport(MessageCodec.getBits(b, 1), b.get(0) == MISSED)
+              : DiskFailureReport.NONE;
+      return losses.equals(DiskFailureReport.NONE)
           ? refused("unreadable answer " + note)
           : new Lost(losses);
     }

@@ -212,9 +212,9 @@ final class BroadcastDeliveryProcedure {
     return refusals;
   }
 
-  private static MemberFailureReport mergeFailureReports(
+  private static DiskFailureReport mergeFailureReports(
       Envelope envelope, Map<Integer, Answer> answers) {
-    MemberFailureReport all = MemberFailureReport.NONE;
+    DiskFailureReport all = DiskFailureReport.NONE;
     if (!(envelope.message() instanceof Hold)) {
       return all;
     }

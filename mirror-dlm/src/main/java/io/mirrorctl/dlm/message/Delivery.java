@@ -12,7 +12,7 @@ public sealed interface Delivery {
    * @param losses the disk failures that receivers reported in their answers to a {@link
    *     ClusterMessage.Hold}
    */
-  record Delivered(MemberFailureReport losses) implements Delivery {}
+  record Delivered(DiskFailureReport losses) implements Delivery {}
 
   /**
    * A member refused the proposal. All receivers have already undone the proposal, and the sender

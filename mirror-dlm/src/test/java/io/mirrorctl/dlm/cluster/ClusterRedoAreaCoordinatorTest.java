@@ -9,7 +9,7 @@ import java.util.concurrent.CompletableFuture;
 import org.junit.jupiter.api.Test;
 
 class ClusterRedoAreaCoordinatorTest {
-  private final PendingTakeoverCounter deaths = new PendingTakeoverCounter();
+  private final NodeDeathCounter deaths = new NodeDeathCounter();
 
   /**
    * Returns a lockspace in which the other node dies while this node checks whether it is alone, so

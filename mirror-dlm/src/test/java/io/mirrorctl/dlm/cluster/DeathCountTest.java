@@ -8,7 +8,7 @@ import java.util.List;
 import org.junit.jupiter.api.Test;
 
 class DeathCountTest {
-  private final PendingTakeoverCounter deaths = new PendingTakeoverCounter();
+  private final NodeDeathCounter deaths = new NodeDeathCounter();
 
   @Test
   void theDeathCountChangesAfterADeathAndIsNegativeUntilTheTakeover() {

@@ -25,7 +25,7 @@ class AnswerTest {
 
   @Test
   void failedMembersAreEncodedAsTag1AndABitmask() {
-    var failing = new Answer.Lost(new MemberFailureReport(Bits256.of(0, 9, 255), false));
+    var failing = new Answer.Lost(new DiskFailureReport(Bits256.of(0, 9, 255), false));
     String hex = "01" + "0102" + "00".repeat(29) + "80";
 
     assertThat(Answer.encode(failing)).hasToString(hex);
@@ -34,7 +34,7 @@ class AnswerTest {
 
   @Test
   void missedWritesAreEncodedAsTag2() {
-    var missed = new Answer.Lost(new MemberFailureReport(Bits256.NONE, true));
+    var missed = new Answer.Lost(new DiskFailureReport(Bits256.NONE, true));
     String hex = "02" + "00".repeat(32);
 
     assertThat(Answer.encode(missed)).hasToString(hex);

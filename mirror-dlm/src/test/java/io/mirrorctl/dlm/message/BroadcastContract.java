@@ -20,7 +20,7 @@ import org.junit.jupiter.api.Test;
 
 /** The contract of a broadcast channel when no fault occurs other than a refusal. */
 abstract class BroadcastContract {
-  private static final Delivered DELIVERED = new Delivered(MemberFailureReport.NONE);
+  private static final Delivered DELIVERED = new Delivered(DiskFailureReport.NONE);
 
   private final ChannelTestCluster cluster = newCluster(Long.getLong("message.seed", 1));
 
@@ -174,13 +174,13 @@ abstract class BroadcastContract {
   @Test
   void memberFailuresAreMergedFromAllResponses() {
     var sender = cluster.joined();
-    cluster.joined().answers = _ -> new Answer.Lost(new MemberFailureReport(Bits256.of(2), true));
+    cluster.joined().answers = _ -> new Answer.Lost(new DiskFailureReport(Bits256.of(2), true));
     cluster.joined().answers =
-        _ -> new Answer.Lost(new MemberFailureReport(Bits256.of(2, 7), false));
+        _ -> new Answer.Lost(new DiskFailureReport(Bits256.of(2, 7), false));
     cluster.joined();
 
     assertThat(cluster.awaitResult(sender.send(new Hold(Change.FAILED, 8, Bits256.of(1)))))
-        .isEqualTo(new Delivered(new MemberFailureReport(Bits256.of(2, 7), true)));
+        .isEqualTo(new Delivered(new DiskFailureReport(Bits256.of(2, 7), true)));
     assertThat(cluster.awaitResult(sender.send(new Resume(8)))).isInstanceOf(Delivered.class);
   }
 

@@ -39,7 +39,7 @@ import org.junit.jupiter.api.io.TempDir;
 @Tag("slow")
 class ChannelEnsembleTest {
   private static final AtomicInteger ROOTS = new AtomicInteger();
-  private static final Delivery DELIVERED = new Delivery.Delivered(MemberFailureReport.NONE);
+  private static final Delivery DELIVERED = new Delivery.Delivered(DiskFailureReport.NONE);
   private static final Duration TIMEOUT = TestTimeout.AFTER;
   private static final int PARALLELISM = 12;
 

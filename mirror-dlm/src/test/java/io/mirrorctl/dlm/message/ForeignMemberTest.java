@@ -55,7 +55,7 @@ class ForeignMemberTest {
 
     world.locks.purge(7);
 
-    assertThat(world.awaitResult(sent)).isEqualTo(new Delivery.Delivered(MemberFailureReport.NONE));
+    assertThat(world.awaitResult(sent)).isEqualTo(new Delivery.Delivered(DiskFailureReport.NONE));
   }
 
   @Test

@@ -156,14 +156,14 @@ class RareFailureTimingTest {
     world.awaitResult(leaver.close());
 
     assertThat(world.awaitResult(sender.send(hold)))
-        .isEqualTo(new Delivered(new MemberFailureReport(Bits256.NONE, true)));
+        .isEqualTo(new Delivered(new DiskFailureReport(Bits256.NONE, true)));
     assertThat(world.awaitResult(sender.send(new ChangeCapacity(1))))
-        .isEqualTo(new Delivered(MemberFailureReport.NONE));
+        .isEqualTo(new Delivered(DiskFailureReport.NONE));
     world.awaitResult(
         world.members.get(leaver.slot).lockspace.leave(Lockspace.Leaving.NEEDS_TAKEOVER));
     world.simulation.run(Duration.ofSeconds(1));
     assertThat(world.awaitResult(sender.send(hold)))
-        .isEqualTo(new Delivered(MemberFailureReport.NONE));
+        .isEqualTo(new Delivered(DiskFailureReport.NONE));
   }
 
   private static void convert(ChannelTestCluster world, Lock lock) {

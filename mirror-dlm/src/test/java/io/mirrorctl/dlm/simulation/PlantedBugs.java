@@ -266,7 +266,7 @@ final class PlantedBugs {
           bug(
               "absent",
               "an array starts although some of its members are unreachable",
-              "core/array/internal/assembly/MissingMembers",
+              "core/array/internal/assembly/MissingMemberCheck",
               "if (alone && areAllRolesInSync()) {",
               "if (numbers != null) {"),
           bug(

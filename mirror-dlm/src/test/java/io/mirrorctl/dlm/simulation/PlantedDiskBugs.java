@@ -35,19 +35,19 @@ final class PlantedDiskBugs {
           bug(
               "half-known",
               "any disk of the array is accepted as the member",
-              "core/array/internal/metadata/MemberVerifier",
+              "core/array/internal/metadata/MemberMetadataVerifier",
               "s.setUuid().equals(array) && s.deviceUuid().equals(uuid)",
               "s.setUuid().equals(array)"),
           bug(
               "age",
               "an older snapshot of a disk is accepted as the current member",
-              "core/array/internal/metadata/MemberVerifier",
+              "core/array/internal/metadata/MemberMetadataVerifier",
               "if (activeLeg.isEmpty()) {",
               "if (activeLeg.isEmpty() || expected.isPresent()) {"),
           bug(
               "others",
               "a disk is accepted although it lacks the writes of other nodes",
-              "core/array/internal/metadata/MemberVerifier",
+              "core/array/internal/metadata/MemberMetadataVerifier",
               "checkAllSlots && isShared ? readMinCounters(member, geometry)",
               "!checkAllSlots && isShared ? readMinCounters(member, geometry)"));
 }

@@ -5,7 +5,7 @@ import static io.mirrorctl.cli.demo.DemoSteps.require;
 
 import io.mirrorctl.cli.demo.DemoSteps.DemoNode;
 import io.mirrorctl.cli.output.CommandOutputReport;
-import io.mirrorctl.cli.soak.MemberFilePair;
+import io.mirrorctl.cli.soak.TestArrayMemberFiles;
 import io.mirrorctl.nbd.client.NbdDevice;
 import io.mirrorctl.node.answer.ByteSize;
 import io.mirrorctl.node.daemon.ArrayDetail;
@@ -23,8 +23,8 @@ import java.util.stream.LongStream;
 record ChecksumScenario(DemoInputFile input, DemoSteps steps) {
 
   CommandOutputReport run() throws IOException, InterruptedException {
-    long chunks = Math.ceilDiv(input.bytes(), MemberFilePair.CHUNK_BYTES);
-    DemoNode node = start(chunks * MemberFilePair.CHUNK_BYTES);
+    long chunks = Math.ceilDiv(input.bytes(), TestArrayMemberFiles.CHUNK_BYTES);
+    DemoNode node = start(chunks * TestArrayMemberFiles.CHUNK_BYTES);
     String sha256 = input.sha256(input.bytes());
     long repairedByReads;
     try (NbdDevice mirror = steps.connect(node)) {
@@ -44,7 +44,7 @@ record ChecksumScenario(DemoInputFile input, DemoSteps steps) {
   }
 
   private DemoNode start(long bytes) throws IOException, InterruptedException {
-    MemberFilePair disks = steps.disks();
+    TestArrayMemberFiles disks = steps.disks();
     disks.createWithChecksums(ARRAY, bytes);
     DemoNode node = steps.startStandalone();
     node.client()
@@ -68,9 +68,9 @@ record ChecksumScenario(DemoInputFile input, DemoSteps steps) {
   }
 
   private void corrupt(long chunks) throws IOException {
-    MemberFilePair disks = steps.disks();
+    TestArrayMemberFiles disks = steps.disks();
     disks.corruptFirst(
-        LongStream.range(0, chunks).map(i -> i * MemberFilePair.CHUNK_BYTES).toArray());
+        LongStream.range(0, chunks).map(i -> i * TestArrayMemberFiles.CHUNK_BYTES).toArray());
     int differing = disks.inspect().differing().cardinality();
     require(differing == chunks, "the disks differ in %d places, not %d", differing, chunks);
     steps.printStep(

@@ -6,7 +6,7 @@ import io.mirrorctl.cli.command.base.ShutdownHook;
 import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.cli.soak.LocalTestServers;
-import io.mirrorctl.cli.soak.MemberFilePair;
+import io.mirrorctl.cli.soak.TestArrayMemberFiles;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.answer.ByteSize;
 import io.mirrorctl.node.answer.CommandException;
@@ -57,7 +57,7 @@ record DemoScenarioRunner(DemoInputFile input, Optional<Path> keep, Console cons
     try {
       createDirectory(directory);
       checkFreeSpace(directory, input.bytes());
-      var disks = new MemberFilePair(directory, nodes);
+      var disks = new TestArrayMemberFiles(directory, nodes);
       for (Path file : disks.files()) {
         checkAbsent(file);
       }

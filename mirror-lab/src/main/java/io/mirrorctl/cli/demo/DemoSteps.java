@@ -7,7 +7,7 @@ import io.mirrorctl.cli.command.base.SyncProgressDisplay;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.cli.output.TextWrapper;
 import io.mirrorctl.cli.soak.LocalTestServers;
-import io.mirrorctl.cli.soak.MemberFilePair;
+import io.mirrorctl.cli.soak.TestArrayMemberFiles;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.nbd.client.NbdClientConfig;
@@ -46,7 +46,7 @@ final class DemoSteps {
   private static final Duration POLL_INTERVAL = Duration.ofMillis(50);
   private static final long TAKEOVER_TIMEOUT_MILLIS = 60_000;
 
-  private final MemberFilePair disks;
+  private final TestArrayMemberFiles disks;
   private final LocalTestServers servers;
   private final Path logs;
   private final Console console;
@@ -68,7 +68,7 @@ final class DemoSteps {
    *
    * @param logs the directory for the nodes' logs
    */
-  DemoSteps(MemberFilePair disks, LocalTestServers servers, Path logs, Console console, Env env) {
+  DemoSteps(TestArrayMemberFiles disks, LocalTestServers servers, Path logs, Console console, Env env) {
     this.disks = disks;
     this.servers = servers;
     this.logs = logs;
@@ -81,7 +81,7 @@ final class DemoSteps {
     return env;
   }
 
-  MemberFilePair disks() {
+  TestArrayMemberFiles disks() {
     return disks;
   }
 
@@ -215,7 +215,7 @@ final class DemoSteps {
         array.members().stream().allMatch(member -> member.state().equals("in-sync")),
         "after the resync, the members are %s",
         array.members());
-    MemberFilePair.Inspection inspection = disks.inspect();
+    TestArrayMemberFiles.Inspection inspection = disks.inspect();
     require(
         inspection.differing().isEmpty(),
         "the disks still differ in chunks %s",
@@ -229,7 +229,7 @@ final class DemoSteps {
   void stopAndVerify() throws IOException, InterruptedException {
     int status = last().process().terminate(STOP_TIMEOUT).orElse(-1);
     require(status == 0, "node %s exited with status %d", last().name(), status);
-    MemberFilePair.Inspection inspection = disks.inspect();
+    TestArrayMemberFiles.Inspection inspection = disks.inspect();
     require(
         inspection.differing().isEmpty(), "the disks differ in chunks %s", inspection.differing());
     require(

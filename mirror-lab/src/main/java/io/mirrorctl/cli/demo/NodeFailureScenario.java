@@ -5,7 +5,7 @@ import static io.mirrorctl.cli.demo.DemoSteps.seconds;
 
 import io.mirrorctl.cli.demo.DemoSteps.DemoNode;
 import io.mirrorctl.cli.output.CommandOutputReport;
-import io.mirrorctl.cli.soak.MemberFilePair;
+import io.mirrorctl.cli.soak.TestArrayMemberFiles;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.nbd.client.NbdDevice;
 import io.mirrorctl.node.answer.ByteSize;
@@ -54,7 +54,7 @@ final class NodeFailureScenario {
     String sha256 = writeAndReadBack(first, second);
     var writer = new DemoDataWriter(inverted, input.bytes(), env);
     kill(first, writer);
-    MemberFilePair.Inspection inspection = steps.disks().inspect();
+    TestArrayMemberFiles.Inspection inspection = steps.disks().inspect();
     throttleResync(second, inspection);
     DemoVerificationResult before = verify(second, writer);
     steps.printStep(
@@ -133,9 +133,9 @@ final class NodeFailureScenario {
   }
 
   /** Throttles the resync, so that its progress is visible. */
-  private void throttleResync(DemoNode node, MemberFilePair.Inspection inspection)
+  private void throttleResync(DemoNode node, TestArrayMemberFiles.Inspection inspection)
       throws IOException, InterruptedException {
-    long bytes = (long) inspection.dirty().cardinality() * MemberFilePair.CHUNK_BYTES;
+    long bytes = (long) inspection.dirty().cardinality() * TestArrayMemberFiles.CHUNK_BYTES;
     long speed = Math.max(MIN_SPEED, bytes / RESYNC_SECONDS);
     node.client()
         .call(
@@ -157,7 +157,7 @@ final class NodeFailureScenario {
     }
   }
 
-  private void reportBitmaps(MemberFilePair.Inspection inspection) throws CommandException {
+  private void reportBitmaps(TestArrayMemberFiles.Inspection inspection) throws CommandException {
     require(
         inspection.unmarkedMismatches().isEmpty(),
         "the disks differ in chunks %s, which no bitmap marks dirty",
@@ -169,11 +169,11 @@ final class NodeFailureScenario {
             + " in %d of the dirty chunks and nowhere else.",
         inspection.dirty().cardinality(),
         inspection.chunks(),
-        ByteSize.format(MemberFilePair.CHUNK_BYTES),
+        ByteSize.format(TestArrayMemberFiles.CHUNK_BYTES),
         inspection.differing().cardinality());
   }
 
-  private long recover(MemberFilePair.Inspection inspection)
+  private long recover(TestArrayMemberFiles.Inspection inspection)
       throws IOException, InterruptedException {
     long start = env.millis();
     steps.awaitEqualDisks();

@@ -127,7 +127,7 @@ final class ClusterSoakRunner {
       }
     }
     cluster.shutDownCleanly();
-    MemberFilePair.Inspection inspection = cluster.files().inspect();
+    TestArrayMemberFiles.Inspection inspection = cluster.files().inspect();
     if (!inspection.differing().isEmpty()) {
       throw new GuaranteeViolation("the disks differ in chunks %s", inspection.differing());
     }

@@ -24,7 +24,7 @@ final class SoakCluster extends SoakNodeConnections {
       List.of("-XX:+ExitOnOutOfMemoryError", "-Xmx512m");
 
   private final Path directory;
-  private final MemberFilePair disks;
+  private final TestArrayMemberFiles disks;
   private final List<ChildServerProcess> diskServers = new ArrayList<>();
   private final List<ChildServerProcess> nodes = new ArrayList<>();
   private final LocalTestServers servers;
@@ -38,7 +38,7 @@ final class SoakCluster extends SoakNodeConnections {
   SoakCluster(Path directory, Env env) {
     super(ARRAY, env);
     this.directory = directory;
-    this.disks = new MemberFilePair(directory, NODES);
+    this.disks = new TestArrayMemberFiles(directory, NODES);
     this.servers = new LocalTestServers(directory, JAVA_OPTIONS);
   }
 
@@ -72,7 +72,7 @@ final class SoakCluster extends SoakNodeConnections {
   }
 
   /** Returns the disk files, for direct access while no node uses them. */
-  MemberFilePair files() {
+  TestArrayMemberFiles files() {
     return disks;
   }
 

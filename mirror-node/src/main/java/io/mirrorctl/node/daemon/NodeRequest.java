@@ -643,7 +643,7 @@ public sealed interface NodeRequest<A> {
    * request.
    */
   @JsonTypeName("disk-io")
-  record DiskIo() implements Query<DiskIoEngineReport> {}
+  record DiskIo() implements Query<DiskIoMethodStatus> {}
 
   /** Reports which nodes serve iSCSI targets together. */
   @JsonTypeName("heads")

@@ -61,7 +61,7 @@ public final class MultiHeadTargetService implements Closeable {
   private final ServedTargets served;
   private final LunMasterElection election;
   private final IscsiHaAdminOperations operations;
-  private final InterlinkForwardingService link;
+  private final ScsiCommandForwardingEndpoint link;
 
   /**
    * The components of this head, which stop in reverse order. When this head stops, it first hands
@@ -97,7 +97,7 @@ public final class MultiHeadTargetService implements Closeable {
       TargetChangeLock.ChangeFollower changeFollower,
       BackingArrayProvider arrays,
       NodeTargetManager.PortalControl portalControl,
-      InterlinkForwardingService.Setup interlink,
+      ScsiCommandForwardingEndpoint.Setup interlink,
       Env env) {
     this.node = node;
     this.env = env;
@@ -116,7 +116,7 @@ public final class MultiHeadTargetService implements Closeable {
         new LogicalUnitFactory(arrays, store, Optional.of(headGroup), Optional.of(groups), env);
     this.served = new ServedTargets(unitFactory, headGroup::hasLease);
     this.link =
-        new InterlinkForwardingService(
+        new ScsiCommandForwardingEndpoint(
             interlink,
             node,
             group,

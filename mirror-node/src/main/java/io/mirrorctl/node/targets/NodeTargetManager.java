@@ -246,7 +246,7 @@ public final class NodeTargetManager implements Closeable {
       ClusterTargetStore clusterStore,
       int group,
       PortalControl portalControl,
-      InterlinkForwardingService.Setup interlink)
+      ScsiCommandForwardingEndpoint.Setup interlink)
       throws IOException {
     var local =
         new MultiHeadTargetService(

@@ -62,7 +62,7 @@ final class MultiHeadTestNode implements AutoCloseable {
               @Override
               public void close() {}
             },
-            new InterlinkForwardingService.Setup(
+            new ScsiCommandForwardingEndpoint.Setup(
                 Optional.empty(), new UUID(5, 6), Duration.ofSeconds(15), Duration.ofSeconds(1)));
     if (autoStart) {
       multiHead.start();

@@ -2,7 +2,7 @@ package io.mirrorctl.ha.link;
 
 import static java.util.stream.Collectors.toUnmodifiableMap;
 
-import io.mirrorctl.ha.link.LentBuffer.Region;
+import io.mirrorctl.ha.link.PeerAccessibleBuffer.Region;
 import io.mirrorctl.net.ProtocolViolation;
 import java.nio.ByteBuffer;
 import java.util.Arrays;

@@ -4,7 +4,7 @@ import com.google.errorprone.annotations.concurrent.GuardedBy;
 import io.mirrorctl.core.block.IoCompletionGroup;
 import io.mirrorctl.core.env.Invariant;
 import io.mirrorctl.ha.link.InterlinkFrameHeader.Kind;
-import io.mirrorctl.ha.link.LentBuffer.Region;
+import io.mirrorctl.ha.link.PeerAccessibleBuffer.Region;
 import io.mirrorctl.net.BlockingByteStream;
 import io.mirrorctl.net.OutgoingMessageQueue;
 import io.mirrorctl.net.ProtocolViolation;
@@ -73,7 +73,7 @@ final class InterlinkSendQueue
    */
   static final Consumer<ByteBuffer> FAILED = message -> message.putInt(1);
 
-  private final LentBufferRegistry buffers;
+  private final PeerAccessibleBufferRegistry buffers;
   private final Consumer<String> closeLink;
   private final OutgoingMessageQueue<Item> outbox;
   private final Runnable sendTask;
@@ -100,7 +100,7 @@ final class InterlinkSendQueue
    */
   InterlinkSendQueue(
       BlockingByteStream transport,
-      LentBufferRegistry buffers,
+      PeerAccessibleBufferRegistry buffers,
       Executor blockingExecutor,
       Consumer<String> closeLink) {
     this.buffers = buffers;

@@ -9,8 +9,8 @@ import io.mirrorctl.core.block.Batch;
 import io.mirrorctl.core.env.DualClockTimestamp;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.ha.link.InterlinkFrameHeader.Kind;
-import io.mirrorctl.ha.link.LentBuffer.Access;
-import io.mirrorctl.ha.link.LentBuffer.Region;
+import io.mirrorctl.ha.link.PeerAccessibleBuffer.Access;
+import io.mirrorctl.ha.link.PeerAccessibleBuffer.Region;
 import io.mirrorctl.net.BlockingByteStream;
 import io.mirrorctl.net.ConnectionInputBuffer;
 import io.mirrorctl.net.ConnectionWatchdog;
@@ -64,7 +64,7 @@ public final class InterlinkSession implements ConnectionWatchdog.Watched {
   private final InterlinkPeer peer;
   private final InterlinkMessageListener listener;
   private final PingTracker pings;
-  private final LentBufferRegistry buffers = new LentBufferRegistry(MAX_BUFFERS, MAX_BUFFER_BYTES);
+  private final PeerAccessibleBufferRegistry buffers = new PeerAccessibleBufferRegistry(MAX_BUFFERS, MAX_BUFFER_BYTES);
   private final InterlinkSendQueue queue;
   private final InterlinkFrameReader reader;
   private final boolean acceptsInline;
@@ -118,13 +118,13 @@ public final class InterlinkSession implements ConnectionWatchdog.Watched {
 
   /** A transfer that this head has started. */
   private static final class PendingTransfer {
-    private final LentBuffer memory;
+    private final PeerAccessibleBuffer memory;
     private final Completion completion;
 
     /** The number of bytes that have not arrived yet, or 0 if this head is the sender. */
     private int missing;
 
-    PendingTransfer(LentBuffer memory, int missing, Completion completion) {
+    PendingTransfer(PeerAccessibleBuffer memory, int missing, Completion completion) {
       this.memory = memory;
       this.missing = missing;
       this.completion = completion;
@@ -185,7 +185,7 @@ public final class InterlinkSession implements ConnectionWatchdog.Watched {
    *
    * @return the loan, or null if too many buffers are lent
    */
-  public @Nullable LentBuffer lend(ByteBuffer memory, Access access) {
+  public @Nullable PeerAccessibleBuffer lend(ByteBuffer memory, Access access) {
     return buffers.lend(memory, access);
   }
 
@@ -263,7 +263,7 @@ public final class InterlinkSession implements ConnectionWatchdog.Watched {
         || data.remaining() != remote.length()) {
       return InterlinkRequestResult.INVALID;
     }
-    LentBuffer memory = buffers.lend(data, access);
+    PeerAccessibleBuffer memory = buffers.lend(data, access);
     if (memory == null) {
       return InterlinkRequestResult.BUSY;
     }

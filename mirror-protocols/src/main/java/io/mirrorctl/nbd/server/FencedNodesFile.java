@@ -2,7 +2,7 @@ package io.mirrorctl.nbd.server;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
-import io.mirrorctl.core.block.PreallocatedFile;
+import io.mirrorctl.core.block.PreallocatedAtomicFile;
 import io.mirrorctl.core.block.SizeLimitedFileIo;
 import io.mirrorctl.nbd.NodeIdentity;
 import java.io.IOException;
@@ -27,11 +27,11 @@ final class FencedNodesFile {
   private static final String LINE_KEYWORD = "fenced";
 
   private final Path file;
-  private final PreallocatedFile storage;
+  private final PreallocatedAtomicFile storage;
 
   FencedNodesFile(Path file) {
     this.file = file;
-    this.storage = new PreallocatedFile(file);
+    this.storage = new PreallocatedAtomicFile(file);
   }
 
   /** A cluster node, regardless of its incarnation. */

@@ -5,8 +5,8 @@ import static org.awaitility.Awaitility.await;
 
 import com.google.common.util.concurrent.Uninterruptibles;
 import io.mirrorctl.dlm.zookeeper.TcpProxy;
-import io.mirrorctl.ha.link.LentBuffer.Access;
-import io.mirrorctl.ha.link.LentBuffer.Region;
+import io.mirrorctl.ha.link.PeerAccessibleBuffer.Access;
+import io.mirrorctl.ha.link.PeerAccessibleBuffer.Region;
 import io.mirrorctl.nbd.Certificates;
 import io.mirrorctl.net.Endpoint;
 import java.io.IOException;
@@ -85,7 +85,7 @@ class InterlinkConnectionManagerTest {
     InterlinkSession there = second.connected();
     InterlinkSession here = first.connected();
     ByteBuffer destination = ByteBuffer.allocateDirect(1 << 20);
-    LentBuffer loan = there.lend(destination, Access.WRITE);
+    PeerAccessibleBuffer loan = there.lend(destination, Access.WRITE);
     byte[] data = bytes(1 << 20);
     var ended = new ConcurrentLinkedQueue<InterlinkRequestResult>();
 
@@ -188,7 +188,7 @@ class InterlinkConnectionManagerTest {
       byte[] data = bytes(length);
       ByteBuffer destination = ByteBuffer.allocate(length + 10).position(3);
       var ended = new ConcurrentLinkedQueue<InterlinkRequestResult>();
-      LentBuffer source = there.lend(ByteBuffer.wrap(data), Access.READ);
+      PeerAccessibleBuffer source = there.lend(ByteBuffer.wrap(data), Access.READ);
 
       here.pull(source.region(), destination.slice(3, length), ended::add);
       await().until(() -> !ended.isEmpty());
@@ -196,7 +196,7 @@ class InterlinkConnectionManagerTest {
       assertThat(destination.get(2) + destination.get(length + 3)).isZero();
 
       ByteBuffer back = ByteBuffer.allocate(length + 10);
-      LentBuffer target = there.lend(back, Access.WRITE);
+      PeerAccessibleBuffer target = there.lend(back, Access.WRITE);
       here.push(ByteBuffer.wrap(data), target.region().part(5, length), ended::add);
       await().until(() -> ended.size() == 2);
       assertThat(back.slice(5, length)).isEqualTo(ByteBuffer.wrap(data));
@@ -213,12 +213,12 @@ class InterlinkConnectionManagerTest {
     InterlinkSession there = second.connected();
     InterlinkSession here = first.connected();
     ByteBuffer destination = ByteBuffer.allocate(1000);
-    LentBuffer read = there.lend(destination, Access.READ);
-    LentBuffer written = there.lend(destination, Access.WRITE);
+    PeerAccessibleBuffer read = there.lend(destination, Access.READ);
+    PeerAccessibleBuffer written = there.lend(destination, Access.WRITE);
     read.revoke();
     written.revoke();
     ByteBuffer next = ByteBuffer.allocate(1000); // This buffer may get the same number.
-    List<LentBuffer> others = new ArrayList<>();
+    List<PeerAccessibleBuffer> others = new ArrayList<>();
     for (int i = 0; i < InterlinkSession.MAX_BUFFERS; i++) {
       others.add(there.lend(next, Access.WRITE));
     }
@@ -234,7 +234,7 @@ class InterlinkConnectionManagerTest {
     assertThat(there.lend(destination, Access.READ)).isNull();
     assertThat(there.push(destination, written.region(), ended::add))
         .isEqualTo(InterlinkRequestResult.BUSY);
-    others.forEach(LentBuffer::revoke);
+    others.forEach(PeerAccessibleBuffer::revoke);
   }
 
   @Test
@@ -251,7 +251,7 @@ class InterlinkConnectionManagerTest {
   @Test
   void aHeadThatAccessesABufferWithoutPermissionIsDisconnected() {
     var ended = new ConcurrentLinkedQueue<InterlinkRequestResult>();
-    LentBuffer loan = second.connected().lend(ByteBuffer.allocate(100), Access.READ);
+    PeerAccessibleBuffer loan = second.connected().lend(ByteBuffer.allocate(100), Access.READ);
     Region lent = loan.region();
 
     for (Region wrong :
@@ -278,7 +278,7 @@ class InterlinkConnectionManagerTest {
     List<Integer> endedAtDown = new ArrayList<>();
     int begun = 0;
     for (int i = 0; i < 50; i++) {
-      LentBuffer loan = there.lend(source, Access.READ);
+      PeerAccessibleBuffer loan = there.lend(source, Access.READ);
       InterlinkRequestResult answer =
           here.pull(
               loan.region(),
@@ -306,7 +306,7 @@ class InterlinkConnectionManagerTest {
   @Test
   void anUnresponsiveLinkGoesDownAndReconnects() {
     InterlinkSession before = first.connected();
-    LentBuffer loan = second.connected().lend(ByteBuffer.allocate(32 << 20), Access.WRITE);
+    PeerAccessibleBuffer loan = second.connected().lend(ByteBuffer.allocate(32 << 20), Access.WRITE);
     Queue<InterlinkRequestResult> ended = new ConcurrentLinkedQueue<>();
 
     wire.hold(); // More data is in flight than the sockets can buffer.

@@ -5,7 +5,7 @@ import static org.awaitility.Awaitility.await;
 
 import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.dlm.zookeeper.TcpProxy;
-import io.mirrorctl.ha.link.LentBuffer.Access;
+import io.mirrorctl.ha.link.PeerAccessibleBuffer.Access;
 import io.mirrorctl.nbd.Certificates;
 import io.mirrorctl.net.Endpoint;
 import java.io.IOException;
@@ -128,8 +128,8 @@ class InterlinkFlapsTest {
     InterlinkSession there = second.connected();
     sessions.add(new WeakReference<>(here));
     sessions.add(new WeakReference<>(there));
-    LentBuffer full = there.lend(ByteBuffer.allocate(LENGTH), Access.READ);
-    LentBuffer empty = there.lend(ByteBuffer.allocate(LENGTH), Access.WRITE);
+    PeerAccessibleBuffer full = there.lend(ByteBuffer.allocate(LENGTH), Access.READ);
+    PeerAccessibleBuffer empty = there.lend(ByteBuffer.allocate(LENGTH), Access.WRITE);
     int begun = 0;
     for (int i = 0; i < 10; i++) {
       begun += countIfStarted(here.pull(full.region(), ByteBuffer.allocate(LENGTH), ended::add));

@@ -27,7 +27,7 @@ import io.mirrorctl.node.answer.ByteSize;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.control.NodeClient;
 import io.mirrorctl.node.daemon.disks.OpenDiskSet;
-import io.mirrorctl.node.daemon.disks.SharedDiskCheck;
+import io.mirrorctl.node.daemon.disks.ConcurrentDiskAccessCheck;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -244,7 +244,7 @@ public final class CreateCommand extends DiskSubcommand {
     try (OpenDiskSet open = OpenDiskSet.openForOverwrite(disks(), all)) {
       List<BlockDevice> devices = open.devices();
       if (kind == BitmapKind.CLUSTERED && !force) {
-        SharedDiskCheck.check(devices);
+        ConcurrentDiskAccessCheck.check(devices);
       }
       var request =
           new ArrayCreation.Request(

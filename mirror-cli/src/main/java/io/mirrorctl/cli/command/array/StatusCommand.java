@@ -11,7 +11,7 @@ import io.mirrorctl.cli.output.OutputSeverity;
 import io.mirrorctl.node.answer.ByteSize;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.ArraySummary;
-import io.mirrorctl.node.daemon.DiskIoEngineReport;
+import io.mirrorctl.node.daemon.DiskIoMethodStatus;
 import io.mirrorctl.node.daemon.Health;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.Problem;
@@ -118,7 +118,7 @@ public final class StatusCommand extends NodeSubcommand {
       Map<String, List<String>> risks,
       Optional<Health> health,
       List<TargetStatus> targets,
-      @Nullable DiskIoEngineReport diskIo) {
+      @Nullable DiskIoMethodStatus diskIo) {
     CommandOutputReport.Builder report = CommandOutputReport.builder();
     if (!console.isHumanReadable()) {
       report.items("arrays", arrays.stream().map(array -> summary(array, risks, targets)).toList());
@@ -177,7 +177,7 @@ public final class StatusCommand extends NodeSubcommand {
     return report.build();
   }
 
-  private static CommandOutputReport diskIo(DiskIoEngineReport diskIo) {
+  private static CommandOutputReport diskIo(DiskIoMethodStatus diskIo) {
     return CommandOutputReport.builder()
         .data("by", diskIo.by())
         .data("reason", diskIo.reason())

@@ -10,7 +10,7 @@ import io.mirrorctl.core.resync.SyncThread;
 import io.mirrorctl.dlm.cluster.ResyncLockHolder;
 import io.mirrorctl.node.daemon.ArrayDetail;
 import io.mirrorctl.node.daemon.ArraySummary;
-import io.mirrorctl.node.daemon.DiskIoEngineReport;
+import io.mirrorctl.node.daemon.DiskIoMethodStatus;
 import io.mirrorctl.node.daemon.SyncState;
 import java.util.List;
 import java.util.Locale;
@@ -73,7 +73,7 @@ public final class ArrayStatusReportBuilder {
                     .map(disk -> disk.disk() + ": " + disk.reason()),
                 array.nameConflictNotice().stream(),
                 configNotice.stream(),
-                DiskIoEngineReport.ofProcess().notice().stream())
+                DiskIoMethodStatus.ofProcess().notice().stream())
             .flatMap(notice -> notice)
             .toList(),
         checksums.map(checksumStatus ->

@@ -53,7 +53,7 @@ public final class RunningArrayRegistry implements ClusterMembership.MembershipL
       new ConcurrentSkipListMap<>();
 
   private final List<ProtocolFrontEnd> frontEnds = new CopyOnWriteArrayList<>();
-  private final ArrayStarter starter;
+  private final ArrayAssembler starter;
   private final DiskCatalog catalog;
   private final RestartStateRecorder restartState;
   private final EventFeed events;
@@ -73,7 +73,7 @@ public final class RunningArrayRegistry implements ClusterMembership.MembershipL
   private boolean shuttingDown;
 
   public RunningArrayRegistry(
-      ArrayStarter starter,
+      ArrayAssembler starter,
       DiskCatalog catalog,
       RestartStateRecorder restartState,
       EventFeed events,
@@ -509,12 +509,12 @@ public final class RunningArrayRegistry implements ClusterMembership.MembershipL
     });
   }
 
-  /** Checks whether an array can be shared; see {@link ArrayStarter#checkShareable}. */
+  /** Checks whether an array can be shared; see {@link ArrayAssembler#checkShareable}. */
   public void checkShareable(RunningArray array, boolean force) throws IOException {
     starter.checkShareable(array, force);
   }
 
-  /** Opens a disk that is to be added to the array; see {@link ArrayStarter#openFor}. */
+  /** Opens a disk that is to be added to the array; see {@link ArrayAssembler#openFor}. */
   public BlockDevice openFor(RunningArray array, String disk, boolean force) throws IOException {
     checkNotRunning(disk);
     return starter.openFor(array, disk, force);

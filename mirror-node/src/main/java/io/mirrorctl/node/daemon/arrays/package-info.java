@@ -1,7 +1,7 @@
 /**
  * The arrays that a node has in use.
  *
- * <p>{@link RunningArrayRegistry} starts them (through {@link ArrayStarter}), stops them and
+ * <p>{@link RunningArrayRegistry} starts them (through {@link ArrayAssembler}), stops them and
  * reassembles them. {@link ArrayAutoAssembler} starts the configured arrays. Clients reach the
  * arrays through the implementations of {@link ProtocolFrontEnd}.
  *

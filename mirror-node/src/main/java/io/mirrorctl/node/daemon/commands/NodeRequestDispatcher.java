@@ -12,7 +12,7 @@ import io.mirrorctl.node.cluster.ClusterMembers;
 import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.daemon.ArrayDetail;
 import io.mirrorctl.node.daemon.ArraySummary;
-import io.mirrorctl.node.daemon.DiskIoEngineReport;
+import io.mirrorctl.node.daemon.DiskIoMethodStatus;
 import io.mirrorctl.node.daemon.Health;
 import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.NodeRequest;
@@ -168,7 +168,7 @@ public final class NodeRequestDispatcher {
           nbdEndpoints.get().stream().map(one -> one.fromAnywhere().toString()).toList();
       case NodeRequest.Problems _ -> health.current();
       case NodeRequest.Risks _ -> AtRiskMemberMonitor.notices(arrays.all());
-      case NodeRequest.DiskIo _ -> DiskIoEngineReport.ofProcess();
+      case NodeRequest.DiskIo _ -> DiskIoMethodStatus.ofProcess();
       case NodeRequest.Config _ -> config.toMap();
       case NodeRequest.Members _ -> membership().members();
       case NodeRequest.AwayNodes _ -> membership().offlineNodes();

@@ -2,7 +2,7 @@ package io.mirrorctl.node.daemon.disks;
 
 import com.google.common.collect.ImmutableList;
 import com.google.errorprone.annotations.CanIgnoreReturnValue;
-import io.mirrorctl.core.block.PreallocatedFile;
+import io.mirrorctl.core.block.PreallocatedAtomicFile;
 import io.mirrorctl.core.format.MdUuid;
 import io.mirrorctl.nbd.ExclusiveClientAttachLock;
 import io.mirrorctl.node.daemon.ControlSocketJsonSettings;
@@ -201,7 +201,7 @@ public final class LastKnownDisks {
                 .toList());
     try {
       Files.createDirectories(to.getParent());
-      new PreallocatedFile(to).replace(ControlSocketJsonSettings.MAPPER.writeValueAsBytes(content));
+      new PreallocatedAtomicFile(to).replace(ControlSocketJsonSettings.MAPPER.writeValueAsBytes(content));
       return true;
     } catch (IOException e) {
       LOG.log(

@@ -15,7 +15,7 @@ import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.daemon.events.EventFeed;
 import io.mirrorctl.node.targets.ClusterTargetStore;
-import io.mirrorctl.node.targets.InterlinkForwardingService;
+import io.mirrorctl.node.targets.ScsiCommandForwardingEndpoint;
 import io.mirrorctl.node.targets.MultiHeadTargetService;
 import io.mirrorctl.node.targets.NodeTargetManager;
 import io.mirrorctl.node.targets.TargetConfigApplier;
@@ -300,7 +300,7 @@ final class ClusterIscsiTargetService implements ClusterMembership.MembershipLis
                 new ClusterTargetStore(node.lockspaceContext()),
                 node.self().node(),
                 new PortalAccess(portals, IscsiPortals.TargetKind.MULTI_HEAD),
-                new InterlinkForwardingService.Setup(
+                new ScsiCommandForwardingEndpoint.Setup(
                     interlink,
                     node.clusterId(),
                     node.settings().heartbeat().sessionTimeout(),

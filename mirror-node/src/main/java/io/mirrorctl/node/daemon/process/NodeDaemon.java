@@ -21,7 +21,7 @@ import io.mirrorctl.node.daemon.NodeEvent;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.Problem;
 import io.mirrorctl.node.daemon.arrays.ArrayAutoAssembler;
-import io.mirrorctl.node.daemon.arrays.ArrayStarter;
+import io.mirrorctl.node.daemon.arrays.ArrayAssembler;
 import io.mirrorctl.node.daemon.arrays.AutomaticReAddStarter;
 import io.mirrorctl.node.daemon.arrays.DegradedStartPolicy;
 import io.mirrorctl.node.daemon.arrays.OverwrittenCopyFileStore;
@@ -41,7 +41,7 @@ import io.mirrorctl.node.daemon.disks.LastKnownDisks;
 import io.mirrorctl.node.daemon.disks.MemberDiskScanner;
 import io.mirrorctl.node.daemon.disks.OpenDiskSet;
 import io.mirrorctl.node.daemon.disks.PersistentDeviceNameResolver;
-import io.mirrorctl.node.daemon.disks.SharedDiskCheck;
+import io.mirrorctl.node.daemon.disks.ConcurrentDiskAccessCheck;
 import io.mirrorctl.node.daemon.disks.StartupAssemblyList;
 import io.mirrorctl.node.daemon.events.EventFeed;
 import io.mirrorctl.node.daemon.health.NodeHealthMonitor;
@@ -117,7 +117,7 @@ public final class NodeDaemon implements Closeable {
             scanner, startup, lastKnownDisks, PersistentDeviceNameResolver.HOST::blockDevices);
     var peerDiskLocator = new PeerAddedDiskLocator(disks, scanner, events, env);
     var starter =
-        new ArrayStarter(
+        new ArrayAssembler(
             config.name(),
             config.diskTimeout(),
             disks,
@@ -314,7 +314,7 @@ public final class NodeDaemon implements Closeable {
         spec.nodes() == 1 ? Optional.empty() : membership.map(ClusterMembership::cluster);
     try (OpenDiskSet open = OpenDiskSet.openForOverwrite(disks, spec.allDisks())) {
       if (cluster.isPresent() && !spec.force()) {
-        SharedDiskCheck.check(open.devices());
+        ConcurrentDiskAccessCheck.check(open.devices());
       }
       ArrayCreation.plan(spec.on(open.devices(), cluster), env).overwrite();
     }

@@ -65,7 +65,7 @@ class RunningArrayRegistryTest {
     var startup = new StartupAssemblyList(List.of(), ScanConfig.NONE);
     var last = new LastKnownDisks(Optional.empty());
     return new RunningArrayRegistry(
-        new ArrayStarter(
+        new ArrayAssembler(
             "n1",
             Duration.ofSeconds(30),
             disks,

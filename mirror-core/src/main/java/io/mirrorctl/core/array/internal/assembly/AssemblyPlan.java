@@ -108,7 +108,7 @@ public record AssemblyPlan(
       throw ArrayException.failed(
           "no in-sync member among the disks: " + String.join("; ", notices));
     }
-    notices.addAll(MissingMembers.of(placements, freshest).check(options, alone));
+    notices.addAll(MissingMemberCheck.of(placements, freshest).check(options, alone));
     placements.removeIf(placement -> superseded.contains(placement.candidate()));
     return new AssemblyPlan(
         freshest,

@@ -11,7 +11,7 @@ import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.internal.assembly.ArrayAssemblyWarnings;
 import io.mirrorctl.core.array.internal.assembly.AssembledArrayState;
 import io.mirrorctl.core.array.internal.assembly.AssemblyPlan;
-import io.mirrorctl.core.array.internal.assembly.MissingMembers;
+import io.mirrorctl.core.array.internal.assembly.MissingMemberCheck;
 import io.mirrorctl.core.array.internal.atomic.AtomicWriteCrashRecovery;
 import io.mirrorctl.core.array.internal.integrity.ArrayChecksumManager;
 import io.mirrorctl.core.array.internal.io.ArrayIoHalter;
@@ -26,7 +26,7 @@ import io.mirrorctl.core.array.internal.membership.UnresponsiveDiskPolicy;
 import io.mirrorctl.core.array.internal.metadata.DiskIdentityMonitor;
 import io.mirrorctl.core.array.internal.metadata.MetadataAreaLocator;
 import io.mirrorctl.core.array.internal.ownership.OwnershipClaimManager;
-import io.mirrorctl.core.array.internal.ownership.SharedDiskVerifier;
+import io.mirrorctl.core.array.internal.ownership.ClonedDiskDetector;
 import io.mirrorctl.core.bitmap.WriteIntentBitmap;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
@@ -262,7 +262,7 @@ public final class ArrayLifecycle {
             .map(MirrorLeg::member)
             .collect(toImmutableMap(Member::uuid, member -> member.superblock().events()));
     boolean membersMissing =
-        !MissingMembers.of(plan.placements(), plan.freshest()).numbers().isEmpty();
+        !MissingMemberCheck.of(plan.placements(), plan.freshest()).numbers().isEmpty();
     cluster.refuseStale(new ClusterPort.AvailableDisks(eventCounts, disks, membersMissing));
   }
 
@@ -283,7 +283,7 @@ public final class ArrayLifecycle {
   private void claim(OwnershipClaimManager claimManager) throws IOException {
     boolean alone = cluster.otherSlots().isEmpty();
     if (!alone) {
-      new SharedDiskVerifier(uuid, members, areas, cluster, env).check();
+      new ClonedDiskDetector(uuid, members, areas, cluster, env).check();
     }
     List<String> claimNotices = claimManager.acquire(alone, options.force());
     notices = notices.plus(claimNotices);

@@ -10,7 +10,7 @@ import io.mirrorctl.core.array.internal.member.MirrorLeg;
 import io.mirrorctl.core.array.internal.member.ParallelMemberIo;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
 import io.mirrorctl.core.array.internal.membership.MemberSetManager;
-import io.mirrorctl.core.array.internal.metadata.MemberVerifier.Mismatch;
+import io.mirrorctl.core.array.internal.metadata.MemberMetadataVerifier.Mismatch;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
@@ -29,7 +29,7 @@ import org.jspecify.annotations.Nullable;
 
 /**
  * Verifies that each member device of an array still refers to the expected disk. After a
- * reconnection, the disk that responds must pass an {@linkplain MemberVerifier identity check}. A
+ * reconnection, the disk that responds must pass an {@linkplain MemberMetadataVerifier identity check}. A
  * disk that fails the check is treated as offline. Local disks never reconnect, so they are
  * {@linkplain #check checked} periodically instead. A local disk can change its identity if its
  * file is overwritten with another file, or if its volume is mapped to different storage.
@@ -71,7 +71,7 @@ public final class DiskIdentityMonitor {
   }
 
   private final MemberSetManager members;
-  private final MemberVerifier verifier;
+  private final MemberMetadataVerifier verifier;
   private final boolean isShared;
   private final Consumer<ArrayEvent> events;
   private final Ticker ticker;
@@ -81,7 +81,7 @@ public final class DiskIdentityMonitor {
 
   public DiskIdentityMonitor(
       MemberSetManager members,
-      MemberVerifier verifier,
+      MemberMetadataVerifier verifier,
       boolean isShared,
       Consumer<ArrayEvent> events,
       Ticker ticker) {

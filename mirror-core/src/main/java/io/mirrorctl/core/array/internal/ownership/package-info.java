@@ -4,7 +4,7 @@
  *
  * <p>{@link OwnershipClaimManager} writes and renews this node's record, and {@link
  * OwnerLivenessMonitor} determines whether another record is still being renewed. {@link
- * InUseDiskGuard} refuses to overwrite a disk that is in use, and {@link SharedDiskVerifier} checks
+ * InUseDiskGuard} refuses to overwrite a disk that is in use, and {@link ClonedDiskDetector} checks
  * that all nodes use the same disks.
  *
  * <p>Not API: may change in any release.

@@ -8,7 +8,7 @@ import java.nio.ByteBuffer;
  * A buffer that this head has lent to the other head. The other head can access the buffer until
  * {@code revoke} is called.
  */
-public interface LentBuffer {
+public interface PeerAccessibleBuffer {
 
   /** The access that the other head has to the buffer. */
   enum Access {

@@ -23,7 +23,7 @@ import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.disks.AssemblyDiskSelector;
 import io.mirrorctl.node.daemon.disks.DiskOpener;
 import io.mirrorctl.node.daemon.disks.OpenDiskSet;
-import io.mirrorctl.node.daemon.disks.SharedDiskCheck;
+import io.mirrorctl.node.daemon.disks.ConcurrentDiskAccessCheck;
 import io.mirrorctl.node.daemon.meter.MeteredDisk;
 import java.io.IOException;
 import java.time.Duration;
@@ -45,7 +45,7 @@ import java.util.function.Supplier;
  *
  * <p>Threading: thread-safe.
  */
-public final class ArrayStarter {
+public final class ArrayAssembler {
   private final String node;
   private final Duration diskTimeout;
   private final DiskOpener disks;
@@ -69,7 +69,7 @@ public final class ArrayStarter {
    * @param node the name of this node
    * @param diskTimeout the disk timeout, as in {@link ArrayOptions}
    */
-  public ArrayStarter(
+  public ArrayAssembler(
       String node,
       Duration diskTimeout,
       DiskOpener disks,
@@ -220,11 +220,11 @@ public final class ArrayStarter {
     return name -> {
       BlockDevice disk = opener.open(name);
       try {
-        if (force && !SharedDiskCheck.isConsistent(disk)) {
+        if (force && !ConcurrentDiskAccessCheck.isConsistent(disk)) {
           forcedDisks.add(disk.name());
         }
         if (!forcedDisks.contains(disk.name())) {
-          SharedDiskCheck.check(disk);
+          ConcurrentDiskAccessCheck.check(disk);
         }
         return disk;
       } catch (IOException | RuntimeException e) {
@@ -243,9 +243,9 @@ public final class ArrayStarter {
   void checkShareable(RunningArray array, boolean force) throws IOException {
     for (ArrayStatus.MemberStatus member : array.status().members()) {
       Optional<MeteredDisk> disk = disk(member.disk());
-      if (disk.isPresent() && !SharedDiskCheck.isConsistent(disk.get())) {
+      if (disk.isPresent() && !ConcurrentDiskAccessCheck.isConsistent(disk.get())) {
         if (!force) {
-          SharedDiskCheck.check(disk.get());
+          ConcurrentDiskAccessCheck.check(disk.get());
         }
         forcedDisks.add(member.disk());
       }

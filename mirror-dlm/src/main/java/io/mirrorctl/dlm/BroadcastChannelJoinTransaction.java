@@ -9,11 +9,11 @@ import java.util.concurrent.CompletableFuture;
  * The transaction in which a node joins a broadcast channel. This wrapper tracks whether any
  * message of the transaction might have reached the other nodes.
  */
-final class ChannelJoinTransaction implements Transaction {
+final class BroadcastChannelJoinTransaction implements Transaction {
   private final Transaction transaction;
   private volatile boolean sent;
 
-  ChannelJoinTransaction(Transaction transaction) {
+  BroadcastChannelJoinTransaction(Transaction transaction) {
     this.transaction = transaction;
   }
 

@@ -10,7 +10,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 
-class GrantNumberBaseCodecTest {
+class GrantNumberOffsetCodecTest {
   private static Bytes bytes(String hex) {
     return Bytes.of(HexFormat.of().parseHex(hex.replace(" ", "")));
   }
@@ -18,8 +18,8 @@ class GrantNumberBaseCodecTest {
   @Test
   void theNumberMatchesItsGoldenVector() throws MalformedRecordException {
     Bytes vector = bytes("01000000 00000000 0a01000000000000");
-    assertThat(GrantNumberBaseCodec.encode(266)).isEqualTo(vector);
-    assertThat(GrantNumberBaseCodec.decode(vector)).isEqualTo(266);
+    assertThat(GrantNumberOffsetCodec.encode(266)).isEqualTo(vector);
+    assertThat(GrantNumberOffsetCodec.decode(vector)).isEqualTo(266);
   }
 
   @ParameterizedTest
@@ -32,7 +32,7 @@ class GrantNumberBaseCodecTest {
         "01000000 00000000 0a0100000000000000"
       })
   void aForeignRecordIsRejected(String hex) {
-    assertThatThrownBy(() -> GrantNumberBaseCodec.decode(bytes(hex)))
+    assertThatThrownBy(() -> GrantNumberOffsetCodec.decode(bytes(hex)))
         .isInstanceOf(MalformedRecordException.class);
   }
 }

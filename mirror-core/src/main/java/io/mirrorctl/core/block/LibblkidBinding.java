@@ -21,8 +21,8 @@ import java.util.Optional;
  * <p>Threading: thread-safe; each call uses its own probe.
  */
 @SuppressWarnings("restricted") // This class exists to call native functions.
-final class Blkid {
-  private static final System.Logger LOG = System.getLogger(Blkid.class.getName());
+final class LibblkidBinding {
+  private static final System.Logger LOG = System.getLogger(LibblkidBinding.class.getName());
   private static final String LIBRARY = "libblkid.so.1";
   private static final int MAX_SIGNATURES = 64;
 
@@ -40,7 +40,7 @@ final class Blkid {
   private static final ValueLayout.OfLong LONG = ValueLayout.JAVA_LONG;
   private static final AddressLayout POINTER = ValueLayout.ADDRESS;
 
-  private static final Optional<Blkid> INSTALLED = load();
+  private static final Optional<LibblkidBinding> INSTALLED = load();
 
   private final MethodHandle newProbe;
   private final MethodHandle freeProbe;
@@ -52,7 +52,7 @@ final class Blkid {
   private final MethodHandle doProbe;
   private final MethodHandle lookupValue;
 
-  private Blkid(SymbolLookup library) {
+  private LibblkidBinding(SymbolLookup library) {
     newProbe = link(library, "blkid_new_probe", FunctionDescriptor.of(POINTER));
     freeProbe = link(library, "blkid_free_probe", FunctionDescriptor.ofVoid(POINTER));
     setDevice =
@@ -82,9 +82,9 @@ final class Blkid {
     return Linker.nativeLinker().downcallHandle(symbol, descriptor);
   }
 
-  private static Optional<Blkid> load() {
+  private static Optional<LibblkidBinding> load() {
     try {
-      return Optional.of(new Blkid(SymbolLookup.libraryLookup(LIBRARY, Arena.global())));
+      return Optional.of(new LibblkidBinding(SymbolLookup.libraryLookup(LIBRARY, Arena.global())));
     } catch (IllegalArgumentException | UnsatisfiedLinkError e) {
       LOG.log(System.Logger.Level.DEBUG, "probing disks without {0}: {1}", LIBRARY, e.getMessage());
       return Optional.empty();
@@ -92,7 +92,7 @@ final class Blkid {
   }
 
   /** Returns the library, if it is installed and provides all required functions. */
-  static Optional<Blkid> installed() {
+  static Optional<LibblkidBinding> installed() {
     return INSTALLED;
   }
 

@@ -21,15 +21,15 @@ import java.nio.file.StandardOpenOption;
  *
  * <p>Threading: one thread at a time.
  */
-public final class PreallocatedFile {
-  private static final System.Logger LOG = System.getLogger(PreallocatedFile.class.getName());
+public final class PreallocatedAtomicFile {
+  private static final System.Logger LOG = System.getLogger(PreallocatedAtomicFile.class.getName());
   private static final int SPARE_BYTES = 16 << 10;
 
   private final Path file;
   private final Path spare;
   private final Path previous;
 
-  public PreallocatedFile(Path file) {
+  public PreallocatedAtomicFile(Path file) {
     this.file = file;
     this.spare = file.resolveSibling(file.getFileName() + ".new");
     this.previous = file.resolveSibling(file.getFileName() + ".replaced");

@@ -16,8 +16,8 @@ import java.util.concurrent.ConcurrentHashMap;
 import org.jspecify.annotations.Nullable;
 
 /** The {@link Nexus} between an initiator port and a {@link ScsiTarget}. */
-final class DefaultNexus implements Nexus {
-  private static final System.Logger LOG = System.getLogger(DefaultNexus.class.getName());
+final class InitiatorTargetNexus implements Nexus {
+  private static final System.Logger LOG = System.getLogger(InitiatorTargetNexus.class.getName());
 
   private final ScsiTarget target;
   private final NexusSession session;
@@ -41,7 +41,7 @@ final class DefaultNexus implements Nexus {
     FORWARDED_RESUMED
   }
 
-  DefaultNexus(ScsiTarget target, NexusSession session, Kind kind) {
+  InitiatorTargetNexus(ScsiTarget target, NexusSession session, Kind kind) {
     this.target = target;
     this.session = session;
     this.kind = kind;

@@ -22,7 +22,7 @@ import java.util.Optional;
  * @param durableWrites whether a write with RWF_DSYNC can be trusted to be durable
  * @param local whether only this host's kernel serves the file; see {@link FileSystem#isLocal}
  */
-record OpenDeviceFile(
+record DeviceFileHandle(
     int descriptor,
     FileStatus status,
     long sizeBytes,
@@ -43,7 +43,7 @@ record OpenDeviceFile(
    *
    * @param preferDirect whether to use direct I/O if the file supports it
    */
-  static OpenDeviceFile open(Path path, DeviceAccess access, boolean preferDirect)
+  static DeviceFileHandle open(Path path, DeviceAccess access, boolean preferDirect)
       throws IOException {
     FileStatus found = FileStatus.of(path);
     if (!found.isRegularFile() && !found.isBlockDevice()) {
@@ -63,7 +63,7 @@ record OpenDeviceFile(
     }
     boolean claimed = false;
     try {
-      OpenDeviceFile file = claim(fd, path, found, access, direct);
+      DeviceFileHandle file = claim(fd, path, found, access, direct);
       claimed = true;
       return file;
     } finally {
@@ -80,7 +80,7 @@ record OpenDeviceFile(
   }
 
   private static int openExclusively(Path path, FileStatus disk, int flags) {
-    return openExclusively(path, disk, flags, OpenDeviceFile::pauseBeforeRetry);
+    return openExclusively(path, disk, flags, DeviceFileHandle::pauseBeforeRetry);
   }
 
   private static void pauseBeforeRetry() {
@@ -118,7 +118,7 @@ record OpenDeviceFile(
     return Errno.exception(result, "opening %s for %s".formatted(path, purpose));
   }
 
-  private static OpenDeviceFile claim(
+  private static DeviceFileHandle claim(
       int fd, Path path, FileStatus found, DeviceAccess access, boolean direct) throws IOException {
     String name = path.toString();
     FileStatus file = FileStatus.of(fd, name);
@@ -147,7 +147,7 @@ record OpenDeviceFile(
     }
   }
 
-  private static OpenDeviceFile ofBlockDevice(
+  private static DeviceFileHandle ofBlockDevice(
       int fd, Path path, FileStatus file, DeviceAccess access, boolean direct)
       throws DeviceException {
     String name = path.toString();
@@ -167,11 +167,11 @@ record OpenDeviceFile(
     int memoryAlign = file.directMemoryAlign() > 0 ? file.directMemoryAlign() : minBlockBytes;
     long size = alignedSize(queryIoctl(fd, Libc.BLKGETSIZE64, name), minBlockBytes, name);
     int preferredBlockBytes = Math.max(MAX_BLOCK_BYTES, Math.max(minBlockBytes, physical));
-    return new OpenDeviceFile(
+    return new DeviceFileHandle(
         fd, file, size, minBlockBytes, preferredBlockBytes, memoryAlign, direct, direct, true);
   }
 
-  private static OpenDeviceFile ofRegularFile(int fd, String name, FileStatus file, boolean direct)
+  private static DeviceFileHandle ofRegularFile(int fd, String name, FileStatus file, boolean direct)
       throws DeviceException {
     FileSystem system = FileSystem.of(Libc.fileSystemMagic(fd));
     int minBlockBytes = SECTOR_BYTES;
@@ -186,7 +186,7 @@ record OpenDeviceFile(
     long size = alignedSize(file.sizeBytes(), minBlockBytes, name);
     int preferredBlockBytes =
         Math.max(minBlockBytes, Math.clamp(file.preferredBytes(), MAX_BLOCK_BYTES, 1 << 20));
-    return new OpenDeviceFile(
+    return new DeviceFileHandle(
         fd,
         file,
         size,

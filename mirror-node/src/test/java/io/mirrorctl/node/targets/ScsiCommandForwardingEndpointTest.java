@@ -18,7 +18,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /** Tests the settings on which two heads must agree before they connect. */
-class InterlinkForwardingServiceTest {
+class ScsiCommandForwardingEndpointTest {
   private static final UUID ARRAY = new UUID(1, 2);
   private static final String TARGET = "iqn.2026-01.com.example:disks";
 
@@ -54,13 +54,13 @@ class InterlinkForwardingServiceTest {
     return link(1, heads, served).settings();
   }
 
-  private static InterlinkForwardingService link(
+  private static ScsiCommandForwardingEndpoint link(
       int group, IscsiHeadsSnapshot heads, ServedTargets served) {
     var setup =
-        new InterlinkForwardingService.Setup(
+        new ScsiCommandForwardingEndpoint.Setup(
             Optional.empty(), new UUID(5, 6), Duration.ofSeconds(15), Duration.ofSeconds(1));
     var proxy = new ScsiCommandForwarder(_ -> Optional.empty(), Env.system());
-    return new InterlinkForwardingService(
+    return new ScsiCommandForwardingEndpoint(
         setup, "n" + group, group, 1, () -> heads, served, proxy, Env.system());
   }
 

@@ -22,8 +22,8 @@ import org.jspecify.annotations.Nullable;
  * connection to the node is lost, and reports to the supervisor. Blocking work runs on other
  * threads, which pass their results back as tasks.
  */
-final class EventLoop {
-  private static final System.Logger LOG = System.getLogger(EventLoop.class.getName());
+final class AttachWorkerEventLoop {
+  private static final System.Logger LOG = System.getLogger(AttachWorkerEventLoop.class.getName());
 
   private static final int TICK_MILLIS = 250;
   private static final long SIZE_INTERVAL_MILLIS = 2_000;
@@ -50,7 +50,7 @@ final class EventLoop {
   private boolean closeReported;
   private boolean stopped;
 
-  EventLoop(WorkerConfig config, RequestLog log, SupervisorWorkerChannel supervisor, Env env)
+  AttachWorkerEventLoop(WorkerConfig config, RequestLog log, SupervisorWorkerChannel supervisor, Env env)
       throws IOException {
     KernelBlockRequestChannel kernel =
         config.fuse()

@@ -25,7 +25,7 @@ import java.util.function.Supplier;
  * @param nodes the local node, followed by the other nodes of its cluster if the array is shared
  * @param tls the local node's client certificates
  */
-record DiscoveredNodes(List<NbdUri> nodes, NbdClientTls tls) {
+record AttachNodeList(List<NbdUri> nodes, NbdClientTls tls) {
   private static final Duration RETRY_INTERVAL = Duration.ofSeconds(1);
 
   /**
@@ -33,7 +33,7 @@ record DiscoveredNodes(List<NbdUri> nodes, NbdClientTls tls) {
    *
    * @param wait whether to retry until the node is running and has joined its cluster
    */
-  static DiscoveredNodes discover(
+  static AttachNodeList discover(
       Supplier<NodeClient> local, String array, boolean wait, Console console)
       throws IOException, InterruptedException {
     boolean reported = false;
@@ -59,7 +59,7 @@ record DiscoveredNodes(List<NbdUri> nodes, NbdClientTls tls) {
     }
   }
 
-  static DiscoveredNodes query(NodeClient node, String array)
+  static AttachNodeList query(NodeClient node, String array)
       throws IOException, InterruptedException {
     List<String> localAddresses = node.call(new NodeRequest.NbdAddresses());
     if (localAddresses.isEmpty()) {
@@ -77,7 +77,7 @@ record DiscoveredNodes(List<NbdUri> nodes, NbdClientTls tls) {
     topology
         .filter(known -> known.sharedArrays().contains(array))
         .ifPresent(known -> known.peers().forEach(peer -> nodes.add(uri(peer, array))));
-    return new DiscoveredNodes(
+    return new AttachNodeList(
         nodes, topology.map(KnownServerAddresses::clientTls).orElse(NbdClientTls.DEFAULT));
   }
 

@@ -9,7 +9,7 @@ import java.util.TreeSet;
  * A counter that increases each time a node dies and leaves a bitmap slot for another node to take
  * over. The counter is updated on the event loop and may be read by any thread.
  */
-final class PendingTakeoverCounter {
+final class NodeDeathCounter {
   private final Set<Integer> pendingSlots = new TreeSet<>();
   private boolean purging;
   private long count;

@@ -3,8 +3,8 @@ package io.mirrorctl.ha.link;
 import static com.google.common.base.Preconditions.checkArgument;
 
 import com.google.errorprone.annotations.concurrent.GuardedBy;
-import io.mirrorctl.ha.link.LentBuffer.Access;
-import io.mirrorctl.ha.link.LentBuffer.Region;
+import io.mirrorctl.ha.link.PeerAccessibleBuffer.Access;
+import io.mirrorctl.ha.link.PeerAccessibleBuffer.Region;
 import io.mirrorctl.net.ProtocolViolation;
 import java.nio.ByteBuffer;
 import java.util.List;
@@ -21,7 +21,7 @@ import org.jspecify.annotations.Nullable;
  * <p>Threading: safe to call from any thread. No caller blocks for longer than it takes to copy the
  * data of one frame.
  */
-final class LentBufferRegistry {
+final class PeerAccessibleBufferRegistry {
   private final int maxBufferBytes;
   private final Slot[] slots;
   private final Queue<Slot> free = new ConcurrentLinkedQueue<>();
@@ -32,7 +32,7 @@ final class LentBufferRegistry {
    * @param count the maximum number of buffers that can be lent at a time
    * @param maxBufferBytes the maximum size of each buffer
    */
-  LentBufferRegistry(int count, int maxBufferBytes) {
+  PeerAccessibleBufferRegistry(int count, int maxBufferBytes) {
     this.maxBufferBytes = maxBufferBytes;
     this.slots = IntStream.range(0, count).mapToObj(Slot::new).toArray(Slot[]::new);
     free.addAll(List.of(slots));
@@ -43,7 +43,7 @@ final class LentBufferRegistry {
    *
    * @return the loan, or null if too many buffers are already lent
    */
-  @Nullable LentBuffer lend(ByteBuffer memory, Access access) {
+  @Nullable PeerAccessibleBuffer lend(ByteBuffer memory, Access access) {
     checkArgument(
         memory.remaining() <= maxBufferBytes,
         "a buffer of %s bytes is too large to lend",
@@ -102,12 +102,12 @@ final class LentBufferRegistry {
       this.number = number;
     }
 
-    synchronized LentBuffer lend(ByteBuffer newMemory, Access newAccess) {
+    synchronized PeerAccessibleBuffer lend(ByteBuffer newMemory, Access newAccess) {
       memory = newMemory;
       access = newAccess;
       generation++;
       var region = new Region(number, generation, 0, newMemory.limit());
-      return new LentBuffer() {
+      return new PeerAccessibleBuffer() {
         @Override
         public Region region() {
           return region;

@@ -12,10 +12,10 @@ import java.util.Optional;
  *     time
  */
 @JsonInclude(JsonInclude.Include.NON_ABSENT)
-public record DiskIoEngineReport(String by, Optional<String> reason) {
-  public static DiskIoEngineReport ofProcess() {
+public record DiskIoMethodStatus(String by, Optional<String> reason) {
+  public static DiskIoMethodStatus ofProcess() {
     Optional<String> refusal = AioEngine.unavailableReason();
-    return new DiskIoEngineReport(refusal.isPresent() ? "threads" : "aio", refusal);
+    return new DiskIoMethodStatus(refusal.isPresent() ? "threads" : "aio", refusal);
   }
 
   /** Returns a human-readable notice if Linux AIO is unavailable, and empty otherwise. */

@@ -23,7 +23,7 @@ import java.util.UUID;
  * and not notice. The other nodes continually renew their ownership records (claims) on the shared
  * disks. A disk on which those ownership records never change must therefore be a clone.
  */
-public final class SharedDiskVerifier {
+public final class ClonedDiskDetector {
   /** The time within which a node must renew its claim, provided that the node can write. */
   private static final long TIMEOUT_MILLIS = 3L * OwnershipClaimManager.RENEWAL_INTERVAL_MILLIS;
 
@@ -79,7 +79,7 @@ public final class SharedDiskVerifier {
     NO_EVIDENCE
   }
 
-  public SharedDiskVerifier(
+  public ClonedDiskDetector(
       UUID uuid,
       MemberSetManager members,
       MetadataAreaLocator areas,

@@ -33,7 +33,7 @@ import java.util.UUID;
  * snapshot and therefore lacks writes. For a disk that is not in use, only the UUIDs matter,
  * because the disk is rebuilt when it returns.
  */
-public final class MemberVerifier {
+public final class MemberMetadataVerifier {
   private final MemberSetManager members;
   private final WriteIntentBitmap bitmap;
   private final int slot;
@@ -47,7 +47,7 @@ public final class MemberVerifier {
    * @param isShared whether other nodes can also write to the array
    * @param isExclusive whether this node is the only one that can write to the array
    */
-  public MemberVerifier(
+  public MemberMetadataVerifier(
       MemberSetManager members,
       WriteIntentBitmap bitmap,
       int slot,

@@ -10,12 +10,12 @@ import java.nio.file.Path;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-class PreallocatedFileTest {
+class PreallocatedAtomicFileTest {
   @TempDir Path directory;
 
   private Path write(String text) throws IOException {
     Path file = directory.resolve("state");
-    new PreallocatedFile(file).replace(text.getBytes(UTF_8));
+    new PreallocatedAtomicFile(file).replace(text.getBytes(UTF_8));
     assertThat(file).hasBinaryContent(text.getBytes(UTF_8));
     return file;
   }

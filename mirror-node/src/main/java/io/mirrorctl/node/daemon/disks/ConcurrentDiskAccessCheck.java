@@ -13,8 +13,8 @@ import java.util.List;
  * NBD_FLAG_CAN_MULTI_CONN} guarantees consistent reads across connections. A server without {@code
  * NBD_FLAG_CAN_MULTI_CONN} might keep a separate cache for each connection.
  */
-public final class SharedDiskCheck {
-  private SharedDiskCheck() {}
+public final class ConcurrentDiskAccessCheck {
+  private ConcurrentDiskAccessCheck() {}
 
   /**
    * Returns whether all nodes see the same data on the disk. For an NBD disk, either the server

@@ -19,7 +19,7 @@ import java.util.List;
  * claims. If two processes claim the same number, the later process is guaranteed to see both
  * claims. A process that sees a conflicting claim tries another number.
  */
-final class NodeNumberClaim {
+final class NodeNumberReservation {
   /**
    * The highest node number. There are far more numbers than processes, so a random number is
    * usually free.
@@ -28,7 +28,7 @@ final class NodeNumberClaim {
 
   private static final String ACTION = "reserving a node number";
 
-  private NodeNumberClaim() {}
+  private NodeNumberReservation() {}
 
   static int reserve(Store store, Env env) throws IOException {
     while (true) {

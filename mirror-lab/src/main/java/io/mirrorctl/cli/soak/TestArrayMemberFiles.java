@@ -25,7 +25,7 @@ import java.util.List;
  * The two member files of a test array, which this class accesses directly instead of through the
  * nodes.
  */
-public final class MemberFilePair {
+public final class TestArrayMemberFiles {
   /** The chunk size of the bitmap. */
   public static final int CHUNK_BYTES = 1 << 20;
 
@@ -39,7 +39,7 @@ public final class MemberFilePair {
    *
    * @param nodes the number of nodes that can use the array concurrently
    */
-  public MemberFilePair(Path directory, int nodes) {
+  public TestArrayMemberFiles(Path directory, int nodes) {
     this.nodes = nodes;
     this.files = List.of(directory.resolve("disk-a"), directory.resolve("disk-b"));
   }

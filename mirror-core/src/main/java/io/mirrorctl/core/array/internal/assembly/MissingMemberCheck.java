@@ -22,10 +22,10 @@ import java.util.TreeSet;
  * @param placements the available disks
  * @param numbers the numbers of the missing members, as in {@link Superblock#devNumber}
  */
-public record MissingMembers(
+public record MissingMemberCheck(
     List<Placement> placements, Superblock freshest, ImmutableSortedSet<Integer> numbers) {
 
-  public static MissingMembers of(List<Placement> placements, Superblock freshest) {
+  public static MissingMemberCheck of(List<Placement> placements, Superblock freshest) {
     Set<Integer> absent = new TreeSet<>();
     for (int role = 0; role < freshest.raidDisks(); role++) {
       freshest.holders(role).forEach(absent::add);
@@ -33,7 +33,7 @@ public record MissingMembers(
     placements.stream()
         .filter(placement -> placement.role() >= 0)
         .forEach(placement -> absent.remove(placement.candidate().superblock().devNumber()));
-    return new MissingMembers(placements, freshest, ImmutableSortedSet.copyOf(absent));
+    return new MissingMemberCheck(placements, freshest, ImmutableSortedSet.copyOf(absent));
   }
 
   /**

@@ -8,12 +8,12 @@ package io.mirrorctl.dlm.message;
  * @param missed whether a write did not reach every member; if true, the change of members must not
  *     mark any member as in sync
  */
-public record MemberFailureReport(Bits256 failing, boolean missed) {
+public record DiskFailureReport(Bits256 failing, boolean missed) {
   /** A report without failures. */
-  public static final MemberFailureReport NONE = new MemberFailureReport(Bits256.NONE, false);
+  public static final DiskFailureReport NONE = new DiskFailureReport(Bits256.NONE, false);
 
   /** Returns the union of this report and the other report. */
-  MemberFailureReport or(MemberFailureReport other) {
-    return new MemberFailureReport(failing.or(other.failing), missed || other.missed);
+  DiskFailureReport or(DiskFailureReport other) {
+    return new DiskFailureReport(failing.or(other.failing), missed || other.missed);
   }
 }

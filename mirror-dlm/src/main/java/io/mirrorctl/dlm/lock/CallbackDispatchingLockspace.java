@@ -10,12 +10,12 @@ import java.util.concurrent.CompletableFuture;
  * The application's view of a lockspace. Callbacks run outside the event loop. A lock request is
  * withdrawn when its future is cancelled or times out.
  */
-public final class ApplicationLockspace implements Lockspace {
+public final class CallbackDispatchingLockspace implements Lockspace {
   private final DefaultLockspace delegate;
   private final CallbackExecutor callbacks;
 
   /** Wraps a lockspace that {@link Lockspace#join} returned. */
-  public ApplicationLockspace(Lockspace joined, CallbackExecutor callbacks) {
+  public CallbackDispatchingLockspace(Lockspace joined, CallbackExecutor callbacks) {
     this.delegate = (DefaultLockspace) joined;
     this.callbacks = callbacks;
   }

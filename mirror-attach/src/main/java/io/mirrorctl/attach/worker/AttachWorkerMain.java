@@ -18,7 +18,7 @@ import java.util.stream.Stream;
  * The entry point of the worker process. The worker exits on any unexpected error, including a lack
  * of memory. No request is lost, because the supervisor then starts a new worker.
  */
-public final class Worker {
+public final class AttachWorkerMain {
   /**
    * The name of the internal subcommand that runs a worker. The subcommand's argument is the path
    * of the supervisor's socket.
@@ -37,7 +37,7 @@ public final class Worker {
   private static final int SIGTERM = 15;
   private static final int SIG_IGN = 1;
 
-  private Worker() {}
+  private AttachWorkerMain() {}
 
   /** Runs the worker and then exits the process. */
   public static void run(Path socket) {
@@ -72,7 +72,7 @@ public final class Worker {
         SupervisorWorkerChannel.Type.READY, String.join("\n", requiredFiles(config.tls())));
     SupervisorWorkerChannel.Message message = supervisor.receive();
     if (message.type() == SupervisorWorkerChannel.Type.SERVE) {
-      var loop = new EventLoop(config, log, supervisor, env);
+      var loop = new AttachWorkerEventLoop(config, log, supervisor, env);
       env.io().execute(() -> receiveCommands(supervisor, loop));
       loop.run(Integer.parseInt(message.text()));
     }
@@ -81,7 +81,7 @@ public final class Worker {
   private static List<String> requiredFiles(NbdClientTls tls) throws IOException {
     // This lookup opens every jar, so that an upgrade cannot remove a jar that the worker needs
     // later.
-    long _ = Worker.class.getClassLoader().resources("no such resource").count();
+    long _ = AttachWorkerMain.class.getClassLoader().resources("no such resource").count();
     List<String> files =
         new ArrayList<>(List.of(System.getProperty("java.class.path").split(":", -1)));
     files.add(System.getProperty("java.home"));
@@ -94,7 +94,7 @@ public final class Worker {
     return files;
   }
 
-  private static void receiveCommands(SupervisorWorkerChannel supervisor, EventLoop loop) {
+  private static void receiveCommands(SupervisorWorkerChannel supervisor, AttachWorkerEventLoop loop) {
     try {
       while (true) {
         switch (supervisor.receive().type()) {
@@ -110,7 +110,7 @@ public final class Worker {
 
   private static void crash(Throwable error) {
     try {
-      System.getLogger(Worker.class.getName())
+      System.getLogger(AttachWorkerMain.class.getName())
           .log(System.Logger.Level.ERROR, "the worker has failed", error);
     } finally {
       Runtime.getRuntime().halt(1);

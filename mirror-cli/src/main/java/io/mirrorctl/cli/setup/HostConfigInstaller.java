@@ -29,7 +29,7 @@ import java.util.function.Consumer;
  * all conflicts before making the first change. It records the setup state before starting any
  * service, so the operator can complete an interrupted run by repeating the command.
  */
-final class Installer {
+final class HostConfigInstaller {
   private static final String ENABLED_UNITS = "/etc/systemd/system/multi-user.target.wants";
   private static final String START_TIMEOUT = "5m";
 
@@ -45,7 +45,7 @@ final class Installer {
   private final boolean dryRun;
   private final Consumer<Step> steps;
 
-  Installer(HostSystem host, Optional<SetupState> previous, boolean dryRun, Consumer<Step> steps) {
+  HostConfigInstaller(HostSystem host, Optional<SetupState> previous, boolean dryRun, Consumer<Step> steps) {
     this.host = host;
     this.previous = previous;
     this.generated = previous.map(SetupState::files).orElse(Map.of());

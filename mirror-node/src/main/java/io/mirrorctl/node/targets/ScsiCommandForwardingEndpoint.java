@@ -32,9 +32,9 @@ import org.jspecify.annotations.Nullable;
  *
  * <p>Threading: safe to call from any thread.
  */
-public final class InterlinkForwardingService implements LinkView, Closeable {
+public final class ScsiCommandForwardingEndpoint implements LinkView, Closeable {
   private static final System.Logger LOG =
-      System.getLogger(InterlinkForwardingService.class.getName());
+      System.getLogger(ScsiCommandForwardingEndpoint.class.getName());
 
   private static final long RETRY_DELAY_NANOS = TimeUnit.SECONDS.toNanos(3);
   private static final Endpoint.Tcp NO_ADDRESS = new Endpoint.Tcp("", 0);
@@ -70,7 +70,7 @@ public final class InterlinkForwardingService implements LinkView, Closeable {
    * @param group the tag of this head's portal group, which is the node's number
    * @param proxy forwards SCSI commands to the master of a LUN
    */
-  InterlinkForwardingService(
+  ScsiCommandForwardingEndpoint(
       Setup setup,
       String node,
       int group,
@@ -157,7 +157,7 @@ public final class InterlinkForwardingService implements LinkView, Closeable {
         .map(IscsiHeadsSnapshot.Head::entry)
         .filter(entry -> now.isLinked(group) && entry.group() != group)
         .findFirst()
-        .flatMap(InterlinkForwardingService::peer);
+        .flatMap(ScsiCommandForwardingEndpoint::peer);
   }
 
   private static Optional<InterlinkPeer> peer(IscsiHeadRegistration entry) {

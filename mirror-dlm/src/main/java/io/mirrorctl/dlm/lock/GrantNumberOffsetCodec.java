@@ -10,11 +10,11 @@ import java.nio.ByteOrder;
  * of this base and a lock record's version. The base increases when records are deleted or
  * recreated, so that no number is used twice; see docs/reference/formats.md.
  */
-final class GrantNumberBaseCodec {
+final class GrantNumberOffsetCodec {
   private static final int VERSION = 1;
   private static final int BYTES = 16;
 
-  private GrantNumberBaseCodec() {}
+  private GrantNumberOffsetCodec() {}
 
   static Bytes encode(long base) {
     return Bytes.of(
