@@ -56,8 +56,8 @@ public final class ConnectionWatchdog implements Runnable {
   }
 
   /**
-   * Asks the watchdog to run its next check soon. The caller must repeat the request for as long as
-   * it needs frequent checks.
+   * Asks the watchdog to run its next check soon. The caller must keep calling this method for as
+   * long as it needs frequent checks.
    */
   public void requestFastCheck() {
     if (fastCheckRequested) {

@@ -16,7 +16,7 @@ import java.util.Arrays;
 public final class GatheringWriteBuffer implements Closeable {
   private static final int STAGING_BYTES = 32 << 10;
 
-  /** Roughly the number of buffers that the kernel accepts in one write. */
+  /** The maximum number of buffers, which is roughly what the kernel accepts in one write. */
   private static final int MAX_PARTS = 192;
 
   /**
@@ -72,7 +72,7 @@ public final class GatheringWriteBuffer implements Closeable {
   /**
    * Sends all messages, or resumes sending them.
    *
-   * @return whether everything was sent; always true if the call may wait
+   * @return whether everything was sent; always true if {@code mayWait} is set
    */
   public boolean writeTo(BlockingByteStream transport, boolean mayWait) throws IOException {
     appendStagedBytes();

@@ -18,8 +18,8 @@ final class InFlightRequestCounter {
 
   /**
    * The number of requests whose reply is not ready yet. In contrast, {@code inFlight} is
-   * decremented only after the reply has been sent. By then, the client's next request may already
-   * have arrived.
+   * decremented only after the reply has been sent. The client's next request can therefore arrive
+   * before {@code inFlight} is decremented.
    */
   private final AtomicInteger executing = new AtomicInteger();
 

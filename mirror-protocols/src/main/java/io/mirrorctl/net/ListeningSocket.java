@@ -42,8 +42,8 @@ public final class ListeningSocket implements Closeable {
   private final List<AddressRange> allowed;
 
   /**
-   * The identity of the Unix socket file. The listener checks it before deleting the file, in case
-   * another file now has the same path.
+   * The identity of the Unix socket file. The listener compares this key before deleting the file,
+   * so that it does not delete a different file that now has the same path.
    */
   private final @Nullable Object fileKey;
 

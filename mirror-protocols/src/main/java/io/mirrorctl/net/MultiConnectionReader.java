@@ -49,8 +49,9 @@ public final class MultiConnectionReader
   private static final int DEDICATED_CONNECTIONS_PER_CPU = 2;
 
   /**
-   * The duration above which a submission counts as blocked. Submitting to a disk normally takes
-   * microseconds, but on a busy host the caller may also wait several milliseconds for a processor.
+   * A submission that takes longer than this threshold counts as blocked. Submitting to a disk
+   * normally takes microseconds, but on a busy host the caller may also wait several milliseconds
+   * for a processor.
    */
   private static final long BLOCKED_THRESHOLD_NANOS = TimeUnit.MILLISECONDS.toNanos(20);
 
@@ -66,17 +67,17 @@ public final class MultiConnectionReader
   private static final long ASSIST_INTERVAL_NANOS = TimeUnit.MILLISECONDS.toNanos(100);
 
   /**
-   * How long the reader expects disks to keep blocking after one submission has blocked. During
-   * this period, a thread that is about to submit a batch first wakes another thread to take over
-   * reading.
+   * The period after a blocked disk submission during which the reader expects further submissions
+   * to block. During this period, a thread that is about to submit a batch first wakes another
+   * thread to take over reading.
    */
   private static final long BLOCKED_COOLDOWN_NANOS = TimeUnit.SECONDS.toNanos(1);
 
   /** A connection that this reader serves. */
   interface ServedConnection {
     /**
-     * Starts the request that has already arrived, if any. Returns false if the connection must
-     * continue on its own thread.
+     * Starts the connection's next request, if one has already arrived. Returns false if the
+     * connection must continue on its own thread.
      */
     boolean startNextRequest(Batch batch);
 
@@ -92,8 +93,8 @@ public final class MultiConnectionReader
     /** A thread of the shared reader is reading from the connection. */
     READING,
     /**
-     * The shared reader is still reading from the connection, and will then hand it back to its
-     * dedicated thread.
+     * The connection returns to its own thread as soon as the shared reader has finished reading
+     * from it.
      */
     RECALLED
   }
@@ -108,7 +109,7 @@ public final class MultiConnectionReader
   /**
    * A submitted batch whose I/O completions have not all been delivered yet. The next thread that
    * reads requests delivers the batch's remaining completions. If no other thread starts reading,
-   * the thread that submitted the batch delivers them itself.
+   * the thread that submitted the batch delivers the completions.
    */
   private final AtomicReference<@Nullable Batch> incompleteBatch = new AtomicReference<>();
 
@@ -134,8 +135,8 @@ public final class MultiConnectionReader
   private long lastAssistNanos;
 
   /**
-   * The ticker time when submitting a request to a disk last blocked. If one submission has
-   * blocked, the next one is likely to block too.
+   * The ticker time of the most recent disk submission that blocked. If one submission has blocked,
+   * the next one is likely to block too.
    */
   private volatile long lastBlockedNanos;
 
@@ -169,8 +170,8 @@ public final class MultiConnectionReader
   }
 
   /**
-   * Returns how many connections must be busy before one shared reader thread is faster on this
-   * host than a thread per connection.
+   * Returns the number of busy connections at which, on this host, one shared reader thread becomes
+   * faster than one thread per connection.
    */
   public static int defaultThreshold() {
     return 1 + DEDICATED_CONNECTIONS_PER_CPU * PROCESSORS;
@@ -424,7 +425,7 @@ public final class MultiConnectionReader
     }
   }
 
-  /** Delivers all completions of a batch. Called by a thread that has nothing else to do. */
+  /** Delivers all completions of a batch. The calling thread must have no other work to do. */
   private void deliverAllCompletions(Batch batch) {
     boolean more = true;
     while (more) {

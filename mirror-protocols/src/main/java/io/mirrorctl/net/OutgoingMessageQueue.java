@@ -26,7 +26,7 @@ public final class OutgoingMessageQueue<R> {
    * time.
    */
   public interface BatchEncoder<R> extends Closeable {
-    /** Returns whether the queue has room for another reply, even one of the largest kind. */
+    /** Returns whether the queue has room for another reply of the maximum size. */
     boolean hasRoom();
 
     void add(R reply);
@@ -37,7 +37,7 @@ public final class OutgoingMessageQueue<R> {
     /**
      * Sends all replies, or resumes sending them.
      *
-     * @return whether everything was sent; always true if the call may wait
+     * @return whether everything was sent; always true if {@code mayWait} is set
      */
     boolean writeTo(BlockingByteStream transport, boolean mayWait) throws IOException;
 
@@ -67,8 +67,8 @@ public final class OutgoingMessageQueue<R> {
   }
 
   /**
-   * The approximate limit on the bytes that a non-blocking writer sends itself. A larger batch is
-   * handed to a thread that may block.
+   * The approximate maximum number of bytes that a non-blocking writer sends on its own thread. A
+   * larger batch is handed to a thread that may block.
    */
   private static final long MAX_INLINE_BYTES = 2 << 20;
 
@@ -140,8 +140,8 @@ public final class OutgoingMessageQueue<R> {
 
   /**
    * Closes the queue and releases the encoder. If a thread is still writing, that thread releases
-   * the encoder when it finishes. All replies to requests must already have left the queue. Any
-   * other messages are dropped, including those that are added after this call.
+   * the encoder when it finishes. The queue must no longer contain any replies to requests.
+   * Messages that are not replies are dropped, including those that are added after this call.
    */
   public void close() {
     boolean idle;

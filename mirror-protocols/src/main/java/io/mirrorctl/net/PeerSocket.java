@@ -25,18 +25,18 @@ import org.jspecify.annotations.Nullable;
  *
  * <p>A socket reveals that the peer has closed its side only after all of the peer's data has been
  * read. Some callers need to know whether the peer is still connected, for example before they let
- * a new connection replace this one. To find out, a caller calls {@link #requestOpenCheck} and then
- * polls {@link #wasOpenAfter} until the answer is certain. The underlying socket is non-blocking,
- * so that {@link #requestOpenCheck} can wake a waiting reader and make it read again.
+ * a new connection replace this one. Such a caller invokes {@link #requestOpenCheck} and then polls
+ * {@link #wasOpenAfter} until it knows whether the peer is connected. The underlying socket is
+ * non-blocking, so that {@link #requestOpenCheck} can wake a waiting reader and make it read again.
  *
  * <p>Threading: one thread reads and one thread writes. Any thread may query the state or call
  * {@link #abort}. An interrupt ends a wait with {@link InterruptedIOException}.
  */
 public final class PeerSocket implements ByteChannel, GatheringByteChannel {
   /**
-   * How long a remote peer may be silent and still count as alive. A client notices a silent
-   * connection failure only after a timeout. By the time the client reconnects, its old connection
-   * has therefore been silent for longer than this limit.
+   * The maximum time for which a remote peer can send nothing and still count as alive. If a
+   * connection fails silently, the client reconnects only after a timeout. By then, its old
+   * connection has been idle for longer than this limit.
    */
   private static final long MAX_SILENCE_NANOS = TimeUnit.SECONDS.toNanos(10);
 
@@ -60,14 +60,14 @@ public final class PeerSocket implements ByteChannel, GatheringByteChannel {
   private static final int MAX_RETRANSMISSIONS = 4;
 
   /**
-   * The interval, in reads, at which the reader ignores {@link #setWaitBeforeRead} and reads
-   * without first waiting for data.
+   * Once in this many reads, the reader ignores {@link #setWaitBeforeRead} and reads without first
+   * waiting for data.
    */
   private static final int EAGER_READ_INTERVAL = 8;
 
   /**
-   * The threshold below which a wait for data counts as immediate, meaning that the data had
-   * already arrived. A thread that actually sleeps takes longer than this threshold to wake up.
+   * If a wait for data is shorter than this threshold, the data is assumed to have arrived before
+   * the wait began. A thread that actually sleeps takes longer than this threshold to wake up.
    */
   private static final long IMMEDIATE_NANOS = 5_000;
 
@@ -156,8 +156,8 @@ public final class PeerSocket implements ByteChannel, GatheringByteChannel {
 
   /**
    * Sets whether the reader waits for data before it reads from a socket that is probably empty.
-   * Waiting first saves the system call for a read that would return nothing. Even with this
-   * setting, the reader occasionally tries to read without waiting.
+   * Waiting avoids a read system call that would return no data. Even with this setting, the reader
+   * occasionally tries to read without waiting.
    */
   public void setWaitBeforeRead(boolean value) {
     waitsBeforeRead = value;
@@ -202,8 +202,8 @@ public final class PeerSocket implements ByteChannel, GatheringByteChannel {
 
   /**
    * Returns whether the peer's side of the connection was certainly still open at the given time.
-   * Two observations prove that it was open: a later read found the socket empty but not closed, or
-   * a later read emptied the socket and more data arrived afterwards.
+   * The result is true if a read after that time found the socket empty but not closed. It is also
+   * true if a read after that time emptied the socket and more data arrived afterwards.
    *
    * @param time the ticker time in nanoseconds
    */
@@ -213,8 +213,8 @@ public final class PeerSocket implements ByteChannel, GatheringByteChannel {
 
   /**
    * Returns whether the peer was certainly alive at the given time. A peer counts as alive only if
-   * {@link #wasOpenAfter} returns true. A remote peer must also have sent data recently, because
-   * its host or the network may have failed silently.
+   * {@link #wasOpenAfter} returns true. A remote peer counts as alive only if it has also sent data
+   * recently, because its host or the network may have failed silently.
    */
   public boolean wasAliveAfter(long time) {
     return wasOpenAfter(time) && (local || ticker.read() - lastReceivedNanos < MAX_SILENCE_NANOS);
@@ -406,7 +406,8 @@ public final class PeerSocket implements ByteChannel, GatheringByteChannel {
    */
   static final class BusyPollPolicy {
     /**
-     * How long to poll. A client needs 20 to 40 µs to process a reply and send its next request.
+     * The maximum duration of a poll. A client needs 20 to 40 µs to process a reply and send its
+     * next request.
      */
     static final long MAX_POLL_NANOS = 50_000;
 

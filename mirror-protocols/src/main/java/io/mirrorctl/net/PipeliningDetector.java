@@ -13,8 +13,8 @@ package io.mirrorctl.net;
 public final class PipeliningDetector {
   /**
    * The threshold for detecting a client that does not pipeline its requests. If this many
-   * consecutive requests arrive with no other in flight, the client is assumed to send one request
-   * at a time.
+   * consecutive requests arrive while no other request is in flight, the client is assumed to send
+   * one request at a time.
    */
   private static final int SINGLE_REQUEST_THRESHOLD = 16;
 

@@ -79,8 +79,8 @@ public final class RequestDispatcher<Q, R>
     boolean isDisconnect(Q request);
 
     /**
-     * Called when a request has been read and counted as in flight. A call to {@link
-     * #executeRequest}, {@link #start} or {@link #discard} follows.
+     * Called when a request has been read and counted as in flight. The dispatcher then calls
+     * {@link #executeRequest}, {@link #start} or {@link #discard} for the request.
      */
     void onReceived(Q request);
 
@@ -117,15 +117,15 @@ public final class RequestDispatcher<Q, R>
   /** The kind of request, if any, that an outgoing message answers. */
   public enum ReplyTarget {
     REQUEST,
-    /** A request that was rejected because the dispatcher was about to end. */
+    /** A request that was rejected because the dispatcher was shutting down. */
     REFUSED,
     NOTHING
   }
 
   /**
    * A unit of work that a thread executes after it has stopped reading from the connection. The
-   * work is either a batch or a single request. It is never both, because submitting the batch can
-   * block, which would delay the single request.
+   * work is either a batch or a single request. The two are never combined, because submitting the
+   * batch can block and would then delay the single request.
    *
    * @param batch requests that start when the batch is submitted
    * @param request a request to execute
@@ -167,7 +167,7 @@ public final class RequestDispatcher<Q, R>
   private final MultiConnectionReader.@Nullable Registration registration;
 
   /**
-   * A request that was read but could not join the previous batch. Only the thread that is
+   * A request that was read but could not be added to the previous batch. Only the thread that is
    * currently reading accesses this field.
    */
   private @Nullable Q postponed;
@@ -179,9 +179,9 @@ public final class RequestDispatcher<Q, R>
   private boolean unpipelined;
 
   /**
-   * The number of requests that this connection must still read on its own thread. At zero, the
-   * connection may return to the shared reader. Only the thread that is currently reading accesses
-   * this field.
+   * The number of requests that this connection must still read on its own thread before it is
+   * allowed to return to the shared reader. Only the thread that is currently reading accesses this
+   * field.
    */
   private int requestsUntilHandoff;
 
@@ -258,7 +258,10 @@ public final class RequestDispatcher<Q, R>
     return state.get() != State.OPEN;
   }
 
-  /** Returns whether no more requests may be started. */
+  /**
+   * Returns whether the dispatcher has been aborted, in which case no more requests are allowed to
+   * start.
+   */
   public boolean isAborted() {
     return state.get() == State.ABORTED;
   }
@@ -271,7 +274,7 @@ public final class RequestDispatcher<Q, R>
     return env.ticker();
   }
 
-  /** Rejects new requests. Requests that have already been read continue. */
+  /** Rejects new requests. Requests that have already been read are still executed. */
   public void drain() {
     state.compareAndSet(State.OPEN, State.DRAINING);
   }
@@ -379,7 +382,7 @@ public final class RequestDispatcher<Q, R>
 
   /**
    * Fills the batch with further requests that have already arrived. Stops at the first request
-   * that cannot join the batch.
+   * that cannot be added to the batch.
    */
   private void startMore(Batch batch) {
     Q request;
@@ -465,8 +468,9 @@ public final class RequestDispatcher<Q, R>
 
   /**
    * Counts a request as in flight, and then checks whether the dispatcher is shutting down. The
-   * request is counted first to prevent a race with a concurrent shutdown. Either the thread that
-   * shuts the dispatcher down sees the request, or this method sees the shutdown.
+   * request is counted first to prevent a race with a concurrent shutdown. This order guarantees
+   * that either the thread that starts the shutdown sees the request in the count, or this method
+   * sees the shutdown.
    */
   private @Nullable Q admit(Q request) {
     inFlight.onReceived();

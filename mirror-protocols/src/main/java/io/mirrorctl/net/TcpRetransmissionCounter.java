@@ -65,7 +65,8 @@ public final class TcpRetransmissionCounter {
 
   /**
    * Formats an address as it appears in the kernel's TCP tables, {@code /proc/self/net/tcp} and
-   * {@code tcp6}. The IPv6 table puts a prefix before an IPv4 address.
+   * {@code tcp6}. In the IPv6 table, an IPv4 address appears with an additional prefix, which this
+   * method does not add.
    */
   private static String formatAddress(InetSocketAddress address) {
     ByteBuffer bytes = ByteBuffer.wrap(address.getAddress().getAddress());

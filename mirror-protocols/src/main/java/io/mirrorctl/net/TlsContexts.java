@@ -148,10 +148,10 @@ public final class TlsContexts {
    * A trust manager that verifies client certificates without sending clients the list of accepted
    * authorities.
    *
-   * <p>The list of authorities is optional in TLS, and sending it makes some clients fail. When a
-   * GnuTLS client (libnbd, QEMU) receives the list, it sends only a certificate whose key matches
-   * one of the server's signature schemes. GnuTLS does not match an RSA key to the RSA-PSS scheme,
-   * so a client with an RSA key sends no certificate at all.
+   * <p>The list of authorities is optional in TLS, and sending it makes some clients fail. A GnuTLS
+   * client (libnbd, QEMU) that receives the list sends its certificate only if the certificate's
+   * key matches one of the server's signature schemes. GnuTLS does not match an RSA key to the
+   * RSA-PSS scheme, so a client with an RSA key sends no certificate at all.
    */
   private static final class ClientTrust extends X509ExtendedTrustManager {
     private final X509ExtendedTrustManager delegate;

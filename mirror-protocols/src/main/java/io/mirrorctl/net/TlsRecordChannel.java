@@ -8,8 +8,8 @@ import java.util.concurrent.locks.ReentrantLock;
 /**
  * A buffered channel between the TLS layer and a socket. The TLS layer reads and writes one record
  * at a time, whereas this channel transfers many records per system call. Each read buffers all the
- * data that has arrived, but returns only one record. Written data stays in the buffer until {@link
- * #flush} is called.
+ * data that has arrived, but returns only one TLS record. Written data stays in the buffer until
+ * {@link #flush} is called.
  *
  * <p>Threading: one thread reads and one thread flushes. The TLS layer ensures that only one thread
  * writes at a time.
@@ -26,7 +26,7 @@ final class TlsRecordChannel implements ByteChannel {
   /** The record type of handshake messages. */
   private static final int HANDSHAKE = 22;
 
-  /** What a reader does when no complete record is buffered. */
+  /** The behavior of a read when no complete TLS record is buffered. */
   enum ReadMode {
     /** Waits for a record. */
     WAIT,
@@ -52,7 +52,7 @@ final class TlsRecordChannel implements ByteChannel {
   /** Guards {@link #pendingOutput}. No thread holds this lock when it waits for the peer. */
   private final ReentrantLock lock = new ReentrantLock();
 
-  /** The outgoing data that is waiting until the previous buffer has been sent. */
+  /** Outgoing data that is queued until the current send buffer has been sent. */
   private ByteBuffer pendingOutput = ByteBuffer.allocateDirect(BUFFER_BYTES);
 
   TlsRecordChannel(PeerSocket socket) {

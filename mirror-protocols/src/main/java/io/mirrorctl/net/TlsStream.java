@@ -30,8 +30,8 @@ public final class TlsStream extends BlockingByteStream {
   private int maxBatchBytes = TlsRecordChannel.BUFFER_BYTES - SPARE_BYTES;
 
   /**
-   * Whether the last read filled its destination buffer. If so, the TLS layer may still hold the
-   * rest of a record. If the buffer was not filled, the TLS layer holds no unread data.
+   * Whether the last read filled its destination buffer. If it did, the TLS layer might still hold
+   * the rest of a TLS record. If the buffer was not filled, the TLS layer holds no unread data.
    */
   private boolean lastReadFilledBuffer;
 
@@ -180,7 +180,10 @@ public final class TlsStream extends BlockingByteStream {
     }
   }
 
-  /** Encrypts one batch of data, and returns the index of the buffer with which to continue. */
+  /**
+   * Encrypts one batch of data, and returns the index in {@code from} at which the next batch
+   * starts.
+   */
   private int encrypt(ByteBuffer[] from, int first, int count) throws IOException {
     int end = first;
     int bytes = 0;

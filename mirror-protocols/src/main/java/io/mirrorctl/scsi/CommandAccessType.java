@@ -15,11 +15,13 @@ enum CommandAccessType {
   /** Commands that report on the unit: REPORT SUPPORTED OPERATION CODES, LOG SENSE. */
   NONE,
   /**
-   * Commands that eject or load the medium: START STOP UNIT. That command performs its own
-   * reservation check.
+   * Commands that eject or load the medium: START STOP UNIT. The handler of START STOP UNIT
+   * performs its own reservation check.
    */
   REMOVAL,
-  /** Commands that need a medium, regardless of its content: TEST UNIT READY, READ CAPACITY. */
+  /**
+   * Commands that require a medium but do not access its content: TEST UNIT READY, READ CAPACITY.
+   */
   MEDIUM,
   /** Commands that read settings: MODE SENSE. */
   READ_SETTINGS,
@@ -46,7 +48,7 @@ enum CommandAccessType {
 
   /**
    * Returns the most restrictive ALUA state in which a port group still accepts commands of this
-   * type. An entry in the command table can override this state for a single command.
+   * type. An entry in the command table can specify a different state for an individual command.
    */
   AccessState strictestAllowedState() {
     return switch (this) {

@@ -9,7 +9,7 @@ import org.jspecify.annotations.Nullable;
 /**
  * A command that this head forwards to another head, because the other head holds the locks on the
  * command's block ranges. If the other head does not complete the command, this head executes the
- * command itself. This head must first acquire the range locks, so execution cannot start until the
+ * command itself. To do so, this head must acquire the range locks, so it cannot start until the
  * other head has stopped working on those blocks.
  */
 final class CommandForwardedToRangeOwner extends ForwardedScsiCommand {

@@ -49,7 +49,7 @@ final class DiagnosticCommands {
     return ScsiResult.of(empty, task.cdb().u32(6));
   }
 
-  /** Executes LOG SENSE. The only page is the list of supported pages. */
+  /** Executes LOG SENSE. The only supported log page is the one that lists the supported pages. */
   private static ScsiResult logSense(ScsiTask task) throws CheckCondition {
     if ((task.cdb().u8(2) & 0x3f) != 0) {
       throw new CheckCondition(Sense.invalidCdbField(2, 5));

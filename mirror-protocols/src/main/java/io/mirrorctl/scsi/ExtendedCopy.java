@@ -59,8 +59,8 @@ final class ExtendedCopy {
   private static final int PIECE_BYTES = 1 << 20;
 
   /**
-   * The COPY ABORTED sense for an unreachable unit or block. Either the initiator cannot see the
-   * unit or block, or this head does not currently serve the unit.
+   * The COPY ABORTED sense for an unreachable unit or block. It is reported if the unit or block is
+   * not visible to the initiator, or if this head does not currently serve the unit.
    */
   private static final Sense NOT_REACHABLE = new Sense(0xa, 0x0d02);
 
@@ -237,10 +237,10 @@ final class ExtendedCopy {
 
   /**
    * The source and destination units of a copy, which may be the same unit. The copy proceeds in
-   * steps, each of which is a {@link Piece}. During a step, the LUN records of both units are
-   * locked against changes. To avoid deadlock, all commands lock LUN records in the same order. A
-   * step runs only if the source's LUN record allows reading and the destination's LUN record
-   * allows writing.
+   * steps, each of which copies one byte range (a {@link Piece}). During a step, the LUN records of
+   * both units are locked against changes. To avoid deadlock, all commands lock LUN records in the
+   * same order. A step runs only if the source's LUN record allows reading and the destination's
+   * LUN record allows writing.
    */
   private static final class CopyUnits {
     /**

@@ -4,9 +4,10 @@ import java.io.Closeable;
 import java.util.UUID;
 
 /**
- * An initiator's session with another head (iSCSI node). The other head forwards the session's
- * commands to this head for execution. The other head reports unit attentions to the initiator.
- * This head checks the forwarded commands only against the LUN records.
+ * A session of an initiator that is logged in to another head (iSCSI node), which forwards the
+ * session's commands to this head for execution. The forwarding head remains responsible for
+ * reporting unit attentions to the initiator. This head checks the forwarded commands only against
+ * the LUN records.
  *
  * <p>Threading: safe to call from any thread.
  */
@@ -43,9 +44,9 @@ public final class ForwardedInitiatorSession implements Closeable {
   }
 
   /**
-   * Records that the session sends no more commands. Commands that the session has already sent may
-   * still be accepted. The session's reservations and other state remain, because the session still
-   * exists on the head that the initiator is connected to.
+   * Records that the session will send no more commands. This head can still accept commands that
+   * the session has already sent. The session's reservations and other state remain, because the
+   * session still exists on the head that the initiator is connected to.
    */
   @Override
   public void close() {

@@ -35,8 +35,9 @@ final class InitiatorTargetNexus implements Nexus {
     /** A session of another head; see {@link ForwardedInitiatorSession}. */
     FORWARDED,
     /**
-     * A session of another head that has forwarded writes to this head before. Those earlier writes
-     * arrived through a previous {@link ForwardedInitiatorSession}, which no longer exists.
+     * A session of another head, some of whose writes have already been forwarded to this head.
+     * Those earlier writes arrived through a previous {@link ForwardedInitiatorSession}, which no
+     * longer exists.
      */
     FORWARDED_RESUMED
   }

@@ -160,8 +160,8 @@ public final class LogicalUnit {
 
   /**
    * Returns whether the change is a reset that another head executed. After a reset on another
-   * head, this head still has to abort the commands of the given nexus. The result is false if
-   * another head forwards the nexus's commands, because that head aborts them itself.
+   * head, this head still has to abort the commands of the given nexus. The result is false for a
+   * forwarded nexus, because the head that forwards its commands aborts them.
    */
   private static boolean isRemoteReset(LunRecord.Change change, InitiatorTargetNexus nexus) {
     return change.cause() == LunRecord.Cause.RESET
@@ -171,8 +171,8 @@ public final class LogicalUnit {
 
   /**
    * Returns whether commands may have been aborted since the given version of the LUN record. The
-   * result is also true if the given version is higher than the current one. In that case, the
-   * record that had the given version was lost.
+   * result is also true if the given version is higher than the current one. A higher version means
+   * that a newer record existed and has been lost.
    */
   boolean hasAbortedSince(long version, LunRecord current) {
     return version < current.version() ? version < lastAbortVersion : version > current.version();
@@ -194,7 +194,10 @@ public final class LogicalUnit {
     return groups;
   }
 
-  /** Returns whether the LUN record gives another head exclusive use of the medium. */
+  /**
+   * Returns whether this head must forward medium access to the master, because the LUN record
+   * gives another head exclusive use of the medium.
+   */
   boolean mustForwardToMaster(LunRecord record) {
     return groups.masterForwarder() != null && !groups.isMaster(record);
   }

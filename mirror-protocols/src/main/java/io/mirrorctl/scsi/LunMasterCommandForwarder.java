@@ -64,9 +64,9 @@ public interface LunMasterCommandForwarder {
 
     /**
      * Returns whether the command is forwarded because the other head probably holds the locks on
-     * the addressed {@linkplain io.mirrorctl.core.block.SharedRanges block ranges}. The command's
-     * result is null if the receiving head does not own the ranges, or if the command does not
-     * succeed.
+     * the addressed {@linkplain io.mirrorctl.core.block.SharedRanges block ranges}. The result of
+     * such a command is null if the other head does not hold those locks, or if the command does
+     * not succeed.
      */
     default boolean targetsRangeOwner() {
       return false;
@@ -74,7 +74,8 @@ public interface LunMasterCommandForwarder {
 
     /**
      * Reports that this head should stop forwarding commands for this range and acquire the range's
-     * lock itself. The other head has already executed this forwarded command.
+     * lock itself. The advice applies only to later commands, because the other head has already
+     * executed this one.
      */
     default void acquireRangeNextTime() {}
 

@@ -37,8 +37,8 @@ final class LunNexusState {
   private final LostWriteReporter lostWrites;
 
   /**
-   * The number of reports of lost writes that the initiator has certainly received. A report counts
-   * as received once the initiator sends its next flush.
+   * The number of losses of unflushed writes that the initiator certainly knows about. The report
+   * of a loss counts as received once the initiator sends its next flush.
    */
   private volatile long acknowledgedLosses;
 
@@ -167,8 +167,8 @@ final class LunNexusState {
     private final long initialLosses;
 
     /**
-     * The number of losses that were reported to each disconnected initiator. The most recently
-     * disconnected initiator is last.
+     * For each disconnected initiator, the number of losses of unflushed writes that were reported
+     * to it. The most recently disconnected initiator is last.
      */
     @GuardedBy("this")
     private final SequencedMap<Registrant, Long> departed = new LinkedHashMap<>();
@@ -190,8 +190,8 @@ final class LunNexusState {
     }
 
     /**
-     * Returns how many losses of unflushed writes count as already reported to a connecting
-     * initiator.
+     * Returns the number of losses of unflushed writes that a connecting initiator is assumed to
+     * know about already.
      *
      * @param hasWritten whether the initiator may have written to the unit through this head, even
      *     if this tracker has no entry for the initiator

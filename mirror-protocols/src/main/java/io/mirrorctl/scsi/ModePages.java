@@ -19,7 +19,10 @@ final class ModePages {
   private static final int SAVEABLE = 0x80;
   private static final int HAS_SUBPAGE = 0x40;
 
-  /** The byte offsets and bit masks of D_SENSE and SWP. */
+  /**
+   * The byte offsets and bit masks of the D_SENSE (descriptor sense format) and SWP (software write
+   * protect) bits in the control page.
+   */
   private static final int D_SENSE_OFFSET = 2;
 
   private static final int DESCRIPTOR_SENSE = 0x04;

@@ -31,7 +31,7 @@ public interface Nexus extends Closeable {
   @FunctionalInterface
   interface PendingAbort {
     /**
-     * Waits until none of the commands is active.
+     * Waits until none of the aborted commands is active.
      *
      * @throws TimeoutException if one of the commands is still blocked in the device; it is
      *     cancelled but may still take effect

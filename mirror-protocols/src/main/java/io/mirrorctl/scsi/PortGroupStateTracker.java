@@ -29,9 +29,9 @@ import java.util.concurrent.TimeUnit;
  */
 final class PortGroupStateTracker {
   /**
-   * How long commands receive BUSY before a port group starts to report the ALUA transitioning
-   * state. Linux marks a path as failed when the path reports the transitioning state, so the
-   * report is delayed.
+   * The time for which commands receive BUSY before a port group starts to report the ALUA
+   * transitioning state. The report is delayed because Linux marks a path as failed when the path
+   * reports that state.
    */
   private static final long INITIAL_BUSY_NANOS = TimeUnit.SECONDS.toNanos(2);
 

@@ -47,7 +47,7 @@ public interface PortGroups {
    * detects an unreachable peer before the others do. This method is called for each command, so it
    * returns the same list object until the groups change.
    *
-   * <p>A head keeps its port group even while it is unreachable. A new head may add a port group.
+   * <p>An unreachable head keeps its port group. The list can grow when a new head joins.
    */
   List<PortGroup> groupsFor(LunRecord record);
 
@@ -67,9 +67,9 @@ public interface PortGroups {
 
   /**
    * Returns the forwarder to another head that also accesses the medium directly, or null if there
-   * is no such head. If the other head owns a block range, this head can forward a command instead
-   * of waiting for the range; see {@link io.mirrorctl.core.block.SharedRanges}. Always returns the
-   * same object.
+   * is no such head. If the other head owns a block range, this head can forward a command to it
+   * instead of waiting for the range lock; see {@link io.mirrorctl.core.block.SharedRanges}. Always
+   * returns the same object.
    */
   default @Nullable LunMasterCommandForwarder peerForwarder() {
     return null;
@@ -79,9 +79,10 @@ public interface PortGroups {
    * Returns a LUN record that makes the head (node) of the given port group the master. An
    * initiator requests a new master with SET TARGET PORT GROUPS. For the returned record, {@link
    * #groupsFor} must show the new master. The preferred head, which the operator chooses, is left
-   * unchanged. Linux sends SET TARGET PORT GROUPS at every path switch, and would otherwise keep
-   * overriding the operator's choice. This method is called only when no head is executing a
-   * command on the unit. The new record takes effect on all heads simultaneously.
+   * unchanged. If this method changed the preferred head, Linux would keep overriding the
+   * operator's choice, because it sends SET TARGET PORT GROUPS at every path switch. This method is
+   * called only when no head is executing a command on the unit. The new record takes effect on all
+   * heads simultaneously.
    *
    * @param group a group returned by {@link #groupsFor}
    * @return the same record if the group's head is already the master, or empty if that head cannot

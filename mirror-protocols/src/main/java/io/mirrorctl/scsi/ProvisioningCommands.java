@@ -145,7 +145,7 @@ final class ProvisioningCommands {
       add(offset / blockSize, true);
     }
 
-    /** Adds a hole between two byte offsets. */
+    /** Adds the whole blocks between two byte offsets as a deallocated extent. */
     void addHole(long from, long to) {
       add(Math.ceilDiv(from, blockSize), true);
       add(to / blockSize, false);

@@ -18,16 +18,16 @@ public interface ScsiCommand {
   /** The callbacks of the component that started a command. */
   interface Caller {
     /**
-     * Returns whether the initiator still expects the command to execute. The command calls this
-     * method immediately before modifying anything; compare {@link
+     * Returns whether the initiator still expects the command to execute. This method is called
+     * immediately before the command modifies anything; see also {@link
      * io.mirrorctl.core.block.Transfer#mayBegin}.
      */
     boolean mayBegin();
 
     /**
      * Returns the remaining time, in nanoseconds, for which the initiator is certain to wait for
-     * the command. The result holds even if the initiator sends nothing further. The result is zero
-     * or negative if the initiator may already have stopped waiting.
+     * the command. This guarantee does not depend on any further message from the initiator. The
+     * result is zero or negative if the initiator may already have stopped waiting.
      */
     long remainingValidityNanos();
 
@@ -76,7 +76,7 @@ public interface ScsiCommand {
    * Returns the command for the next piece of a split transfer. Call this method only after the
    * current piece has ended with GOOD status. The initiator sees all pieces as one command. The
    * caller must either execute the returned command or {@linkplain #abort abort the current one}.
-   * Until the caller does so, later writes to the same blocks must wait.
+   * Until the caller does one or the other, later writes to the same blocks must wait.
    *
    * @return null if no data remains, which is the case for nearly every command
    */
@@ -88,8 +88,8 @@ public interface ScsiCommand {
   /**
    * Decides whether this head executes a command that another head has forwarded to it. This head
    * can accept the command if it holds the locks on the command's block ranges. After this call,
-   * the command never waits for a multi-piece write to the same blocks; {@link #execute} returns
-   * null instead.
+   * {@link #execute} returns null instead of waiting for a long write (one that is executed in
+   * several pieces) to the same blocks.
    */
   default SharedRanges.Visit admitAsRangeOwner() {
     return SharedRanges.Visit.REFUSED;

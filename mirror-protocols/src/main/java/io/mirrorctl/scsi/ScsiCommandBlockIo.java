@@ -34,7 +34,8 @@ final class ScsiCommandBlockIo {
   }
 
   /**
-   * Refuses data that ends in the middle of a block. Must be called before any of the data is used.
+   * Refuses data that ends in the middle of a block. This method must be called before any of the
+   * data is used.
    */
   static void checkWholeBlocks(ScsiTask task) throws CheckCondition {
     if (task.data().limit() % task.unit().blockSize() != 0) {
@@ -106,7 +107,7 @@ final class ScsiCommandBlockIo {
 
   /**
    * Reads the given number of bytes from the start of the command's range, and passes the data to
-   * the callback in parts. The number of bytes is not limited.
+   * the callback in parts, so {@code bytes} can be arbitrarily large.
    */
   void scan(long bytes, Inspector inspector) throws ScsiStatusException, IOException {
     if (bytes == 0) {

@@ -59,8 +59,8 @@ final class ScsiCommandDefinition {
     TransferLength BLOCKS = ScsiTask::bytes;
 
     /**
-     * Wraps a transfer length so that it is an error for the initiator to offer more data than the
-     * command needs.
+     * Returns a strict version of a transfer length: if the initiator offers more data than the
+     * command needs, that is an error.
      */
     static TransferLength exactly(TransferLength amount) {
       return new TransferLength() {
@@ -180,7 +180,8 @@ final class ScsiCommandDefinition {
 
   /**
    * Declares that the command must run on the unit's master head, because it needs state that is
-   * available only there. Commands that access the medium do not need this declaration.
+   * available only there. Commands that access the medium are forwarded in proxy mode even without
+   * this declaration.
    */
   ScsiCommandDefinition masterOnly() {
     masterOnly = true;
@@ -307,7 +308,8 @@ final class ScsiCommandDefinition {
 
   /**
    * A handler that executes a command. Before the handler runs, the CDB has been checked against
-   * the {@link ScsiCommandDefinition}. Any blocks that the command addresses are within the unit.
+   * the {@link ScsiCommandDefinition}. The handler can therefore assume that any blocks that the
+   * command addresses are within the unit.
    */
   @FunctionalInterface
   interface Handler {

@@ -139,7 +139,7 @@ sealed class ScsiRequest permits ScsiTask {
     return firstBlock * unit().blockSize();
   }
 
-  /** Returns the size of the addressed blocks in bytes. */
+  /** Returns the total size, in bytes, of the addressed blocks. */
   long bytes() {
     return blocks * unit().blockSize();
   }

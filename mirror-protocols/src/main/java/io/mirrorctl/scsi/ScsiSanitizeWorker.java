@@ -30,8 +30,8 @@ import java.util.concurrent.locks.ReentrantLock;
  * specifies the wipe to perform. The worker has its own thread, because the initiator that
  * requested the wipe can disconnect before the wipe ends. Nothing else uses the device during the
  * wipe, because the LUN record blocks all other access and only the master head wipes. The worker
- * flushes the wiped blocks before storing the progress in the LUN record. The stored progress lets
- * another head resume the wipe, or this head after a restart.
+ * flushes the wiped blocks before storing the progress in the LUN record. The stored progress
+ * allows the wipe to resume on another head, or on this head after a restart.
  *
  * <p>Limits: erased blocks are deallocated and read as zeroes, but the disks may retain the old
  * data. Only an overwrite destroys the old data, and only on disks that write in place.
@@ -192,8 +192,8 @@ final class ScsiSanitizeWorker {
   }
 
   /**
-   * Wipes the next group of blocks. A call stops at the end of the unit, even if the wipe has
-   * further passes. Returns the total number of blocks processed so far.
+   * Wipes the next group of blocks. A group never extends past the end of the unit, even if the
+   * wipe has further passes. Returns the total number of blocks processed so far.
    */
   private long wipe(SanitizeState progress)
       throws IOException, InterruptedException, ScsiStatusException {

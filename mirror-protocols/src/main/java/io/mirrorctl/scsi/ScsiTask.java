@@ -28,7 +28,7 @@ import org.jspecify.annotations.Nullable;
  *
  * <p>A running task first registers with its {@link TaskSet}, so that aborts can wait for it. It
  * then registers with the {@link LunRecordAccessor}, so that changes to the LUN record also wait
- * for the task. It removes both registrations before its result is reported.
+ * for the task. The task unregisters from both before its result is reported.
  */
 final class ScsiTask extends ScsiRequest {
   private static final byte READ_16 = (byte) 0x88;
@@ -48,8 +48,8 @@ final class ScsiTask extends ScsiRequest {
   private final UnitAttentions attentions;
 
   /**
-   * The block range that is locked for the larger write of which this task is a piece. Null if this
-   * task is not a piece of a larger write.
+   * If this task is one piece of a long write, the locked block range of the whole write. For all
+   * other tasks, this field is null.
    */
   private final SplitWriteRangeLock.@Nullable Range lockRange;
 
@@ -142,8 +142,9 @@ final class ScsiTask extends ScsiRequest {
   }
 
   /**
-   * Returns a separate command for a subset of this command's blocks. An abort of this command also
-   * applies to every piece. Only the first piece reports pending unit attentions.
+   * Returns a piece of this command, which is a separate task that covers a subset of this
+   * command's blocks. An abort of this command also applies to every piece. Only the first piece
+   * reports pending unit attentions.
    */
   ScsiTask piece(long from, long count, SplitWriteRangeLock.Range range) {
     UnitAttentions toReport = from == firstBlock() ? attentions : NO_ATTENTIONS;
@@ -153,7 +154,8 @@ final class ScsiTask extends ScsiRequest {
   /**
    * Returns a zero-length READ that tests whether this command's range fits within the unit. The
    * READ addresses the end of the range, and fails if the range extends beyond the unit. Returns
-   * null if this head knew the unit's size and has already checked the range.
+   * null if this head has already checked the range itself, which it does whenever it knows the
+   * unit's size.
    */
   @Nullable ScsiTask rangeProbe() {
     if (unitBlocks() > 0) {
@@ -231,8 +233,8 @@ final class ScsiTask extends ScsiRequest {
   }
 
   /**
-   * Locks the LUN record against changes like {@link #lockRecord()}, but does not wait. Returns the
-   * LUN record, or null if the command cannot start now.
+   * Like {@link #lockRecord()}, locks the LUN record against changes, but does not wait. Returns
+   * the LUN record, or null if the command cannot start now.
    */
   @Nullable LunRecord tryLockRecord() throws ScsiStatusException {
     LunRecord record = unit().state().tryEnter();
@@ -361,7 +363,7 @@ final class ScsiTask extends ScsiRequest {
   }
 
   /**
-   * Signals that a command has waited too long to start, so its caller may no longer expect it to
+   * Signals that a command has waited so long to start that its caller might no longer expect it to
    * run.
    */
   static final class CommandExpiredException extends ScsiStatusException {
@@ -375,8 +377,8 @@ final class ScsiTask extends ScsiRequest {
   // ---- overlapping long writes
 
   /**
-   * Returns whether the command can proceed without waiting for a multi-piece write to the same
-   * blocks.
+   * Returns whether the command can proceed without waiting for a long write (one that is executed
+   * in several pieces) to the same blocks.
    */
   boolean isRangeFree() {
     return refusal != null
@@ -394,7 +396,7 @@ final class ScsiTask extends ScsiRequest {
   }
 
   /**
-   * Returns the locked range of the whole write if this task is one piece of a larger write; see
+   * Returns the locked range of the whole write if this task is one piece of a long write; see
    * {@link #piece}.
    */
   SplitWriteRangeLock.@Nullable Range lockRange() {

@@ -32,8 +32,8 @@ final class ScsiTaskDispatcher implements ScsiCommand {
   private static final System.Logger LOG = System.getLogger(ScsiTaskDispatcher.class.getName());
 
   /**
-   * The maximum size of a command that is started without a thread. Larger commands are rare, and a
-   * thread adds little to the cost of transferring their data.
+   * The maximum size of a command that is started asynchronously, without its own thread. Larger
+   * commands are rare, and a thread adds little to the cost of transferring their data.
    */
   private static final long MAX_ASYNC_BYTES = 128 << 10;
 
@@ -42,8 +42,8 @@ final class ScsiTaskDispatcher implements ScsiCommand {
 
   /**
    * Whether the other head forwarded the command because this head owns the command's block ranges.
-   * If this head cannot execute a forwarded command immediately, the other head executes the
-   * command itself.
+   * If this head cannot execute a forwarded command immediately, the head that forwarded the
+   * command executes it instead.
    */
   private boolean sentToRangeOwner;
 
@@ -164,7 +164,7 @@ final class ScsiTaskDispatcher implements ScsiCommand {
 
   /**
    * Forwards the command to the other head if that head holds the range locks for the command's
-   * blocks. Forwarding avoids the wait for those locks to move to this head.
+   * blocks. This head then does not have to wait to acquire those locks itself.
    */
   private boolean forwardToRangeOwner(Batch batch) {
     LunMasterCommandForwarder peer = task.unit().groups().peerForwarder();
@@ -199,8 +199,9 @@ final class ScsiTaskDispatcher implements ScsiCommand {
   }
 
   /**
-   * Returns whether this command could deadlock by waiting for a long (multi-piece) write. The risk
-   * arises for a forwarded command when two heads forward writes to each other. The cycle would be:
+   * Returns whether this command could deadlock by waiting for a long write (one that is executed
+   * in several pieces). The risk arises for a forwarded command when two heads forward writes to
+   * each other. The cycle would be:
    *
    * <ol>
    *   <li>The command waits for a long write on this head.

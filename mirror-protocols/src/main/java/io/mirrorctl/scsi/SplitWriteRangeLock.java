@@ -43,8 +43,8 @@ final class SplitWriteRangeLock {
   private final Set<ScsiTask> forwardedWrites = ConcurrentHashMap.newKeySet();
 
   /**
-   * The ordinary writes that had to wait for a multi-piece write. Each write stays in this set
-   * until {@link #endTurn} is called.
+   * The ordinary writes that had to wait for a long write. Each write stays in this set until
+   * {@link #endTurn} is called.
    */
   private final Set<ScsiTask> queued = ConcurrentHashMap.newKeySet();
 
@@ -89,7 +89,7 @@ final class SplitWriteRangeLock {
   }
 
   /**
-   * Registers a write that is about to be forwarded to the master. Any overlapping split write must
+   * Registers a write that is about to be forwarded to the master. Any overlapping long write must
    * wait until {@link #endForward} is called.
    *
    * @return false if a long write blocks the write
@@ -110,10 +110,10 @@ final class SplitWriteRangeLock {
 
   /**
    * Waits until no other write blocks the command, or the command is aborted. The caller must call
-   * {@link #endTurn} afterwards. Until {@code endTurn} is called, no new multi-piece write starts
-   * in the command's range.
+   * {@link #endTurn} afterwards. Until {@code endTurn} is called, no new long write starts in the
+   * command's range.
    *
-   * @return false if the command may not wait any longer
+   * @return false if the command is not allowed to wait any longer
    */
   boolean awaitTurn(ScsiTask task, ScsiCommand.Caller caller) {
     queued.add(task);

@@ -166,7 +166,8 @@ final class TargetPortGroupCommands {
   /**
    * Returns whether every port group that the initiator asks to make optimized is already active.
    * If so, SET TARGET PORT GROUPS succeeds even when the master cannot change yet. Returning BUSY
-   * would stall the host, which suspends all I/O to the disk until the command completes.
+   * would stall the initiator's host, because the host suspends all I/O to the disk until the
+   * command completes.
    */
   private static boolean alreadyActive(List<PortGroup> now, List<RequestedState> requested) {
     return now.stream()
@@ -212,7 +213,10 @@ final class TargetPortGroupCommands {
       this.env = env;
     }
 
-    /** Records a change of the LUN record. Every head is notified of every change. */
+    /**
+     * Records the initiator if the given change of the LUN record is that initiator's choice of a
+     * master. This method is called on every head for every change.
+     */
     void onChange(LunRecord.Change change) {
       if (change.cause() == LunRecord.Cause.ROLES && change.originator().isPresent()) {
         String initiator = change.originator().get().registrant().initiator().name();

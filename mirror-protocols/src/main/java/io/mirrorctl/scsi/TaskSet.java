@@ -18,8 +18,8 @@ import java.util.function.BooleanSupplier;
  */
 final class TaskSet {
   /**
-   * How long an abort waits for the device. This timeout is longer than the time that a mirror
-   * needs to mark an unresponsive disk as failed.
+   * The maximum time that an abort waits for the device. This timeout is longer than the time that
+   * a mirror needs to mark an unresponsive disk as failed.
    */
   private static final long ABORT_TIMEOUT_NANOS = TimeUnit.SECONDS.toNanos(60);
 
@@ -31,8 +31,8 @@ final class TaskSet {
   private volatile boolean hasWaiters;
 
   /**
-   * Returns whether the set has been aborted. Commands that have not started will not start, and
-   * running commands end soon.
+   * Returns whether the set has been aborted. In an aborted set, commands that have not started
+   * never start, and running commands end soon.
    */
   boolean isAborted() {
     return abortResult.status() != ScsiStatus.GOOD;

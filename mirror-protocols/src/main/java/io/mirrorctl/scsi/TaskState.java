@@ -41,8 +41,8 @@ final class TaskState {
   }
 
   /**
-   * Marks the command as waiting, so that it can begin again. Returns false if the command was
-   * aborted in the meantime.
+   * Marks the command as waiting, so that it can be started again later. Returns false if the
+   * command was aborted in the meantime.
    */
   boolean pause() {
     boolean paused = state.compareAndSet(State.RUNNING, State.WAITING);
@@ -72,7 +72,7 @@ final class TaskState {
     return true;
   }
 
-  /** Returns whether the command was aborted before it began, or has ended. */
+  /** Returns true if the command has ended, or if it was aborted before it began. */
   boolean isFinished() {
     return state.get() == State.ENDED || tasks.isAborted();
   }

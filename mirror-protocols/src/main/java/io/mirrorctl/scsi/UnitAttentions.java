@@ -41,8 +41,8 @@ final class UnitAttentions {
   private final Deque<Integer> pending = new ArrayDeque<>();
 
   /**
-   * Whether any unit attention is pending. The flag makes it unnecessary to inspect the queue,
-   * which is nearly always empty.
+   * Whether any unit attention is pending. Commands check this flag instead of the queue, which is
+   * nearly always empty.
    */
   private volatile boolean hasPending;
 

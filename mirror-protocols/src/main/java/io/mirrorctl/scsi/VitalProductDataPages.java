@@ -33,7 +33,7 @@ final class VitalProductDataPages {
           .put(0xb2, VitalProductDataPages::provisioning)
           .build();
 
-  /** The maximum size of a page, excluding the ports of other heads. */
+  /** The maximum size of a page, excluding the entries that describe the ports of other heads. */
   private static final int MAX_BYTES = 2048;
 
   private static final int PORT_BYTES = 256;

@@ -22,8 +22,8 @@ public final class Cdb {
   }
 
   /**
-   * Returns the 16-byte form of this command for a different block range. Applies to READ, WRITE
-   * and similar commands of ten bytes or more.
+   * Returns the 16-byte form of this command for a different block range. This method applies only
+   * to READ, WRITE and similar commands whose CDB has at least ten bytes.
    */
   public Cdb withRange(long first, long blocks) {
     byte opcode16 = (byte) (0x80 | (opcode() & 0x1f));
@@ -59,14 +59,17 @@ public final class Cdb {
     return Integer.toUnsignedLong(bytes.getInt(offset));
   }
 
-  /** Returns an unsigned 64-bit field. Values that are too large for a long are negative. */
+  /**
+   * Returns an unsigned 64-bit field. A value that is too large for a {@code long} is returned as a
+   * negative number.
+   */
   public long u64(int offset) {
     return bytes.getLong(offset);
   }
 
   /**
    * Returns an unsigned field of up to eight bytes. As with {@link #u64}, an eight-byte value that
-   * is too large for a long is negative.
+   * is too large for a {@code long} is returned as a negative number.
    */
   long number(int offset, int length) {
     long number = 0;

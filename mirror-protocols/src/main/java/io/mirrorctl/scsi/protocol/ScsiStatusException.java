@@ -21,8 +21,8 @@ public class ScsiStatusException extends Exception {
   }
 
   /**
-   * Returns the exception that ends a command whose thread was interrupted, and restores the
-   * thread's interrupt flag. A command's thread is interrupted only when its connection ends.
+   * Restores the interrupt flag of a command's interrupted thread, and returns the exception that
+   * ends the command. A command's thread is interrupted only when its connection ends.
    */
   public static ScsiStatusException interrupted() {
     Thread.currentThread().interrupt();

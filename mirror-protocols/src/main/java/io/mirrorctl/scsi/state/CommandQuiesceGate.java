@@ -32,8 +32,8 @@ final class CommandQuiesceGate {
   private final Condition drained = lock.newCondition();
 
   /**
-   * The number of admitted commands that are still running. A command that is refused admission is
-   * also counted for a moment.
+   * The number of admitted commands that are still running. The count also briefly includes a
+   * command that is being refused admission.
    */
   private final AtomicInteger running = new AtomicInteger();
 

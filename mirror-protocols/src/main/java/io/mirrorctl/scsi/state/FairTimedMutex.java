@@ -7,8 +7,8 @@ import java.util.concurrent.locks.Condition;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
- * A mutex that admits threads in FIFO order. Unlike the JDK's locks, it measures timeouts with the
- * node's own clock.
+ * A mutex that admits threads in FIFO order. Unlike the JDK's locks, this mutex measures timeouts
+ * with the clock of the node's {@link Env}.
  */
 public final class FairTimedMutex {
   private final Env env;

@@ -10,13 +10,14 @@ import java.util.function.LongPredicate;
  * gate decides when a head may check commands against its {@link LunRecordReplica}, and when the
  * head may change the LUN record. Deadlines refer to the environment's ticker.
  *
- * <p>Threading: only one thread at a time may be between {@link #acquireChangeLock} and {@link
- * #releaseChangeLock}. Any thread may call the other methods.
+ * <p>Threading: callers must serialize the section from {@link #acquireChangeLock} to {@link
+ * #releaseChangeLock}, so that only one thread at a time executes it. Any thread may call the other
+ * methods.
  */
 public interface LunAdmissionGate {
   /**
    * Loads this head's copy of the LUN record and starts serving the LUN. This method does not hang
-   * if the record is lost, or if another head keeps the LUN's cluster lock (the gate) for a long
+   * if the record is lost, or if another head holds the LUN's cluster lock (the gate) for a long
    * time.
    *
    * @param onHeadsDeparted called whenever the record may still contain state of a departed head.
@@ -36,8 +37,8 @@ public interface LunAdmissionGate {
   boolean hasLease();
 
   /**
-   * Acquires the exclusive right to change the LUN record. Returns false if the deadline passes
-   * while another head still holds that right.
+   * Acquires the change lock, which gives this head the exclusive right to change the LUN record.
+   * Returns false if the deadline passes while another head still holds the change lock.
    */
   boolean acquireChangeLock(long deadline) throws IOException, InterruptedException;
 
@@ -51,14 +52,14 @@ public interface LunAdmissionGate {
   boolean isTakeoverComplete() throws IOException;
 
   /**
-   * Undoes {@link #acquireExclusive}. The caller keeps the right to change the LUN record, which it
-   * obtained from {@link #acquireChangeLock}.
+   * Undoes {@link #acquireExclusive}. The caller keeps the change lock that it obtained from {@link
+   * #acquireChangeLock}.
    */
   void releaseExclusive() throws IOException;
 
   /**
-   * Releases the right to change the LUN record. All heads then resume work with this head's
-   * version of the record.
+   * Releases the change lock; see {@link #acquireChangeLock}. All heads then resume work with this
+   * head's version of the record.
    *
    * @param exclusive whether exclusive access from {@link #acquireExclusive} is still held
    */

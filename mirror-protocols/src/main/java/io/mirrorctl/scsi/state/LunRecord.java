@@ -34,7 +34,7 @@ public record LunRecord(
    * initiators.
    */
   public enum Cause {
-    /** The unit, or the head that serves it, has started. */
+    /** A change caused by the start of the unit, or of the head that serves it. */
     START,
     /** The preferred head or the master has changed. */
     ROLES,

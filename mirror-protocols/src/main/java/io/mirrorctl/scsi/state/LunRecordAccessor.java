@@ -100,14 +100,18 @@ public class LunRecordAccessor implements Closeable {
     }
   }
 
-  /** Returns a recent snapshot of the record. Do not base any decision on the snapshot. */
+  /**
+   * Returns a recent snapshot of the record. The snapshot might be out of date, so do not base any
+   * decision on it.
+   */
   public LunRecord record() {
     return replica.record();
   }
 
   /**
    * Returns whether this head admits commands. The result is also true while commands have to wait
-   * for a change of the record to finish. The result says nothing about the other heads.
+   * for a change of the record to finish. The result does not indicate whether other heads serve
+   * the unit.
    */
   public boolean isServed() {
     return replica.isKnown() && !replica.isStopped();
@@ -147,8 +151,8 @@ public class LunRecordAccessor implements Closeable {
   /**
    * Returns the LUN record for a command that has been admitted. If this head is not allowed to
    * serve the unit, this method cancels the command's admission and returns null. A unit with a
-   * single head needs no such check, because its device already refuses commands once the unit is
-   * closed.
+   * single head does not need this check, because its device already refuses commands once the unit
+   * is closed.
    */
   private @Nullable LunRecord recordOrLeave() {
     if (!singleHead && (replica.isStopped() || !gate.hasLease())) {
@@ -191,14 +195,14 @@ public class LunRecordAccessor implements Closeable {
   }
 
   /**
-   * Changes the LUN record. When this method returns, the new record is durable. On all heads, the
-   * commands that started under an older record have also finished their device I/O. The listeners
-   * for the change run before any later command is admitted, so that later commands see the
-   * listeners' effects.
+   * Changes the LUN record. When this method returns, the new record is durable. In addition, every
+   * command that any head started under an older version of the record has finished its device I/O.
+   * The listeners for the change run before any later command is admitted, so that later commands
+   * see the listeners' effects.
    *
    * @param transition computes the next version from the current record; nothing else runs during
-   *     the computation. If the result equals the current record, nothing changes, unless the
-   *     change is a reset
+   *     the computation. Except for a reset, a result that equals the current record causes no
+   *     change
    * @return the current record
    * @throws ScsiStatusException if the transition throws this exception, or with BUSY if the device
    *     does not complete its commands; in both cases the record is unchanged. The exception may

@@ -106,7 +106,7 @@ public final class LunRecordCodec {
 
   /**
    * Encodes a name as a single word. Characters that could be mistaken for a word boundary are
-   * written as %XXXX.
+   * escaped as {@code %} followed by four hexadecimal digits.
    */
   private static String escape(String name) {
     var word = new StringBuilder();

@@ -35,8 +35,8 @@ public final class LunRecordReplica {
   private final List<BiConsumer<LunRecord, LunRecord>> listeners = new CopyOnWriteArrayList<>();
 
   /**
-   * Guards the replacement of the record and {@link #isNewest}. This lock is held during the
-   * store's I/O.
+   * The lock that guards {@link #isNewest} and the replacement of the record. This lock is held
+   * while the store reads or writes the record.
    */
   private final ReentrantLock recordLock = new ReentrantLock(true);
 

@@ -9,14 +9,15 @@ import io.mirrorctl.scsi.state.LunRecord.Cause;
  * can enlarge the record without bound by registering keys or by preventing medium removal. When
  * the record is nearly full, the check refuses new registrations and new requests to prevent medium
  * removal. The remaining space is kept for items that occur only once, such as the reservation. As
- * a result, the record always has room to reserve, release or sanitize the unit, or to change its
- * master.
+ * a result, a full record never prevents reserving, releasing or sanitizing the unit, or changing
+ * its master.
  */
 public final class LunRecordSizeLimit {
   /**
    * The number of bytes reserved for the items that occur at most once in a LUN record. These items
-   * are a SANITIZE and its pattern, a persistent reservation, a RESERVE(6) reservation, the session
-   * that ejected the medium, the roles of the heads, and the session that made the last change.
+   * are the state of a SANITIZE command (including its overwrite pattern), a persistent
+   * reservation, a RESERVE(6) reservation, the session that ejected the medium, the roles of the
+   * heads, and the session that made the last change.
    */
   private static final int HEADROOM_BYTES = 12 << 10;
 

@@ -17,10 +17,10 @@ public interface LunRecordStore {
   Optional<LunRecord> load() throws IOException;
 
   /**
-   * Returns whether a LUN record can disappear from this store by accident. If so, a missing record
-   * must be treated as lost. If the result is false, a missing record means that the unit is new or
-   * that an operator has removed the record. An operator who removes the record accepts the loss of
-   * all reservations.
+   * Returns whether a LUN record can disappear from this store by accident. If the result is true,
+   * the caller must assume that an absent record existed and was lost. If the result is false, an
+   * absent record means that the unit is new or that an operator has removed the record. An
+   * operator who removes the record accepts the loss of all reservations.
    */
   default boolean canLoseRecord() {
     return false;

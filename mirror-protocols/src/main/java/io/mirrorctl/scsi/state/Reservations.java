@@ -54,7 +54,7 @@ public record Reservations(
   }
 
   /**
-   * Returns the state that follows a change of the registrations. The generation number is
+   * Returns the new state after a change of the registrations. The generation number is
    * incremented.
    *
    * @param reservation the reservation, which is dropped if no holder remains

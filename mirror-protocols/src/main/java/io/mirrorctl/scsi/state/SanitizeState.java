@@ -39,7 +39,7 @@ public record SanitizeState(
         wipedBlocks >= 0 && wipedBlocks / passes <= blocks, "%s blocks done", wipedBlocks);
   }
 
-  /** Returns the number of blocks summed over all passes. */
+  /** Returns the total number of blocks to wipe, summed over all passes. */
   public long totalBlocks() {
     return passes * blocks;
   }

@@ -91,9 +91,9 @@ public final class SingleHeadLunAdmissionGate implements LunAdmissionGate {
   public void releaseChangeLock(boolean exclusive) {}
 
   /**
-   * Returns the error to report when a change to the LUN record could not be stored. When this
-   * method is called, the old record is back in the store. The logical unit continues to use the
-   * old record.
+   * Returns the error to report when a change to the LUN record could not be stored. By the time
+   * this method is called, the store contains the old record again. The logical unit continues to
+   * use the old record.
    */
   @Override
   public ScsiStatusException onChangeFailed(IOException cause) {

@@ -11,8 +11,8 @@ import java.util.stream.Stream;
  * The non-persistent state that sessions have set on a unit. The state records which sessions have
  * reserved the unit with RESERVE(6), prevented medium removal, or ejected the medium. A reset
  * releases this state, except that an ejected medium stays ejected. A session that ends loses its
- * reservation and no longer prevents medium removal. When a head departs, all state that its
- * sessions have set is released.
+ * reservation and no longer prevents medium removal. When a head leaves the cluster or dies, all
+ * state that its sessions have set is released.
  *
  * @param reserved the session that has reserved the unit with RESERVE(6)
  * @param preventing the sessions that prevent medium removal

@@ -97,7 +97,8 @@ public final class ChecksumOracle {
   }
 
   /**
-   * Checks invariant I13 for members that have bad-block logs.
+   * Checks that every valid checksum matches its block (I13), taking the members' bad-block logs
+   * into account.
    *
    * @param isBadBlock returns whether a disk's bad-block log marks any part of a block
    */
@@ -208,8 +209,8 @@ public final class ChecksumOracle {
   }
 
   /**
-   * Returns the blocks that belong to dirty chunks. The bitmap of each slot must fit into one
-   * block.
+   * Returns the blocks that belong to dirty chunks. This method assumes that the bitmap of each
+   * slot fits into one block.
    */
   private BitSet dirtyBlocks(List<SimDisk> inSync, Layout layout) {
     var dirty = new BitSet();

@@ -103,7 +103,7 @@ public final class SectorOracle {
   }
 
   /**
-   * Records the loss of a member like {@link #onMemberLost()}, but uses the members' contents to
+   * Like {@link #onMemberLost()}, records the loss of a member, but uses the members' contents to
    * determine which sectors are affected. Call this method only after the process has died, when no
    * read is in flight. The oracle tolerates the loss of a sector's data only if the lost member had
    * that data and the remaining member does not.
@@ -125,7 +125,7 @@ public final class SectorOracle {
 
   /**
    * Returns the number of member losses and power failures so far. A read that is in flight during
-   * a member loss or power failure may return any older version.
+   * a member loss or power failure is allowed to return any older version of a sector.
    */
   public int losses() {
     return losses.get();

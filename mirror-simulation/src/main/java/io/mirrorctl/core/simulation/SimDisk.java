@@ -181,8 +181,8 @@ public final class SimDisk implements BlockDevice {
 
   /**
    * Simulates a crash of the program that uses this handle. The disk itself keeps running. The
-   * handle becomes invalid, and any part of a write in flight may have been written. Data from
-   * completed writes is not lost.
+   * handle becomes invalid, and writes in flight can be torn. Data from completed writes is not
+   * lost.
    */
   public void crashProcess(RandomGenerator random) {
     synchronized (shared) {
@@ -272,7 +272,7 @@ public final class SimDisk implements BlockDevice {
     }
   }
 
-  /** Restores the disk from a snapshot. No handle on the disk is allowed to be open. */
+  /** Restores the disk from a snapshot. The disk must have no open handle. */
   public void restore(Snapshot snapshot) {
     synchronized (shared) {
       checkState(state != State.OPEN, "%s is open", name);
@@ -535,7 +535,7 @@ public final class SimDisk implements BlockDevice {
     return Optional.empty();
   }
 
-  /** Stores the sectors of a failing write that are outside the bad range. */
+  /** Performs the part of a failing write that is outside the bad range. */
   private void writeAround(SectorRange bad, long offset, byte[] data) {
     int unit = sizes.minimum();
     for (int done = 0; done < data.length; done += unit) {
@@ -572,8 +572,8 @@ public final class SimDisk implements BlockDevice {
   }
 
   /**
-   * Simulates a torn write by storing a random subset of the write's sectors. Used for writes that
-   * are in flight during a crash or power cut.
+   * Simulates a torn write by storing a random subset of the write's sectors. This method is
+   * applied to writes that are in flight during a crash or power cut.
    */
   private void tear(PendingWrite write, RandomGenerator random) {
     int unit = sizes.minimum();

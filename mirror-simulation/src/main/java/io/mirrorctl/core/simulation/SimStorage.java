@@ -11,9 +11,9 @@ import java.util.random.RandomGenerator;
 import java.util.stream.Stream;
 
 /**
- * The content of a simulated disk. It holds the current data, which reads return. For each
- * unflushed sector, it also holds older versions that a power cut may restore. This class is not
- * thread-safe; {@link SimDisk} guards it.
+ * The content of a simulated disk. This class stores the current data of each sector, which is what
+ * a read returns. For each unflushed sector, it also stores older versions that a power cut may
+ * restore. This class is not thread-safe; {@link SimDisk} guards it.
  */
 final class SimStorage {
   static final int PAGE = 65536;

@@ -14,9 +14,9 @@ import org.jspecify.annotations.Nullable;
  * restarts one host with a single disk and {@code --run}.
  *
  * <p>The array must refuse to start from a disk that lacks an acknowledged write. The array must be
- * able to start from a disk that has the newest superblock. The start must succeed even if
- * ZooKeeper was restored from a backup that lists that disk as stale. The scenario derives the
- * expected results from the contents of the disks, not from the cluster's record in ZooKeeper.
+ * able to start from a disk that has the newest superblock. Starting from such a disk must succeed
+ * even if ZooKeeper was restored from a backup that lists the disk as stale. The scenario derives
+ * the expected results from the contents of the disks, not from the cluster's record in ZooKeeper.
  */
 final class AllHostsCrashScenario {
   /**
@@ -130,7 +130,7 @@ final class AllHostsCrashScenario {
   }
 
   /**
-   * Starts the array on one host from this disk alone, and then crashes the host. Returns the
+   * Starts the array on one host using only the given disk, and then crashes the host. Returns the
    * reason if the start was refused.
    */
   private Optional<String> startFrom(SimulatedSharedDisk disk) {

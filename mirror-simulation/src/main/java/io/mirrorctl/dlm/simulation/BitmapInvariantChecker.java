@@ -118,8 +118,9 @@ final class BitmapInvariantChecker {
   }
 
   /**
-   * Returns whether a superblock write merely updates the metadata of a returning disk. The new
-   * superblock must have the same event count and roles as that of an in-sync member.
+   * Returns whether a superblock write merely updates the metadata of a returning disk. This is the
+   * case if the new superblock does not mark the disk as in sync, and has the same event count and
+   * roles as the superblock of an in-sync member.
    */
   private boolean isCatchingUp(SimulatedSharedDisk disk, Superblock after) {
     return !isInSync(after)
@@ -241,7 +242,7 @@ final class BitmapInvariantChecker {
 
   /**
    * Checks that members with the same event count record the same roles (I5). After an interrupted
-   * removal, a superblock may mark a disk as leaving although the disk is still in the array. The
+   * removal, a superblock might mark a disk as leaving although the disk is still in the array. The
    * check tolerates such a superblock.
    */
   private void checkRoles() {
@@ -269,8 +270,8 @@ final class BitmapInvariantChecker {
   /**
    * Returns whether two superblocks of the same event count differ only by a removal that was
    * interrupted and then cancelled. A member that is being rebuilt cannot mark another member as
-   * leaving. Its superblock therefore contains either the roles from before the removal or the
-   * roles that would result from it.
+   * leaving. The superblock of the rebuilding member therefore contains either the roles from
+   * before the removal or the roles that the removal would produce.
    */
   private boolean isRemovalCancelled(Superblock one, Superblock other) {
     Superblock removal = startedRemovals.get(one.events());

@@ -45,8 +45,8 @@ final class ChecksumInvariantChecker {
 
   /**
    * The number of blocks at the start of the array that clients never write. Client writes do not
-   * touch the checksum pages of these blocks either. The number is correct only if the clients
-   * write to a single region.
+   * touch the checksum pages of these blocks either. This constant is valid only in profiles whose
+   * clients all write to a single region.
    */
   private static final int UNWRITTEN_BLOCKS = 228;
 
@@ -57,7 +57,7 @@ final class ChecksumInvariantChecker {
   /** The name of the disk with corrupt data, or an empty string if no disk has been corrupted. */
   private String corruptDisk = "";
 
-  /** The content of a member shortly before the clients stopped. */
+  /** A copy of one member's content, taken shortly before the clients stopped. */
   private byte[] savedContent = new byte[0];
 
   private int completedChecks;
@@ -290,7 +290,8 @@ final class ChecksumInvariantChecker {
 
   /**
    * Simulates lost writes by restoring older contents of the disk's data and checksum pages.
-   * Because both are restored together, the disk's checksums still match its outdated data.
+   * Because the data and the checksum pages are restored together, the disk's checksums still match
+   * its outdated data.
    */
   private void loseWrites(SimDisk disk) {
     for (int at = 0; at < savedContent.length; at += BLOCK_BYTES) {

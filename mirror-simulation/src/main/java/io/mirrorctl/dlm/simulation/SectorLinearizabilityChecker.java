@@ -167,8 +167,8 @@ final class SectorLinearizabilityChecker {
   }
 
   /**
-   * Returns whether {@code later} came after {@code version}, directly or through an intermediate
-   * version.
+   * Returns whether {@code later} was certainly written after {@code version}. The order is
+   * established either directly or through a third version that was written between the two.
    */
   private boolean isReplaced(Version version, Version later) {
     return version != later

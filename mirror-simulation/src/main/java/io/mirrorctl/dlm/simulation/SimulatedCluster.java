@@ -290,8 +290,9 @@ final class SimulatedCluster {
 
   /**
    * Notifies the test oracle of sectors whose flush failed on one node but succeeded on other
-   * nodes. The power was cut before the node whose flush failed could notify the other nodes. The
-   * sectors are lost as if the disk had acknowledged a flush without performing it.
+   * nodes. This applies when the power was cut before the node with the failed flush could notify
+   * the other nodes. The sectors are lost as if the disk had acknowledged a flush without
+   * performing it.
    */
   private void recordLossDespiteFlush(SimulatedSharedDisk disk, List<Long> sectors) {
     for (long sector : sectors) {

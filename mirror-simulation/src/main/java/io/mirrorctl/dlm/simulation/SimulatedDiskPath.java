@@ -59,15 +59,18 @@ final class SimulatedDiskPath implements VolatileCacheDevice {
     /** Returns whether a write that reported an error should take effect anyway. */
     boolean shouldApplyFailedWrite();
 
-    /** Returns whether the other nodes have continued without this node. */
+    /**
+     * Returns whether this node is fenced, which means that the other nodes have continued without
+     * it.
+     */
     boolean isFenced();
 
     /** Returns whether a request accesses client data on a member. */
     boolean isData(String operation, SimulatedSharedDisk disk, long offset, long length);
 
     /**
-     * Registers a request as in flight. The request can take effect at any time until the returned
-     * action is run.
+     * Registers a request as in flight. The request can take effect at any time until the caller
+     * runs the returned {@code Runnable}.
      *
      * @param since the time at which the node began to wait for the response
      * @param changes the sectors of the disk that the request may modify
@@ -75,7 +78,7 @@ final class SimulatedDiskPath implements VolatileCacheDevice {
     Runnable registerInFlight(
         SimulatedSharedDisk disk, long since, SectorRange changes, boolean isData);
 
-    /** Runs the request when it reaches the disk. */
+    /** Sends a request to the disk, and runs {@code request} when it arrives. */
     void send(SimulatedSharedDisk disk, Runnable request);
 
     /** Returns whether disks are accessed through disk servers. */
@@ -97,8 +100,8 @@ final class SimulatedDiskPath implements VolatileCacheDevice {
     boolean canStartAsync();
 
     /**
-     * Returns whether an asynchronous request would have to wait. An asynchronous request has no
-     * thread that could wait, so it ends immediately with the outcome "unfinished".
+     * Returns whether an asynchronous request would have to wait. Such a request has no thread on
+     * which to wait, so it ends immediately with the outcome "unfinished".
      */
     boolean wouldWait();
 

@@ -51,8 +51,8 @@ enum SimulatedFaultType {
   SHORT_DISCONNECT,
   /**
    * A node loses its path to a disk server, as in {@link #SHORT_DISCONNECT}, but for longer. The
-   * fault may affect several nodes or disks. Meanwhile, the disk servers can still terminate the
-   * disconnected sessions.
+   * fault may affect several nodes or disks. During the outage, the disk servers can still
+   * terminate the disconnected sessions.
    */
   LONG_DISCONNECT,
   /** After an outage, a disk server exports a different disk for a while. */

@@ -40,7 +40,7 @@ import org.jspecify.annotations.Nullable;
  * cluster, starts the array, and rejoins after losing its membership.
  */
 final class SimulatedHost {
-  /** The settings for a session timeout of 1.2 s. */
+  /** The cluster membership settings for a session timeout of 1.2 s. */
   static final MemberSettings SETTINGS = MemberSettings.of(1).with(new Heartbeat(100, 3, 4));
 
   /**
@@ -51,7 +51,7 @@ final class SimulatedHost {
 
   private static final Duration POLL_INTERVAL = Duration.ofMillis(200);
 
-  /** The time that nodes wait for each other. */
+  /** The maximum time that a node waits for another node. */
   private static final Duration PEER_TIMEOUT = Duration.ofSeconds(35);
 
   /** The pattern that recognizes the value of {@link #PEER_TIMEOUT} in a node's halt message. */
@@ -168,7 +168,7 @@ final class SimulatedHost {
   }
 
   /**
-   * Treats all further starts as automatic starts, which require a {@link
+   * Treats all further starts of the array as automatic starts, which require a {@link
    * DegradedStartSafetyCheck}.
    */
   void requireSafetyCheck() {
@@ -181,7 +181,7 @@ final class SimulatedHost {
         incarnation.orElseThrow().node.lockspaceContext(), array, inSyncRecords);
   }
 
-  /** Returns why the current process last refused to assemble the array. */
+  /** Returns the reason why the current process last refused to assemble the array. */
   Optional<String> refusal() {
     return Optional.ofNullable(refusal);
   }
@@ -212,8 +212,8 @@ final class SimulatedHost {
   }
 
   /**
-   * Clears the record that this host has served clients, so that the simulation can check whether
-   * the host serves clients again.
+   * Clears the flag that shows that this host has served clients, so that the simulation can check
+   * whether the host serves clients again.
    */
   void resetServed() {
     served = false;
@@ -251,9 +251,10 @@ final class SimulatedHost {
   }
 
   /**
-   * Checks that a hung disk never causes one node to time out waiting for another. Such a timeout
-   * is acceptable if all disks hang. Only profiles with {@link SimulatedFaultType#SILENT_DISK} are
-   * checked. In other profiles, writes can take seconds on several disks at the same time.
+   * Checks that a hung disk never causes one node to time out waiting for another. As an exception,
+   * the timeout is accepted if all disks hang. Only profiles with {@link
+   * SimulatedFaultType#SILENT_DISK} are checked. In other profiles, writes can take seconds on
+   * several disks at the same time.
    */
   private void checkNoPeerTimeout(String reason) {
     if (cluster.profile().faults().contains(SimulatedFaultType.SILENT_DISK)
@@ -516,7 +517,7 @@ final class SimulatedHost {
     }
 
     /**
-     * Runs a client read or write on this node like {@link #submit}, but starts the request in a
+     * Like {@link #submit}, runs a client read or write on this node, but starts the request in a
      * batch.
      */
     CompletableFuture<Void> start(long offset, ByteBuffer buffer, boolean write, boolean durable) {
@@ -645,8 +646,8 @@ final class SimulatedHost {
      * Returns whether a request is a probe: a read that looks for another array's superblock or for
      * a redo area's label. A node sends these probes before it joins the array or re-adds a disk.
      * Other nodes are allowed to change the array's members during a probe. Such changes are
-     * harmless, because the node acts on the probe's result only after further changes have been
-     * blocked.
+     * harmless, because further member changes are blocked before the node acts on the probe's
+     * result.
      */
     private boolean isProbe(String operation, SimulatedSharedDisk disk, long offset, long length) {
       return (array.isEmpty() || !cluster.bitmapChecker().isInSync(disk))

@@ -10,8 +10,8 @@ import java.util.ArrayList;
 import java.util.List;
 
 /**
- * A simulated process with an event loop, a clock and a connection. Faults can be injected into
- * each of these.
+ * A simulated process with an event loop, a clock and a connection. Faults can be injected into all
+ * three.
  *
  * <p>The clock starts at an arbitrary value and may run fast or slow ({@link #drift}). The node's
  * timers use this clock.
@@ -69,8 +69,8 @@ public final class SimulatedNode {
   }
 
   /**
-   * Returns the node's clocks and source of randomness. The environment's {@code io} executor is
-   * the event loop, and its {@code timer} rejects all tasks.
+   * Returns the node's environment, which provides its clocks and source of randomness. The
+   * environment's {@code io} executor is the event loop, and its {@code timer} rejects all tasks.
    */
   public Env env() {
     return env;
@@ -202,7 +202,8 @@ public final class SimulatedNode {
 
   /**
    * Runs a task on behalf of a thread other than the event loop. The task runs immediately if the
-   * process is running, on resume if it is paused, and never if it was killed.
+   * process is running, or when the process resumes if it is paused. The task never runs if the
+   * process was killed.
    */
   void runInProcess(Runnable task) {
     switch (state) {

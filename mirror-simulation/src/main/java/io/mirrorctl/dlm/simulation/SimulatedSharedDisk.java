@@ -36,8 +36,8 @@ final class SimulatedSharedDisk {
   private static final long MAX_DELAY_NANOS = 6_000_000_000L;
 
   /**
-   * How long a node waits for an unresponsive disk after being asked to fail that disk. The node
-   * then abandons its requests to the disk.
+   * The time for which a node waits for an unresponsive disk after being asked to fail that disk.
+   * The node then abandons its requests to the disk.
    */
   private static final Duration ABANDON_TIMEOUT = Duration.ofMillis(500);
 

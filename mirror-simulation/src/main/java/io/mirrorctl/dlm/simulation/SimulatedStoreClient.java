@@ -33,7 +33,7 @@ import java.util.function.IntFunction;
  * second to detect changes.
  */
 public final class SimulatedStoreClient implements Store {
-  /** The outcome of a commit whose response is lost with the connection. */
+  /** The outcome of a commit whose response is lost because the connection breaks. */
   public enum CommitOutcome {
     DONE,
     NOT_DONE,

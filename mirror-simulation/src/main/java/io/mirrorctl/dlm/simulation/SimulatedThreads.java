@@ -75,9 +75,9 @@ final class SimulatedThreads implements Executor {
 
     /**
      * Resumes the thread. The thread may block briefly on a Java monitor that is held outside this
-     * simulation, by another simulation or by a JDK thread. The buffer pool's monitor is one
-     * example. This method waits for the monitor without advancing the simulation, so that other
-     * activity in the process cannot affect a run.
+     * simulation, by another simulation or by a JDK thread. For example, the thread can block on
+     * the monitor of the buffer pool. This method waits for the monitor without advancing the
+     * simulation, so that other activity in the process cannot affect a run.
      */
     private void resume(Runnable continuation) {
       continuation.run();

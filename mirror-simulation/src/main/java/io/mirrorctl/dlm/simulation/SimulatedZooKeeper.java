@@ -88,7 +88,7 @@ public final class SimulatedZooKeeper {
     refusing = kind;
   }
 
-  /** Opens a session like {@link #connect}, but reports a refusal through the returned stage. */
+  /** Like {@link #connect}, opens a session, but reports a refusal through the returned stage. */
   public CompletionStage<Store> connectAsync(SimulatedNode node, Duration sessionTimeout) {
     return connectAsync(node, node.loop(), sessionTimeout);
   }

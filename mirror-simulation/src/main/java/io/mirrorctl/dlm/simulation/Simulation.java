@@ -42,7 +42,10 @@ public final class Simulation {
     return seed;
   }
 
-  /** Returns the random number generator of this run. The seed determines all of its values. */
+  /**
+   * Returns the random number generator of this run. The run's seed determines every value that the
+   * generator returns.
+   */
   public SplittableRandom random() {
     return random;
   }
@@ -147,8 +150,8 @@ public final class Simulation {
   }
 
   /**
-   * Runs the simulation until no events remain. A node with a periodic renewal, such as a lease
-   * renewal, never becomes idle.
+   * Runs the simulation until no events remain. A node with a periodic task, such as a lease
+   * renewal, never runs out of events.
    */
   public void runUntilIdle() {
     while (step()) {

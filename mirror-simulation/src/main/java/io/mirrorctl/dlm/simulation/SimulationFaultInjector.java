@@ -171,8 +171,8 @@ final class SimulationFaultInjector {
 
   /**
    * Runs a recovery action after a random delay. This method also picks one of the profile's fault
-   * injection points at random. If that point is an infrequent one, the action runs earlier if any
-   * node reaches the point before the delay ends.
+   * injection points at random. If nodes reach that point only rarely, it also triggers the action:
+   * the action runs as soon as a node reaches the point or the delay ends.
    */
   private void scheduleRecovery(Runnable recovery) {
     afterRandomDelay(recovery);
@@ -371,7 +371,10 @@ final class SimulationFaultInjector {
     afterRandomDelay(disk::heal);
   }
 
-  /** Makes all disks unavailable. The outage is usually no longer than a single disk request. */
+  /**
+   * Makes all disks unavailable. The outage usually lasts no longer than a single disk request
+   * takes.
+   */
   private void loseStorage() {
     Duration time =
         random.nextInt(4) == 0 ? randomDuration() : Duration.ofMillis(1 + random.nextInt(30));
@@ -397,8 +400,8 @@ final class SimulationFaultInjector {
   }
 
   /**
-   * Makes sectors unreadable on all disks. The sectors are in a rarely accessed region, because
-   * each client read error delays copying.
+   * Makes sectors unreadable on all disks. The method picks sectors that clients rarely access,
+   * because each failed client read delays copying between members.
    */
   private void loseSectors(SimulatedHost host) {
     long first =
@@ -590,7 +593,8 @@ final class SimulationFaultInjector {
 
   /**
    * Injects a second fault at a time when a disk holds incorrect data. The fault is either a node
-   * crash during a repair, or a disk replacement. The fault must not damage the correct copies.
+   * crash during a repair, or a disk replacement. The correct copies of the data must survive this
+   * fault.
    */
   void injectFaultDuringCorruption() {
     SimulatedHost host = pickRandom(cluster.hosts());
@@ -668,7 +672,7 @@ final class SimulationFaultInjector {
 
   /**
    * Performs the operator actions that return all members to the array. The actions run on every
-   * node, because a node may have joined with a member missing.
+   * node, because a node might have joined the array without one of the members.
    */
   void repair() {
     cluster.hosts().stream()

@@ -18,7 +18,7 @@ final class SimulationFaultTriggers {
     WRITE,
     /** The node copies between members. */
     COPYING,
-    /** The node copies to a member that is being rebuilt. */
+    /** The node is copying data to a member that is being rebuilt. */
     FILLING,
     /** The node writes superblocks. */
     CHANGE,
@@ -61,7 +61,7 @@ final class SimulationFaultTriggers {
   /** The approximate round-trip time of a request, in nanoseconds. */
   private static final long ROUND_TRIP_NANOS = 3_000_000;
 
-  /** A delay that is shorter than the time that any request needs to reach its disk. */
+  /** A delay so short that no request can reach its disk within it. */
   private static final long IMMEDIATE_NANOS = 50_000;
 
   private final Simulation simulation;

@@ -79,7 +79,10 @@ public record SimulationProfile(
      * first attempt is still in flight.
      */
     DUPLICATE_WRITES,
-    /** The clients of each node use a separate region, so that nodes do not set the same bits. */
+    /**
+     * The clients of each node use a separate region, so that nodes do not set the same bitmap
+     * bits.
+     */
     SEPARATE_REGIONS,
     /** Clients mostly use the region that is being copied between members. */
     COPYING,

@@ -141,9 +141,9 @@ final class SwappedDiskFault {
   }
 
   /**
-   * Called when a node has mistaken another disk for a member, and checks that the array no longer
-   * uses that member. Once a member is out of use, its contents do not matter, because the array
-   * rebuilds a member that returns.
+   * Checks that the array no longer uses a member after a node has mistaken another disk for that
+   * member. Once a member is out of use, its contents do not matter, because the array rebuilds a
+   * member that returns.
    */
   private void checkMemberIsExcluded(SimulatedHost.Incarnation incarnation) {
     boolean isUsed =
