@@ -35,7 +35,7 @@ import picocli.CommandLine.Model.OptionSpec;
 
 /**
  * A build tool that generates the Markdown pages under {@code docs/reference} from the code. The
- * build runs this tool when {@code -Preference} is given.
+ * build runs this tool when the {@code reference} profile is selected ({@code -Preference}).
  */
 public final class ReferencePages {
   private static final String SERVED_DISK_PREFIX = "mirrorctl_served_disk_";

@@ -36,17 +36,17 @@ import java.util.function.Consumer;
  *
  * <p>A process can run several nodes, which share nothing but threads. If a node has a control
  * socket ({@link NodeConfig#withSocket}), {@code mirrorctl} commands can reach the node, for
- * example to monitor it. If an error message recommends {@code --force}, use the method that has
- * "Force" in its name.
+ * example to monitor it. If an error message recommends {@code --force}, call the variant of the
+ * method whose name contains "Force".
  *
- * <p>Threading: all methods are thread-safe and block. Failure: the message of an {@link
- * IOException} says in one sentence what failed, why, and what to do. A method that throws has
- * changed nothing, unless its documentation says otherwise. Run the process with {@code
+ * <p>Threading: all methods are thread-safe and block. The message of an {@link IOException} says
+ * in one sentence what failed, why, and what to do. A method that throws has changed nothing,
+ * unless its documentation says otherwise. Run the process with {@code
  * --enable-native-access=ALL-UNNAMED}, because disks are read and written through the C library.
  *
- * <p>Nodes log through SLF4J and {@link System.Logger}; the program chooses where the log goes. If
- * a program uses TLS before it starts any node, it must call {@link io.mirrorctl.net.TlsKeys#keep}
- * before that use of TLS.
+ * <p>Nodes log through SLF4J and {@link System.Logger}; the program chooses where the log goes. A
+ * program that uses TLS before it starts any node must call {@link io.mirrorctl.net.TlsKeys#keep}
+ * before it first uses TLS.
  */
 public final class MirrorNode implements Closeable {
   private final NodeDaemon node;
@@ -144,9 +144,9 @@ public final class MirrorNode implements Closeable {
   }
 
   /**
-   * Starts an array like {@link #assemble}, but tolerates missing members if no other node is using
-   * the array. List only the remaining disks. The array will lack any writes that reached only the
-   * missing members.
+   * Starts an array like {@link #assemble}, but does not require all members to be present,
+   * provided that no other node is using the array. List only the remaining disks. The array will
+   * lack any writes that reached only the missing members.
    */
   public BlockDevice assembleDegraded(String array, String... disks) throws IOException {
     return startArray(array, disks, true);
@@ -164,8 +164,8 @@ public final class MirrorNode implements Closeable {
   }
 
   /**
-   * Sends a request to the node. In error messages, the given command-line flag is replaced by the
-   * name of the given Java method.
+   * Sends a request to the node. In error messages, the command-line option {@code flag} is
+   * replaced by {@code method}, the name of the equivalent Java method.
    */
   private <T> T send(NodeRequest<T> request, String flag, String method) throws IOException {
     return withApiErrorMessages(

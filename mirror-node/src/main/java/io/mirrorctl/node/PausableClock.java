@@ -34,7 +34,7 @@ final class PausableClock {
 
   /**
    * Returns an environment with the system's clock, threads and randomness. While this clock is
-   * paused, any call that reads the environment's time blocks.
+   * paused, a thread blocks when it tries to read the environment's time.
    */
   Env env() {
     return new Env(

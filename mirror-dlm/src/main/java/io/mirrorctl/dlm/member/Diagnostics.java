@@ -60,8 +60,8 @@ public record Diagnostics(
       Agent arbiter) {}
 
   /**
-   * Indicates whether a node has a fence agent. This enum is also used to indicate whether a node
-   * has an arbiter.
+   * Indicates whether a node has a fence agent, or whether it has an arbiter, depending on the
+   * field in which the value is used.
    */
   public enum Agent {
     YES,

@@ -37,8 +37,8 @@ final class FailStopEventLoop implements Executor {
   }
 
   /**
-   * Runs {@code next} as soon as the stage completes, on the completing thread. Use this method
-   * only for stages that complete on this event loop.
+   * Runs {@code next} as soon as {@code stage} completes, on the thread that completes it. Use this
+   * method only if {@code stage} completes on this event loop.
    */
   <T> void whenComplete(CompletionStage<T> stage, BiConsumer<T, Throwable> next) {
     BackgroundTasks.onCompletion(
@@ -46,8 +46,8 @@ final class FailStopEventLoop implements Executor {
   }
 
   /**
-   * Runs {@code next} when the stage completes. The stage must not fail; a failure is treated as a
-   * bug.
+   * Runs {@code next} when {@code stage} completes. If {@code stage} completes exceptionally, the
+   * failure is treated as a bug.
    */
   <T> void whenComplete(CompletionStage<T> stage, Consumer<T> next) {
     whenComplete(
@@ -62,8 +62,8 @@ final class FailStopEventLoop implements Executor {
   }
 
   /**
-   * Schedules {@code next} as a task on this loop when the stage completes. Use this for stages
-   * that may complete on another thread.
+   * Schedules {@code next} as a task on this loop when {@code stage} completes. Use this method for
+   * a {@code CompletionStage} that might complete on another thread.
    */
   <T> void whenCompleteOnLoop(CompletionStage<T> stage, BiConsumer<T, Throwable> next) {
     BackgroundTasks.onCompletion(

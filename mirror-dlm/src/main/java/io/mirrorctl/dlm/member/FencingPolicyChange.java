@@ -17,8 +17,8 @@ import java.util.stream.Collectors;
 record FencingPolicyChange(MembershipStateMachine member, boolean required) {
 
   /**
-   * Computes the change for the given view. If nothing has to change, the returned attempt contains
-   * the unchanged view and the result for the caller.
+   * Computes the change for the given view. If nothing has to change, the returned {@code Attempt}
+   * contains the unchanged view and the result for the caller.
    */
   Attempt<ServiceResult> attempt(ClusterView view) {
     FencingPolicy fencing = member.session().fencing();
@@ -74,7 +74,7 @@ record FencingPolicyChange(MembershipStateMachine member, boolean required) {
   }
 
   /**
-   * Returns a refusal of the policy change if any node has, or may have, a fence agent. Fencing
+   * Returns a refusal of the policy change if any node has, or might have, a fence agent. Fencing
    * stays required as long as any member has a fence agent.
    */
   private Optional<ServiceResult> refuseIfAnyAgent(ClusterView view) {

@@ -1,7 +1,7 @@
 package io.mirrorctl.dlm.member;
 
 /**
- * The reason why a node lost its cluster membership without asking to leave. The node may join
+ * The reason why a node lost its cluster membership without asking to leave. The node can join
  * again as a new incarnation with a new session.
  */
 public enum HaltCode implements ProcessExitReason {

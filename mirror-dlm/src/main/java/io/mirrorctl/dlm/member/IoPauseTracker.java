@@ -21,8 +21,8 @@ final class IoPauseTracker {
   }
 
   /**
-   * Adds a cause and pauses I/O. The result completes when all previously submitted I/O has
-   * returned.
+   * Adds a cause and pauses I/O. The returned future completes when all previously submitted I/O
+   * has returned.
    */
   CompletionStage<Void> pause(HoldCause cause) {
     causes.add(cause);

@@ -17,7 +17,7 @@ import org.jspecify.annotations.Nullable;
  *
  * <p>Threading: one thread renews the lease, and any thread may check it without locking. The lease
  * gives no protection if the process pauses between checking the lease and making the I/O system
- * call, or if both clocks were stopped.
+ * call. It also gives no protection if both the monotonic clock and the wall clock were stopped.
  */
 public final class Lease {
   private final Ticker ticker;

@@ -26,8 +26,8 @@ final class LeaseRenewer {
   /** Receives the events that concern this node's lease. */
   interface Listener {
     /**
-     * Called when a renewal has been acknowledged. Before this call, the store has reported all
-     * changes that were committed before the renewal.
+     * Called when a renewal has been acknowledged. By the time this method is called, the store has
+     * reported all changes that were committed before the renewal.
      *
      * @param sent the time at which the renewal was sent
      */

@@ -15,9 +15,9 @@ import java.util.Set;
  *
  * <p>While a node is disconnected from ZooKeeper, it cannot see other members renew their leases.
  * Without this class, a node that reconnects would have to wait another full lease period before it
- * could take over from a dead member. Such reconnections are common when a host dies, because a
- * surviving node was often connected to the ZooKeeper server on the dead host. If a lease entry has
- * the same version after the reconnection, the member has not renewed its lease in the meantime.
+ * could take over from a dead member. Such reconnections are common when a host dies, because
+ * surviving nodes often were clients of the ZooKeeper server on that host. If a lease entry has the
+ * same version after the reconnection, the member has not renewed its lease in the meantime.
  *
  * <p>Threading: confined to the event loop.
  */
@@ -93,8 +93,8 @@ final class LeaseVersionTracker {
   }
 
   /**
-   * Returns how long the given node has certainly gone without renewing its lease. Returns zero if
-   * this node may have missed a renewal.
+   * Returns a lower bound for the time since the given node last renewed its lease. Returns zero if
+   * this node might have missed a renewal.
    */
   Duration unchangedFor(Incarnation id) {
     Observation last = observations.get(id);

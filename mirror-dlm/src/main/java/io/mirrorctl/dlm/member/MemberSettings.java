@@ -44,16 +44,16 @@ public record MemberSettings(
     Duration fenceRetry) {
 
   /**
-   * The version of the stored records and the protocols between nodes. The version also applies to
-   * the packages that build on the membership package.
+   * The version of the stored records and the protocols between nodes. This version also covers the
+   * records and protocols of the packages that build on the membership package.
    */
   public static final int CURRENT_VERSION = 1;
 
   static final int MAX_NODES = 1024;
 
   /**
-   * The time allowed for cleanup when a node's cluster membership ends. The wait for outstanding
-   * I/O is in addition to this time.
+   * The time allowed for cleanup when a node's cluster membership ends. This time does not include
+   * the wait for outstanding I/O.
    */
   private static final Duration SHUTDOWN_ALLOWANCE = Duration.ofSeconds(8);
 

@@ -82,10 +82,10 @@ public interface Membership extends AutoCloseable {
   /**
    * Ejects another node, with or without its cooperation. The ejected node can no longer renew its
    * lease. The cluster removes the ejected node from the view once its lease has certainly expired
-   * and the fence agent has confirmed the fence. The future completes earlier, as soon as the node
-   * can no longer renew its lease. {@link MembershipListener#nodeDown} reports the removal. If the
-   * node is already down, this method only records the operator's confirmation of the fence, if one
-   * was given.
+   * and the fence agent has confirmed the fence. The returned future does not wait for the removal:
+   * it completes as soon as the ejected node can no longer renew its lease. {@link
+   * MembershipListener#nodeDown} reports the removal. If the node is already down, this method only
+   * records the operator's confirmation of the fence, if one was given.
    *
    * @param reason the text that is shown to the ejected node and in the diagnostics
    */
@@ -109,8 +109,9 @@ public interface Membership extends AutoCloseable {
   /**
    * Reports that this node cannot reach another node, and starts a regroup to test whether the
    * other node still responds. A node that does not respond is ejected when the time limit for the
-   * regroup stage expires. If the cluster has only these two members, or if half of the members
-   * have been reported unreachable, the {@link Arbiter} decides which nodes keep running.
+   * regroup stage expires. If the cluster consists only of this node and the unreachable node, or
+   * if half of the members have been reported unreachable, the {@link Arbiter} decides which nodes
+   * keep running.
    */
   CompletableFuture<ServiceResult> nodeUnreachable(int node);
 
@@ -136,9 +137,9 @@ public interface Membership extends AutoCloseable {
   CompletableFuture<ServiceResult> requireFencing(boolean required);
 
   /**
-   * Returns the reason why this node lost its membership, or empty if it has not lost the
-   * membership involuntarily. A failed join also has a halt code if the node lost its session or
-   * was removed from the view.
+   * Returns the reason why this node involuntarily lost its membership, or empty if that has not
+   * happened. A reason is also returned if the join failed because the node lost its session or was
+   * removed from the view.
    */
   Optional<HaltCode> haltCode();
 
@@ -169,8 +170,8 @@ public interface Membership extends AutoCloseable {
    * Makes a node the quorum owner, which is the node that wins an arbitration in case of a tie. If
    * there is no owner, any member can assign ownership to itself or to another active member. Once
    * there is an owner, only the owner can transfer ownership. If an arbitration takes place while
-   * this request is pending, only the arbitration winner can become the owner. A request for any
-   * other node is then rejected, and the result names the winner.
+   * this request is pending, only the arbitration winner can become the owner. In that case, a
+   * request that names any other node is rejected, and the result names the winner.
    */
   CompletableFuture<QuorumResult> setQuorumOwner(int node, Wait wait);
 
@@ -200,9 +201,9 @@ public interface Membership extends AutoCloseable {
   Store store();
 
   /**
-   * Registers a task that runs on the event loop after each future change of {@link
-   * Standing#view()}, and when this incarnation ends ({@link Standing#end}). The node uses this
-   * method to notify its lockspaces through {@code Lockspace::nodesGone}.
+   * Registers a task that runs on the event loop whenever {@link Standing#view()} changes. The task
+   * also runs when this incarnation ends ({@link Standing#end}). The node uses this method to
+   * notify its lockspaces through {@code Lockspace::nodesGone}.
    */
   void onViewChange(Runnable task);
 
@@ -210,7 +211,7 @@ public interface Membership extends AutoCloseable {
    * Ends the session without leaving the cluster, so the other nodes treat this node as dead. This
    * method has no effect if the node has already left the cluster. If the node has halted, it is
    * given a short time to finish its I/O before the session ends. A halted node is treated as dead
-   * only if that I/O hangs.
+   * only if its I/O does not finish in that time.
    */
   @Override
   void close();

@@ -87,17 +87,17 @@ final class MembershipChangeStageRunner {
   }
 
   /**
-   * Passes a new membership view to the arbitration in progress, if there is one. The new view can
-   * end the arbitration's wait.
+   * Passes a new membership view to the arbitration in progress, if there is one. If the new view
+   * shows a winner, the arbitration's delay on this node ends early.
    */
   void onViewChanged(ClusterView newer) {
     arbitration.onViewChanged(newer);
   }
 
   /**
-   * Returns a stage that completes when no {@link MembershipListener#settle} callback is running.
-   * The stage may complete on any thread. A {@code settle} callback can still perform I/O while the
-   * node's other I/O is paused.
+   * Returns a future that completes when no {@link MembershipListener#settle} callback is running.
+   * The future can complete on any thread. A {@code settle} callback can still perform I/O while
+   * the node's other I/O is paused.
    */
   CompletionStage<Void> whenSettled() {
     return settleCompletion;

@@ -85,8 +85,8 @@ final class MembershipOperations {
   }
 
   /**
-   * Completes a leave or shutdown that is still waiting for its I/O. Called when this incarnation
-   * has ended.
+   * Completes a leave or shutdown request that is still waiting for this node's I/O to finish.
+   * Called when this incarnation has ended.
    */
   void onIncarnationEnded() {
     pendingDeparture.complete(notMember());

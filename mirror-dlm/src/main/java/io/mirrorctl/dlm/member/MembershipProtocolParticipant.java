@@ -162,9 +162,9 @@ final class MembershipProtocolParticipant implements Standing {
   /**
    * Ejects the members that are late in renewing their lease or in completing a stage of a regroup.
    * The deadlines are compared with the moment at which this node sent its last successful renewal,
-   * not with the current time. ZooKeeper's reply guarantees that this node has seen all events up
-   * to that moment. Using the current time could eject a healthy node, because newer events may
-   * still be queued after a process pause.
+   * not with the current time. ZooKeeper's reply to that renewal guarantees that this node has seen
+   * all events that occurred before the renewal was sent. Using the current time could eject a
+   * healthy node, because newer events may still be queued after a process pause.
    */
   private void ejectLaggingMembers(long sent) {
     ClusterView view = session.viewStore().view();

@@ -24,8 +24,8 @@ final class MembershipSession {
     void onPeersChanged();
 
     /**
-     * Called when the state of the session changes. After a reconnection, the rereading of the
-     * cluster view and of the peers' state has already started when this method is called.
+     * Called when the state of the session changes. After a reconnection, the session starts to
+     * reread the cluster view and the peers' state before it calls this method.
      */
     void onSessionEvent(SessionEvent event);
   }
@@ -84,8 +84,8 @@ final class MembershipSession {
 
   /**
    * Starts watching the cluster's entries. The returned future completes once the watch is
-   * registered; from then on, no change can be missed. A read of the view also starts at that
-   * point.
+   * registered; from then on, no change can be missed. Once the watch is registered, this method
+   * also starts to read the membership view.
    */
   CompletableFuture<Void> open() {
     return store
@@ -98,8 +98,8 @@ final class MembershipSession {
 
   /**
    * Returns a future that completes when this node has seen all changes made before this call. This
-   * includes changes that so far only other nodes have observed. The future also completes when the
-   * session ends.
+   * includes changes that other nodes have already observed but this node has not. The future also
+   * completes when the session ends.
    */
   CompletableFuture<Void> catchUp() {
     var done = new CompletableFuture<Void>();

@@ -385,8 +385,9 @@ final class MembershipStateMachine {
   /**
    * Once this incarnation's last I/O has completed, records that the incarnation has stopped
    * writing. The caller is responsible for ending the lease. This method does not block. When the
-   * node rejoins, it uses the record to confirm that its previous incarnation no longer writes. The
-   * record is made even if this incarnation's event loop has already been closed.
+   * node rejoins, it uses the recorded information to confirm that its previous incarnation no
+   * longer writes. The end of the I/O is recorded even if this incarnation's event loop has already
+   * been closed.
    */
   private void recordIoEndAfter(CompletionStage<Void> ioEnded) {
     CompletableFuture<Void> end =
@@ -520,8 +521,8 @@ final class MembershipStateMachine {
   }
 
   /**
-   * Returns the number of store operations that the session has performed. The counts are zero
-   * until a session exists.
+   * Returns the number of store operations that the session has performed. All counts are zero
+   * until this node has a ZooKeeper session.
    */
   StoreCounts storeCounts() {
     return participant == null ? StoreCounts.NONE : participant.session().store().counts();

@@ -39,9 +39,9 @@ record MembershipViewEntry(
      */
     STOPPING,
     /**
-     * The member confirmed that its I/O was paused and then became unreachable, so it cannot resume
-     * I/O. The other nodes agree on a new view (regroup) without waiting for this member. The
-     * member remains in the view until it is declared dead.
+     * The member became unreachable after it had confirmed that its I/O was paused, so it cannot
+     * resume I/O. The other nodes agree on a new view (regroup) without waiting for this member.
+     * The member remains in the view until it is declared dead.
      */
     QUIET,
     /**

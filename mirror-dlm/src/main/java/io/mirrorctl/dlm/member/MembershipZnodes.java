@@ -18,9 +18,9 @@ final class MembershipZnodes {
 
   /**
    * Returns the path of the marker entry that advertises the capabilities of a node's incarnation.
-   * The marker declares that the node supports both the removal and recreation of entries and the
-   * reuse of node numbers. The marker disappears when the incarnation's session ends. Nodes that
-   * run the first release do not create the marker.
+   * The marker declares that the node supports two features: removing and recreating entries, and
+   * reusing node numbers. The marker disappears when the incarnation's session ends. Nodes that run
+   * the first release do not create the marker.
    */
   static String capabilityMarker(Incarnation id) {
     return CLUSTER + "/" + CAPABILITY_PREFIX + name(id);

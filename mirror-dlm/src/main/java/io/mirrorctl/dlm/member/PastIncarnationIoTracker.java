@@ -16,7 +16,7 @@ public final class PastIncarnationIoTracker {
   private static final int MAX_INCARNATIONS = 100;
 
   /**
-   * The key that identifies an incarnation. It includes the session ID, because node and
+   * The key that identifies an incarnation. The key includes the session ID, because node and
    * incarnation numbers can repeat across ZooKeeper ensembles.
    */
   private record IncarnationKey(Incarnation id, long session) {}

@@ -19,8 +19,8 @@ import java.util.stream.Collectors;
  * session or were ejected.
  *
  * <p>The tracker never overestimates the age of a lease, because a renewal is observed only after
- * the member has sent it. Every renewal is observed while this node is connected to ZooKeeper. Only
- * renewals that were sent before this node connected or reconnected can be missed. Once {@link
+ * the member has sent it. While this node is connected to ZooKeeper, it observes every renewal. It
+ * can miss only renewals that were sent before it connected or reconnected. Once {@link
  * #sinceRenewal} reaches the lease duration, the member's lease has therefore expired according to
  * any accurate clock.
  *
@@ -228,10 +228,10 @@ final class PeerLivenessTracker {
   }
 
   /**
-   * Returns whether the given member may have been lost in an outage that also affected other
-   * nodes. An outage is assumed if any other node has also missed lease renewals since the given
-   * member's last renewal. This node's own missed renewals count too. An outage is also assumed if
-   * this node has seen no renewal from the member since joining or reconnecting.
+   * Returns whether the given member might have died in an outage that also affected other nodes.
+   * An outage is assumed if any other node has also missed lease renewals since the given member's
+   * last renewal. Renewals that this node has missed also indicate an outage. An outage is also
+   * assumed if this node has seen no renewal from the member since this node joined or reconnected.
    */
   boolean isOutage(Incarnation id) {
     PeerState dead = peers.get(id);

@@ -2,7 +2,7 @@ package io.mirrorctl.dlm.member;
 
 import java.util.Optional;
 
-/** The result of a request that concerns the arbitration winner or the quorum owner. */
+/** The result of a request to query or change the arbitration winner or the quorum owner. */
 public sealed interface QuorumResult {
 
   /** Returns the result code, which determines the exit status of a program. */
@@ -34,8 +34,8 @@ public sealed interface QuorumResult {
   }
 
   /**
-   * The request was rejected, because a different node has already been chosen or because only
-   * another node is entitled to make the choice.
+   * The request was rejected. Either a different node has already been chosen, or only another node
+   * is entitled to make the choice.
    *
    * @param chosen the node that was chosen, or empty if the current regroup has not chosen one yet
    */

@@ -38,8 +38,8 @@ final class ThreadSafeMembership implements Membership {
   }
 
   /**
-   * Runs a request once this node has seen all earlier cluster changes. The wait prevents the
-   * request from being refused because of outdated state.
+   * Runs a request once this node has seen all earlier cluster changes. Without this delay, the
+   * request could be refused because of outdated state.
    */
   private <R> CompletableFuture<R> callAfterCatchUp(Supplier<CompletableFuture<R>> operation) {
     return callOnLoop(() -> {

@@ -80,9 +80,9 @@ final class TimeLimitedArbiterClient {
 
   /**
    * Handles a view change. To give the quorum owner a head start in an arbitration, every other
-   * node waits before it declares itself the winner. This method ends that wait (the {@code
-   * equaliser} delay) as soon as the view shows a winner. If the regroup has restarted, this method
-   * abandons the current vote.
+   * node waits before it declares itself the winner. This wait is the {@code equaliser} delay, and
+   * this method ends it as soon as the view shows a winner. If the regroup has restarted, this
+   * method abandons the current vote.
    */
   void onViewChanged(ClusterView newer) {
     if (newer.epoch() != latestView.epoch()) {

@@ -44,8 +44,8 @@ public sealed interface Answer {
    */
   record Lost(DiskFailureReport losses) implements Answer {
     /**
-     * Reports that a departing node's writes may not have reached every disk. The node either does
-     * not know which disks are affected or cannot report them.
+     * Reports that a departing node's writes might not have reached every disk. The node either
+     * does not know which disks are affected or cannot report them.
      */
     public static final Lost UNKNOWN = new Lost(new DiskFailureReport(Bits256.NONE, true));
 
@@ -116,7 +116,7 @@ public sealed interface Answer {
 
   /**
    * The first byte of an encoded answer that reports a write that did not reach every member disk.
-   * Such an answer also lists the failing members, and the list can be empty.
+   * Such an answer also contains the list of failing members, which can be empty.
    */
   byte MISSED = 2;
 }

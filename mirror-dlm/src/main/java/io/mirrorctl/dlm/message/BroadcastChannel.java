@@ -18,11 +18,11 @@ import java.util.function.Function;
  *
  * <p>Every member applies every message exactly once, in the same order, before the sender
  * continues (invariant I6). A node never sends and receives at the same time, and does not receive
- * its own messages. If a sender dies partway through a broadcast and any node might have seen the
- * message, all nodes receive that message before the next one. If the interrupted message is a
- * {@code Proposal} (a request that receivers are allowed to refuse), it is undone after delivery.
- * If a node dies during a transaction, later transactions report the interruption through {@link
- * Transaction#interrupted}.
+ * its own messages. A sender can die partway through a broadcast. If any node might already have
+ * seen the interrupted message, all nodes receive it before the next message. If the interrupted
+ * message is a {@code Proposal} (a request that receivers are allowed to refuse), it is undone
+ * after delivery. If a node dies during a transaction, later transactions report the interruption
+ * through {@link Transaction#interrupted}.
  *
  * <p>A node takes part in the channel once it has called {@link #join}. The channel must receive
  * the events of its lockspace even before {@code join} is called. The caller must therefore forward
@@ -31,10 +31,10 @@ import java.util.function.Function;
  * <p>A sender waits indefinitely for the {@code token} lock, unless the request is cancelled. If a
  * member does not answer a message within the timeout, the sender requests the member's ejection.
  * The sender then waits until the ejected member has left the lockspace. If the sender has to stop
- * during that wait, the whole node halts instead of just leaving the lockspace. A node also halts
- * if it has to stop after sending a message but before ending the transaction. A clean departure
- * would release the {@code token} lock and suggest that the node had finished its work, although
- * another node might need to take over its slot.
+ * while it is waiting for the ejected member, the whole node halts instead of just leaving the
+ * lockspace. A node also halts if it has to stop after sending a message but before ending the
+ * transaction. In both cases, leaving cleanly would release the {@code token} lock. The other nodes
+ * would then assume that the node had finished its work, although its slot might need a takeover.
  *
  * <p>Methods may be called from any thread. The channel completes its futures and calls its
  * listener on the event loop, which must be the lockspace's loop. A channel obtained from {@code

@@ -158,9 +158,9 @@ final class BroadcastChannelState {
   }
 
   /**
-   * Runs the action {@code next} on the event loop when the stage completes. An exception indicates
-   * a bug and is rethrown on the event loop, because the {@code CompletableFuture} would otherwise
-   * swallow it.
+   * Runs the action {@code next} on the event loop when the given future completes. An exception
+   * indicates a bug and is rethrown on the event loop, because the {@code CompletableFuture} would
+   * otherwise swallow it.
    */
   private <T> void then(CompletableFuture<T> stage, Consumer<T> next) {
     BackgroundTasks.onCompletion(

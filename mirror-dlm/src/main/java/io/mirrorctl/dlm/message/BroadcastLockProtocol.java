@@ -16,7 +16,7 @@ import java.util.function.Consumer;
 interface BroadcastLockProtocol {
   /**
    * Returns the lock resource through which this node is notified of messages. An idle node holds
-   * this lock in CR mode.
+   * this lock in concurrent read (CR) mode.
    */
   String ackResource();
 

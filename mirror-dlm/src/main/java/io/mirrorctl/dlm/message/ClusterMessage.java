@@ -121,10 +121,10 @@ public sealed interface ClusterMessage {
 
   /**
    * Reports that the sender has lost its session with a member's disk server. Each receiver asks
-   * the disk server to terminate the lost session. A receiver succeeds if the server terminates the
-   * session and the disk is reachable. Because an acceptance carries no text, success is encoded as
-   * a refusal with the reason {@code cut}. An acceptance therefore means that the receiver could
-   * not confirm the termination.
+   * the disk server to terminate the lost session. The receiver's attempt succeeds if the server
+   * terminates the session and the disk is reachable. Only a refusal can carry text, so a receiver
+   * reports success by refusing the message with the reason {@code cut}. A receiver that accepts
+   * the message could not confirm that the session was terminated.
    */
   record Cut(int number, LostSession session) implements Proposal {
     public Cut {
@@ -172,7 +172,8 @@ public sealed interface ClusterMessage {
   /**
    * A message from an application to its instances on the other nodes. The channel does not
    * interpret the content. Application messages are refused in a lockspace that belongs to an
-   * array. Nodes that run the first release of mirrorctl refuse them in every lockspace.
+   * array. Nodes that run the first release of mirrorctl refuse application messages in every
+   * lockspace.
    *
    * @param content at most {@link #MAX_BYTES} bytes
    */
@@ -200,7 +201,7 @@ public sealed interface ClusterMessage {
 
   /**
    * The first step of a change to the set of member disks. Nodes that receive this message start no
-   * new I/O to any member. The receivers wait for in-flight I/O to the remaining members, and
+   * new I/O to any member disk. The receivers wait for in-flight I/O to the remaining members, and
    * abandon I/O to the failing members.
    *
    * @param events the event count that the superblocks will have at the next step
@@ -224,8 +225,8 @@ public sealed interface ClusterMessage {
      */
     OTHER,
     /**
-     * A node died while changing the set of member disks. This change makes the superblocks
-     * consistent again.
+     * The change makes the superblocks consistent again after a node died while changing the set of
+     * member disks.
      */
     REGROUPED
   }
@@ -233,7 +234,7 @@ public sealed interface ClusterMessage {
   /**
    * Announces that the superblocks have changed and are durable on all remaining members. Receivers
    * read and adopt the new superblocks. This message is the second step of a change to the set of
-   * member disks. A change that does not affect I/O consists of this message alone.
+   * member disks. For a change that does not affect I/O, this is the only message that is sent.
    *
    * @param events the event count in the new superblocks
    * @param source the number of a member that has the new superblock
@@ -287,7 +288,7 @@ public sealed interface ClusterMessage {
   }
 
   /**
-   * Announces that stale data may have overwritten the array's metadata on the members. Each
+   * Announces that stale data might have overwritten the array's metadata on the members. Each
    * receiver rewrites its own bitmap slot, and one receiver also rewrites the superblocks.
    *
    * @param slot the slot of the node that rewrites the superblocks, from 0 to 65535

@@ -52,8 +52,8 @@ final class MessageReceiver {
 
   /**
    * Stops waiting for the sender to finish delivering the current message. The wait is cancelled
-   * only if this node accepted the message and had nothing to report. After any other answer, this
-   * node keeps waiting so that the sender can read the answer.
+   * only if this node accepted the message and had nothing to report. If this node gave any other
+   * answer, it keeps waiting so that the sender can read that answer.
    */
   void stopWaiting() {
     if (stage == Stage.ANSWERED && state.answer() instanceof Answer.Accepted) {

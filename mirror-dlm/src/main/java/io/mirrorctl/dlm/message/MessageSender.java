@@ -36,7 +36,7 @@ final class MessageSender {
 
   /**
    * Whether a combined request to acquire the {@code token} lock and send a message is pending.
-   * Combining the two lets one commit both grant the lock and publish the message.
+   * With a combined request, a single commit grants the lock and publishes the message.
    */
   private boolean combinedRequestPending;
 
@@ -46,7 +46,7 @@ final class MessageSender {
 
   /**
    * Whether this node has requested the release of the {@code token} lock but has no confirmation
-   * yet. The lock may already be free or held by another node.
+   * yet. While this flag is set, the lock might already be free or held by another node.
    */
   private boolean releasingToken;
 

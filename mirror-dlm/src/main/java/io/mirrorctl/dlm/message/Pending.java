@@ -15,7 +15,8 @@ public final class Pending<T> {
   /**
    * Returns a future for the outcome of the request. If the channel comes from {@code LockManager},
    * cancelling this future or letting it time out is equivalent to calling {@link #cancel}. If the
-   * request has already begun a transaction by then, that transaction is ended too.
+   * request has already begun a transaction when the future is cancelled or times out, that
+   * transaction is ended too.
    */
   public CompletableFuture<T> outcome() {
     return outcome;
@@ -23,7 +24,8 @@ public final class Pending<T> {
 
   /**
    * Cancels the request if that is still possible. The outcome shows whether the cancellation
-   * succeeded. If any node may already have seen the message, the channel completes the delivery.
+   * succeeded. If any node might already have seen the message, the channel completes the delivery
+   * instead.
    */
   public void cancel() {
     cancel.run();

@@ -13,10 +13,11 @@ import java.util.function.Consumer;
 
 /**
  * A message exchange that gives each receiver its own {@code ack} resource. Receivers never contend
- * for the same record, so the cost per receiver stays constant (docs/decisions.md, decision 6).
+ * for the same lock record, so the cost per receiver stays constant (docs/decisions.md, decision
+ * 6).
  *
  * <p>A receiver reads the {@code message} resource without locking it. Reading without a lock is
- * safe, because a message is never overwritten until the receiver has answered it. A receiver may
+ * safe, because a message is never overwritten until the receiver has answered it. A receiver might
  * read a message before the sender requests an answer. Each answer therefore identifies the message
  * to which it responds. If the sender requests an answer to a message that the receiver has already
  * applied, the receiver repeats its earlier answer.
@@ -76,8 +77,8 @@ final class PerReceiverAckExchange implements BroadcastLockProtocol {
   }
 
   /**
-   * Requests the receiver's answer. If the result is a late answer to the previous message, this
-   * method asks again.
+   * Requests the receiver's answer. If the answer that arrives belongs to the previous message,
+   * this method repeats the request.
    */
   private void requestAnswer(
       int slot,
@@ -128,8 +129,8 @@ final class PerReceiverAckExchange implements BroadcastLockProtocol {
   /**
    * Returns the lock requests that repeat this node's answer to the previous message. This method
    * is needed when another node has requested the {@code ack} lock but sent no message, for example
-   * because that node died. This node must respond anyway, because it is not notified of the next
-   * request until it has converted the lock.
+   * because that node died. This node must still respond by converting its {@code ack} lock; until
+   * it does, it is not notified of the next request.
    */
   @Override
   public List<ResourceRequest> skipRequests() {

@@ -7,7 +7,8 @@ import java.util.Set;
 
 /**
  * A timer that detects members that are too slow to answer a broadcast message. Once the sender has
- * waited longer than the timeout, the timer repeatedly requests the ejection of those members.
+ * waited longer than the timeout, the timer repeatedly requests the ejection of the members that
+ * have not answered.
  */
 final class SlowReceiverWatchdog {
   private final BroadcastChannelState state;

@@ -6,8 +6,8 @@ import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
 
 /**
- * The value block of the {@code token} lock. That lock lets only one node send at a time, and each
- * holder writes this block when releasing the lock. The sequence number in this block normally
+ * The value block of the {@code token} lock. Only the node that holds the lock is allowed to send.
+ * Each holder writes this block when releasing the lock. The sequence number in this block normally
  * matches the one in the value block of the {@code message} lock. If the two sequence numbers
  * differ, a sender died before all members had answered its message.
  *

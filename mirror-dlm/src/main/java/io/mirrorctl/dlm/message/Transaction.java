@@ -11,8 +11,8 @@ import java.util.concurrent.CompletableFuture;
  */
 public interface Transaction {
   /**
-   * Returns whether a dead node may have left an earlier transaction incomplete. The result stays
-   * true until some node calls {@link #settled}.
+   * Returns whether a dead node might have left an earlier transaction incomplete. The result stays
+   * true until any node calls {@link #settled}.
    */
   boolean interrupted();
 

@@ -35,8 +35,8 @@ import java.util.function.Consumer;
  * excludes other writers.
  *
  * <p>Threading: methods may be called from any thread. The store completes its futures and reports
- * changes on the node's event loop. All operations wait as long as the servers are unreachable.
- * Once the session is lost, all operations fail with a {@link StoreException}.
+ * changes on the node's event loop. While the ZooKeeper servers are unreachable, all operations
+ * wait. Once the session is lost, all operations fail with a {@link StoreException}.
  */
 public final class ClusterTextRecordStore {
   /** The maximum size of a record's text, in bytes of UTF-8. */
@@ -146,7 +146,7 @@ public final class ClusterTextRecordStore {
     private final String uniquePrefix;
     private final CompletableFuture<RecordUpdateResult> outcome = new CompletableFuture<>();
 
-    /** Whether a response was lost, in which case the change may already have been committed. */
+    /** Whether a response was lost, in which case the change might already have been committed. */
     private boolean mayBeCommitted;
 
     /**

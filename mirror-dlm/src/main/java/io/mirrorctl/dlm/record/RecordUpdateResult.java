@@ -12,8 +12,8 @@ public sealed interface RecordUpdateResult {
 
   /**
    * The record has a different version than expected, and does not contain the requested change. If
-   * the connection broke during the update, the change may have been committed and then overwritten
-   * by another writer.
+   * the connection broke during the update, the change might have been committed and then
+   * overwritten by another writer.
    */
   record VersionConflict() implements RecordUpdateResult {}
 

@@ -4,7 +4,8 @@ import com.google.common.base.Throwables;
 
 /**
  * Signals that the connection was lost before the response to a commit arrived. It is unknown
- * whether the commit was applied. If it was not, it might still be applied later.
+ * whether the commit was applied. A commit that has not been applied yet might still be applied
+ * later.
  */
 public final class OutcomeUnknownException extends StoreException {
   private static final long serialVersionUID = 1;

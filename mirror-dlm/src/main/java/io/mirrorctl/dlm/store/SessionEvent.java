@@ -3,7 +3,8 @@ package io.mirrorctl.dlm.store;
 /** A change in the state of a store session. */
 public enum SessionEvent {
   /**
-   * No server responds. The session may survive, or may expire without this node being notified.
+   * No server responds. The session might survive, or it might expire without this node being
+   * notified.
    */
   SUSPENDED,
   /**

@@ -12,9 +12,9 @@ import java.util.function.Consumer;
  * decides how paths map to locations below its own root.
  *
  * <p>The commits of all sessions are totally ordered. Every session sees the commits in the same
- * order, but possibly with a delay. A read may miss recent commits of other sessions. A read always
- * reflects the session's own commits. Once a session has learned of a commit from a response or
- * notification, all its later reads reflect that commit.
+ * order, but possibly with a delay. A read might miss recent commits of other sessions. A read
+ * always reflects the session's own commits. Once a session has learned of a commit from a response
+ * or notification, all its later reads reflect that commit.
  *
  * <p>An instance represents one session. When the session is lost, all requests in flight and all
  * later requests fail with {@link SessionLostException}. A new session requires a new instance.
@@ -22,9 +22,9 @@ import java.util.function.Consumer;
  * <p>Threading: methods may be called from any thread. The store's event loop completes the futures
  * and reports changes and session events. Responses and notifications are delivered in the order in
  * which they arrived from the servers. The notification of a change arrives before the result of
- * any read that sees the change. The notification also arrives before the result of any later
- * commit. If this session made the change, the notification even arrives before the result of that
- * commit.
+ * any read that sees the change. It also arrives before the result of any later commit. If this
+ * session made the change, the notification arrives even before the result of the commit that made
+ * it.
  */
 public interface Store extends AutoCloseable {
   /**
@@ -68,8 +68,9 @@ public interface Store extends AutoCloseable {
    * is final: a commit that has not been applied by then never will be. If the connection is
    * already down, a commit fails immediately with {@code OutcomeUnknownException}.
    *
-   * <p>An operation may depend on earlier operations in the list. For example, if the list writes
-   * the same entry twice, the second write must expect a version that is higher by one.
+   * <p>An operation is allowed to depend on earlier operations in the list. For example, if the
+   * list writes the same entry twice, the second write must expect the version that the first write
+   * produces.
    *
    * @param ops at least one operation
    * @throws IllegalArgumentException if there is no operation, an operation has the version {@link
@@ -79,7 +80,7 @@ public interface Store extends AutoCloseable {
 
   /**
    * Reports every future commit that creates, changes or deletes the entry at the path. With {@link
-   * WatchDepth#SUBTREE}, the watch also covers all entries below the path. The watch may also
+   * WatchDepth#SUBTREE}, the watch also covers all entries below the path. The watch might also
    * report earlier commits if this session had not seen them yet. Changes made during a connection
    * outage are not reported. After {@link SessionEvent#RECONNECTED}, the watch is active again, and
    * the caller must reread the entries that it depends on.

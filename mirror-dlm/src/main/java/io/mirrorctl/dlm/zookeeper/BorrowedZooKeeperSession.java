@@ -24,8 +24,8 @@ import org.apache.zookeeper.ZooKeeper;
 import org.apache.zookeeper.proto.CreateRequest;
 
 /**
- * The current session of an application's ZooKeeper client. The session outlives the store. When
- * the store is closed, it must therefore remove its ephemeral znodes and watches explicitly.
+ * The current session of an application's ZooKeeper client. The session outlives the store. The
+ * store must therefore remove its own ephemeral znodes and watches when it is closed.
  *
  * <p>Two stores must not use the same ephemeral path, because closing a store deletes every
  * ephemeral znode that it tried to create.
@@ -63,8 +63,8 @@ final class BorrowedZooKeeperSession implements ZooKeeperSessionHandle {
   /**
    * Subscribes to session events by watching an unused path. A watcher is used instead of a Curator
    * listener, because a watcher receives session events in the correct order relative to
-   * ZooKeeper's replies. Unlike a Curator listener, a watcher also receives no events from other
-   * sessions.
+   * ZooKeeper's replies. In addition, a watcher receives only the events of its own session,
+   * whereas a Curator listener also receives those of other sessions.
    */
   void subscribe(String unusedPath) throws KeeperException {
     var reply = new CompletableFuture<Integer>();
@@ -151,8 +151,8 @@ final class BorrowedZooKeeperSession implements ZooKeeperSessionHandle {
   }
 
   /**
-   * Deletes znodes from newest to oldest. The order matters because an older znode can act as a
-   * reservation for the names of newer ones.
+   * Deletes znodes from newest to oldest. The order matters because an older znode can reserve the
+   * names that newer znodes use.
    */
   private void delete(List<String> znodes) {
     if (znodes.isEmpty() || !session.getState().isAlive()) {

@@ -19,8 +19,8 @@ import org.jspecify.annotations.Nullable;
  * other servers have elected.
  *
  * <p>ZooKeeper already ignores a server's vote if the server's last transaction ID is -1. However,
- * ZooKeeper relies on the operator to say whether an ensemble is new. This class decides
- * automatically: the ensemble is new if even the elected leader has no transactions.
+ * ZooKeeper relies on the operator to say whether an ensemble is new. This class needs no such
+ * input: it treats the ensemble as new if even the elected leader has no transactions.
  */
 final class DataLossGuardedQuorumPeer extends QuorumPeer {
   private static final System.Logger LOG = Slf4jLoggerBridge.of(DataLossGuardedQuorumPeer.class);

@@ -40,7 +40,8 @@ final class EnsembleDiagnosis {
 
   /**
    * Matches the TLS alerts about certificates. Servers send many different alerts for certificate
-   * problems. The names of all of them except {@code unknown_ca} contain the word "certificate".
+   * problems. Except for {@code unknown_ca}, every such alert has a name that contains the word
+   * "certificate".
    */
   private static final Pattern CERTIFICATE_ALERT =
       Pattern.compile("fatal alert: (\\w*certificate\\w*|unknown_ca)");

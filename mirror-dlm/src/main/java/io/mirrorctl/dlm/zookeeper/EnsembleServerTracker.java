@@ -126,8 +126,8 @@ final class EnsembleServerTracker {
   }
 
   /**
-   * Returns the TLS port, if TLS is used. The configuration does not include this port, so it is
-   * assumed to be the same on all servers.
+   * Returns the TLS port, if TLS is used. The ensemble's configuration does not list the TLS port,
+   * so all servers are assumed to use the same one.
    */
   private Optional<String> securePort() {
     return options.tls().map(_ -> port(servers(configured).findFirst().orElseThrow()));

@@ -143,7 +143,7 @@ final class SingleSessionCurator implements ZooKeeperSessionHandle {
   }
 
   /**
-   * Starts the client and waits for the first response.
+   * Starts the client and waits until it first reports a connection state.
    *
    * @return the first reported state, normally SyncConnected; Disconnected if there was no response
    *     in time

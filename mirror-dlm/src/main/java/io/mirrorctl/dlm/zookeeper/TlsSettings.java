@@ -24,8 +24,9 @@ import org.apache.zookeeper.common.X509Util;
  */
 final class TlsSettings {
   /**
-   * The enabled TLS protocol versions. Both versions are needed because the defaults do not
-   * overlap: ZooKeeper servers up to 3.8 accept only TLS 1.2, and the client offers only TLS 1.3.
+   * The enabled TLS protocol versions. Both TLS 1.2 and TLS 1.3 are enabled because the defaults of
+   * client and server do not overlap: ZooKeeper servers up to 3.8 accept only TLS 1.2, and the
+   * client offers only TLS 1.3.
    */
   private static final String PROTOCOLS = "TLSv1.3,TLSv1.2";
 

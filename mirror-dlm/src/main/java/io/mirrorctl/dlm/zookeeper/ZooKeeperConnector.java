@@ -150,7 +150,7 @@ final class ZooKeeperConnector {
   }
 
   /**
-   * Verifies that the servers support persistent watches. Old servers reject these watches but
+   * Verifies that the servers support persistent watches. Old servers reject persistent watches but
    * accept all other kinds of request. Without this check, a node would therefore join the cluster
    * and fail only later.
    */

@@ -29,8 +29,8 @@ final class ZooKeeperOpTranslator {
    * operations keep their indices.
    *
    * <p>Some ZooKeeper servers skip version -1 themselves (ZOOKEEPER-4743). On those servers,
-   * writing twice leaves the znode at version 1 instead of 0. The writer sees the same effect as if
-   * another client had written the same data once more.
+   * writing twice leaves the znode at version 1 instead of 0. To the writer, it looks as if another
+   * client had written the same data again.
    */
   static List<org.apache.zookeeper.Op> toZooKeeper(
       List<StoreOp> ops, RootZnode root, Function<String, List<ACL>> aclProvider) {

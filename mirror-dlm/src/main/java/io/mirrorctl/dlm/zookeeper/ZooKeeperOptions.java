@@ -35,9 +35,9 @@ public record ZooKeeperOptions(
 
   /**
    * The files that contain the TLS key material. The format is PEM, JKS or PKCS12. A PEM file is
-   * recognized by its content. For any other content, the file extension determines the format
-   * ({@code .pem}, {@code .jks}, {@code .p12}). The host names of the servers are verified against
-   * their certificates.
+   * recognized by its content. If the content is not recognized as PEM, the file extension
+   * determines the format ({@code .pem}, {@code .jks}, {@code .p12}). The host names of the servers
+   * are verified against their certificates.
    *
    * <p>TLS uses Netty, which causes the JVM to warn about {@code sun.misc.Unsafe} unless the JVM is
    * started with {@code -Dio.netty.noUnsafe=true}.

@@ -391,7 +391,7 @@ public final class ZooKeeperStore implements Store {
     }
 
     /**
-     * Fails the request in a separate task, because the caller may be in the middle of an update.
+     * Fails the request in a separate task, because the caller might be in the middle of an update.
      */
     void fail(StoreException cause) {
       loop.execute(() -> future.completeExceptionally(cause));
@@ -435,7 +435,7 @@ public final class ZooKeeperStore implements Store {
   }
 
   /**
-   * Sends a barrier transaction. It always succeeds, but the whole ZooKeeper ensemble has to
+   * Sends a barrier transaction. A barrier always succeeds, but the whole ZooKeeper ensemble has to
    * process it. After a lost connection, the barrier is sent before any other request.
    */
   private void sendBarrier() {

@@ -74,8 +74,8 @@ final class ZooKeeperWatchRegistry {
 
   /**
    * Removes a listener. A path's watches stay on the servers until the path has no listeners left.
-   * Its recursive and non-recursive watches are then removed together, because ZooKeeper before 3.9
-   * cannot remove them separately.
+   * The path's recursive and non-recursive watches are then removed together, because ZooKeeper
+   * before 3.9 cannot remove them separately.
    */
   void remove(String path, WatchDepth depth, Consumer<StoreChangeEvent> listener) {
     var key = new Key(path, depth);

@@ -41,8 +41,8 @@ final class LoadGenerator {
       AioEngine.ofProcess().map(AioEngine::blockingBatch).orElseGet(Batch::withoutFiles);
 
   /**
-   * How long the calling thread waits for I/O completions. If no request completes in this time,
-   * another thread handles the completions.
+   * The maximum time that the calling thread waits for I/O completions. If no request completes in
+   * this time, another thread handles the completions.
    */
   private static final long COMPLETION_WAIT_NANOS = TimeUnit.MILLISECONDS.toNanos(20);
 

@@ -20,9 +20,10 @@ import java.util.random.RandomGenerator;
 import java.util.random.RandomGenerator.SplittableGenerator;
 
 /**
- * A benchmark that compares a mirror of two files with a plain file in the same directory. Both are
- * accessed from this process with direct I/O. Each workload alternates between the mirror and the
- * plain file, so that other activity on the host affects both measurements.
+ * A benchmark that compares a mirror of two files with a plain file in the same directory. The
+ * mirror and the plain file are both accessed from this process with direct I/O. Each workload
+ * alternates between the mirror and the plain file, so that other activity on the host affects both
+ * measurements.
  */
 public final class MirrorBenchmark {
   private static final int ROUNDS = 5;

@@ -121,7 +121,7 @@ record ChecksumScenario(DemoInputFile input, DemoSteps steps) {
 
   /**
    * Returns the number of corrupt blocks that the node has found on the disk that the demo
-   * corrupted. The demo fails if the node reports any on the intact disk.
+   * corrupted. The demo fails if the node reports corrupt blocks on the intact disk.
    */
   private static long corruptBlocks(DemoNode node) throws IOException, InterruptedException {
     List<ArrayDetail.Member> disks = node.client().call(new NodeRequest.Detail(ARRAY)).members();

@@ -52,8 +52,8 @@ final class DemoDataWriter {
   }
 
   /**
-   * Writes all unacknowledged blocks. Partway through, {@code killer} kills a node while writes are
-   * in flight.
+   * Writes all unacknowledged blocks. Before all data has been written, {@code killer} kills a node
+   * while writes are in flight.
    *
    * @param killAt the number of acknowledged bytes at which {@code killer} runs
    */

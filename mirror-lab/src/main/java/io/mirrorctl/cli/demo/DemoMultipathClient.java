@@ -20,7 +20,7 @@ import java.util.Optional;
  */
 final class DemoMultipathClient implements Closeable {
   /**
-   * How long to wait after a connection breaks before retrying its command on another path. The
+   * The delay before a command is retried on another path after its connection has broken. The
    * mirrorctl manual requires initiators to wait this long.
    */
   private static final Duration FAILOVER_DELAY = Duration.ofSeconds(5);

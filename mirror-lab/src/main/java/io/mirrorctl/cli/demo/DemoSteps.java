@@ -93,7 +93,7 @@ final class DemoSteps {
     return nodes.getLast();
   }
 
-  /** Creates a mirror of twice the given size, so that the demo leaves half of it unwritten. */
+  /** Creates a mirror of twice the given size, so that half of the mirror remains unwritten. */
   void createDisks(long bytes) throws IOException {
     long arrayBytes = 2 * Math.ceilDiv(bytes, MIB) * MIB;
     disks.create(ARRAY, CLUSTER, arrayBytes, env);

@@ -27,8 +27,8 @@ final class NodeFailureScenario {
   private static final int RESYNC_SECONDS = 2;
 
   /**
-   * The lowest resync speed limit that the demo sets. It is above the minimum resync rate, which an
-   * array maintains even while clients are active.
+   * The lowest resync speed limit that the demo sets. This limit is higher than the minimum resync
+   * rate that an array maintains even while clients are active.
    */
   private static final long MIN_SPEED = 16L << 20;
 

@@ -6,11 +6,11 @@ import java.util.HexFormat;
 import java.util.concurrent.atomic.AtomicLongArray;
 
 /**
- * A record of what one client wrote to each block, and of which results are valid for a read. Every
- * write of a block carries a higher sequence number than the previous write, and only one write of
- * a block is in flight at a time. A read through any node must return the last acknowledged
- * sequence number or a newer number that was sent. A read must never return an older number than an
- * earlier read returned.
+ * A record of what one client wrote to each block, which determines the data that a read is allowed
+ * to return. Every write of a block carries a higher sequence number than the previous write, and
+ * only one write of a block is in flight at a time. A read through any node must return the
+ * sequence number of the last acknowledged write, or that of a later write that was sent. A read
+ * must never return an older number than an earlier read returned.
  *
  * <p>The blocks of different clients are interleaved across the array, so that each chunk of the
  * bitmap contains blocks of several clients.

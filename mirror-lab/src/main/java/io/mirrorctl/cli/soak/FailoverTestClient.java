@@ -18,7 +18,7 @@ public abstract class FailoverTestClient implements AutoCloseable {
   private static final Duration POLL_INTERVAL = Duration.ofMillis(100);
 
   /**
-   * How long the client stays connected to a node before it starts checking whether the node has
+   * The delay after connecting to a node before the client starts to check whether the node has
    * left the cluster.
    */
   private static final long MEMBERSHIP_CHECK_DELAY_MILLIS = 5_000;
@@ -59,12 +59,12 @@ public abstract class FailoverTestClient implements AutoCloseable {
   /** The test client's connection to one incarnation of a node. */
   public interface NodeSession extends AutoCloseable {
     /**
-     * Runs the client's workload. Returns false if the node failed, and true if the work is
-     * complete. Closing this connection ends the work.
+     * Runs the client's workload. Returns false if the node failed, and true if the workload has
+     * finished. Closing this connection stops the workload.
      */
     boolean work() throws IOException, InterruptedException;
 
-    /** Ends the work immediately, even though the node is not responding. */
+    /** Stops the client's workload immediately, even though the node is not responding. */
     void abandon();
 
     @Override
@@ -80,7 +80,7 @@ public abstract class FailoverTestClient implements AutoCloseable {
       throws IOException, InterruptedException;
 
   /**
-   * Uses the given node to verify all data that has been acknowledged so far.
+   * Reads through the given node to verify all data that has been acknowledged so far.
    *
    * @throws IOException if the node fails
    */

@@ -16,7 +16,7 @@ import org.jspecify.annotations.Nullable;
  * A set of nodes and disk servers that run as separate processes on this host, for a test or
  * demonstration. ZooKeeper runs in this process, so that it survives the death of any node.
  *
- * <p>Threading: any thread. Nothing can be started after the set is closed.
+ * <p>Threading: any thread. No process can be started after this object is closed.
  */
 public final class LocalTestServers implements AutoCloseable {
   public static final Duration SESSION_TIMEOUT = Duration.ofSeconds(5);

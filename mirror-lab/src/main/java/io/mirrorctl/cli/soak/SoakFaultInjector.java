@@ -117,8 +117,8 @@ final class SoakFaultInjector {
   }
 
   /**
-   * Kills nodes and restarts them after {@code millis}. The delay determines whether their
-   * ZooKeeper sessions expire before the restart.
+   * Kills nodes and restarts them after {@code millis}. The delay determines whether the killed
+   * nodes' ZooKeeper sessions expire before the restart.
    */
   private void kill(int millis, int... victims) throws IOException, InterruptedException {
     for (int victim : victims) {
@@ -268,14 +268,14 @@ final class SoakFaultInjector {
         || trySend(0, new NodeRequest.ReAdd(SoakCluster.ARRAY, disk)).isPresent();
   }
 
-  /** Returns how often each fault was injected. */
+  /** Returns the number of times that each fault was injected. */
   ImmutableMap<String, Integer> faultCounts() {
     var counts = ImmutableMap.<String, Integer>builder();
     faultCounts.forEach((fault, times) -> counts.put(fault.text(), times));
     return counts.buildOrThrow();
   }
 
-  /** Returns how often a node rejoined as a new incarnation after a takeover. */
+  /** Returns the number of times that a node rejoined as a new incarnation after a takeover. */
   int takeovers() {
     return takeovers;
   }

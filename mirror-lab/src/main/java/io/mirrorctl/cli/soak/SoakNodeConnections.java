@@ -27,7 +27,10 @@ import java.util.concurrent.TimeoutException;
  * <p>Threading: queries may come from any thread.
  */
 public abstract class SoakNodeConnections implements AutoCloseable {
-  /** A generous timeout. Even on a busy machine, only a hung operation exceeds this timeout. */
+  /**
+   * A generous timeout. The timeout is so long that only a hung operation exceeds it, even on a
+   * busy machine.
+   */
   public static final Duration TIMEOUT = Duration.ofMinutes(5);
 
   private static final Duration POLL_INTERVAL = Duration.ofMillis(100);
@@ -82,8 +85,8 @@ public abstract class SoakNodeConnections implements AutoCloseable {
   }
 
   /**
-   * Connects to the array through a node. The connection does not retry, so a request fails if the
-   * node does not serve it.
+   * Connects to the array through a node. Requests on this connection are not retried, so a request
+   * fails if the node does not serve it.
    */
   public final NbdDevice open(int node) throws IOException {
     return NbdDevice.connect(
@@ -191,7 +194,7 @@ public abstract class SoakNodeConnections implements AutoCloseable {
 
   /**
    * Returns whether every node reports that all nodes share the array. Every node is queried,
-   * because a node that was cut off from the cluster may report stale state for a while.
+   * because a node that was cut off from the cluster can report stale state for a while.
    */
   private boolean isSharedByAll() throws InterruptedException {
     for (int node = 0; node < count(); node++) {
@@ -203,8 +206,8 @@ public abstract class SoakNodeConnections implements AutoCloseable {
   }
 
   /**
-   * Returns whether a client can connect through a node. A node's status lists an array shortly
-   * before the array accepts connections.
+   * Returns whether a client can connect through a node. Checking the node's status is not enough,
+   * because the status lists an array shortly before the array accepts connections.
    */
   private boolean isServedBy(int node) {
     try (NbdDevice _ = open(node)) {

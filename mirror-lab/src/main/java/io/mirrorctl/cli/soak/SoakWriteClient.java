@@ -60,8 +60,8 @@ public final class SoakWriteClient extends FailoverTestClient {
     private final long deadlineMillis;
 
     /**
-     * The pause between two requests, in milliseconds. The pause is zero for a randomly chosen
-     * quarter of the connections.
+     * The pause between two requests, in milliseconds. A quarter of the connections, chosen at
+     * random, have no pause.
      */
     private final int pauseMillis;
 

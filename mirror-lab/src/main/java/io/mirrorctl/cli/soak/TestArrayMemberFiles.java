@@ -70,7 +70,10 @@ public final class TestArrayMemberFiles {
     LocalMirror.create(wanted).close();
   }
 
-  /** Inverts the bits of the given array bytes on the first disk, to simulate silent corruption. */
+  /**
+   * Simulates silent corruption on the first disk by inverting the bytes at the given array
+   * offsets.
+   */
   public void corruptFirst(long... offsets) throws IOException {
     long start;
     try (BlockDevice disk = FileDevice.open(files.getFirst(), new DeviceAccess.ReadOnly())) {
@@ -88,7 +91,8 @@ public final class TestArrayMemberFiles {
   }
 
   /**
-   * The result of inspecting the disks. The result is valid only if no client was writing.
+   * The result of inspecting the disks. The result is valid only if no client was writing during
+   * the inspection.
    *
    * @param chunks the total number of chunks in the bitmap
    * @param dirty the chunks that the on-disk bitmaps mark as dirty
@@ -108,8 +112,8 @@ public final class TestArrayMemberFiles {
 
   /**
    * Reads the bitmaps of all nodes and then compares the disks. The order matters. If the disks
-   * were compared first, a concurrent resync could clear a differing chunk's bit before the bitmaps
-   * were read, and cause a false alarm.
+   * were compared first, a concurrent resync could clear the bit of a differing chunk before the
+   * bitmaps were read. That chunk would then be falsely reported as differing but clean.
    */
   public Inspection inspect() throws IOException {
     try (BlockDevice a = FileDevice.open(files.get(0), new DeviceAccess.ReadOnly());

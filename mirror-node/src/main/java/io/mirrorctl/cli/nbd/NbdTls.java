@@ -10,7 +10,7 @@ public record NbdTls(
   public static final NbdTls OFF =
       new NbdTls(Mode.OFF, Optional.empty(), Optional.empty(), Optional.empty());
 
-  /** Specifies whether clients may or must use TLS. */
+  /** Specifies whether TLS is optional or required for clients. */
   public enum Mode {
     OFF,
     ALLOW,

@@ -12,8 +12,8 @@ import java.nio.file.NoSuchFileException;
 
 /**
  * The exit status and error message that the user sees when a command fails with an exception. No
- * other class converts exceptions to messages and exit statuses. Commands use this class, and so
- * does a node when it responds to a request.
+ * other class converts exceptions to messages and exit statuses. This class is used both by
+ * commands and by nodes that respond to requests.
  *
  * @param text one line without control characters, in the form {@code WHAT: WHY; what to do}
  */

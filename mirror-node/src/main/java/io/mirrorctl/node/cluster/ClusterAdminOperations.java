@@ -35,7 +35,7 @@ public final class ClusterAdminOperations {
 
   /**
    * Ejects a node, and records that the cluster no longer expects it to return. If the node is
-   * already down, this method only makes that record.
+   * already down, this method only records that the node is not expected to return.
    *
    * @param nameOrNumber the name or number of the node
    * @param fenced whether the operator asserts that the node can no longer write

@@ -176,7 +176,7 @@ public record ClusterConfig(
   }
 
   /**
-   * A mutable copy of some of this configuration's settings. It is used to build a modified
+   * A mutable copy of some of this configuration's settings, used to build a modified
    * configuration.
    */
   private final class Draft {

@@ -16,10 +16,10 @@ final class ClusterLeaveTimeoutWatchdog implements AutoCloseable {
   private static final System.Logger LOG =
       System.getLogger(ClusterLeaveTimeoutWatchdog.class.getName());
 
-  /** The time that a node may take to leave if ZooKeeper is responding. */
+  /** The time limit for a node to leave the cluster while ZooKeeper is responding. */
   private static final Duration TIMEOUT = Duration.ofSeconds(60);
 
-  /** The time that a node may take to leave if ZooKeeper is not responding. */
+  /** The time limit for a node to leave the cluster while ZooKeeper is not responding. */
   private static final Duration UNREACHABLE_TIMEOUT = Duration.ofSeconds(10);
 
   private final ClusterNode node;

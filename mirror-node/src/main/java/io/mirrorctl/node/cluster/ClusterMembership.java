@@ -524,8 +524,8 @@ public final class ClusterMembership implements Closeable {
 
   /**
    * Ends this node's membership immediately, without leaving cleanly. No further I/O starts on the
-   * node's clustered arrays, and the other nodes treat this node as dead. A subsequent close only
-   * stops the embedded ZooKeeper.
+   * node's clustered arrays, and the other nodes treat this node as dead. A later call to {@link
+   * #close} only stops the embedded ZooKeeper.
    */
   public void kill() {
     closing.complete(null);
@@ -537,8 +537,9 @@ public final class ClusterMembership implements Closeable {
   }
 
   /**
-   * Marks the node as having left, and returns the previous state. Concurrent callers use the
-   * result to ensure that only one of them performs the departure.
+   * Marks the node as having left, and returns the previous state. If several threads call this
+   * method concurrently, the returned state ensures that only one of them takes the node out of the
+   * cluster.
    */
   private MembershipState markLeft() {
     lock.lock();

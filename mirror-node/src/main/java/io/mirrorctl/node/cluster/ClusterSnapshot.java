@@ -31,8 +31,8 @@ public record ClusterSnapshot(
     List<Peer> peers,
     Optional<View> view) {
   /**
-   * The time that disk servers have to fence a dead node. After this time, the node is reported as
-   * unfenced. The value applies to clusters without a fence command.
+   * The time limit within which the disk servers must fence a dead node. After this time, the node
+   * is reported as unfenced. This time limit applies to clusters without a fence command.
    */
   private static final long DISK_FENCING_MILLIS = 30_000;
 
@@ -130,7 +130,7 @@ public record ClusterSnapshot(
 
   /**
    * Returns the status of a peer. A lease is renewed four times per lease period, and a node that
-   * has missed two renewals counts as silent.
+   * has missed two renewals is reported as silent.
    */
   private static Peer peer(
       Diagnostics.Peer peer, long leaseMillis, boolean hasFenceCommand, IntFunction<String> names) {

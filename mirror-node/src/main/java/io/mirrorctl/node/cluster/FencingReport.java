@@ -43,8 +43,8 @@ public record FencingReport(boolean required, List<String> nodes, List<String> u
   }
 
   /**
-   * Returns a warning if fencing is required but some nodes run the first mirrorctl release. Those
-   * nodes might take over without waiting for the fence command.
+   * Returns a warning if fencing is required but some nodes run the first mirrorctl release.
+   * First-release nodes might take over from a dead node without waiting for the fence command.
    */
   Optional<String> warning() {
     return required && !unknown.isEmpty()

@@ -97,7 +97,7 @@ final class MembershipEventForwarder implements ClusterNode.Listener {
 
   /**
    * Returns the exception for a failed join. If the join failed because dead nodes have not been
-   * fenced, the message tells the operator what to do.
+   * fenced, the exception's message tells the operator what to do.
    */
   IOException joinFailure(IOException failure) {
     return unfenced.isEmpty()

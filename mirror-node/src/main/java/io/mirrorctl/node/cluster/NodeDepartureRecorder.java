@@ -22,10 +22,11 @@ import java.util.Set;
 import java.util.function.UnaryOperator;
 
 /**
- * A recorder that stores when each node left the cluster and whether it died. Operators need the
- * departure times and causes. A departure record also keeps the departed node's number reserved, in
- * case that node is only restarting. A failure to record a departure is harmless: the node's number
- * can merely be reassigned sooner, and the node is not reported as missing. All methods block.
+ * A recorder that stores when each node left the cluster and whether it died. The departure times
+ * and causes are reported to operators. A departure record also keeps the departed node's number
+ * reserved, in case that node is only restarting. A failure to record a departure is harmless. The
+ * only effects are that the node's number can be reassigned sooner and that the node is not
+ * reported as missing. All methods block.
  *
  * @param ownNumber the number of this node
  */
@@ -87,7 +88,7 @@ record NodeDepartureRecorder(Store store, int ownNumber, InstantSource clock) {
 
   /**
    * Records that a dead node is no longer expected to return. Returns false if the cluster was not
-   * expecting the node.
+   * expecting the node to return.
    */
   boolean clearLost(int number) throws IOException {
     boolean lost = readLastSeen(store).isLost(number);

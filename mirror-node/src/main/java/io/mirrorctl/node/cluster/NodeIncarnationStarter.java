@@ -50,8 +50,8 @@ final class NodeIncarnationStarter {
   private volatile int number;
 
   /**
-   * Whether this node may rejoin without asking the arbiter. The flag is cleared when this node
-   * loses an arbitration, and is set again when the arbiter lets the node rejoin.
+   * Whether this node is allowed to rejoin without asking the arbiter. The flag is cleared when
+   * this node loses an arbitration, and is set again when the arbiter lets the node rejoin.
    */
   private boolean mayRejoin = true;
 

@@ -7,9 +7,9 @@ import java.util.SortedMap;
 import java.util.TreeMap;
 
 /**
- * The times at which nodes were last known to be in the cluster. A node's time is recorded when the
- * node leaves or dies. The times of all members are also recorded whenever a node starts. The times
- * are stored in one entry; see docs/reference/formats.md.
+ * The times at which nodes were last known to be in the cluster. A node's last-seen time is
+ * recorded when the node leaves or dies. Whenever a node starts, the last-seen times of all members
+ * are recorded as well. The times are stored in one entry; see docs/reference/formats.md.
  *
  * @param byNode the times by node number
  */

@@ -11,9 +11,9 @@ import java.util.TreeMap;
 /**
  * The mapping between node names and node numbers. Operators use the names, and the stored records
  * use the numbers. The whole mapping is stored in a single entry; see docs/reference/formats.md.
- * The single entry ensures that two nodes never get the same number, and that one name never gets
- * two numbers. As long as free numbers remain, every node keeps its number. Once all numbers are
- * assigned, {@link NodeNumberReusePolicy} decides which numbers may be reassigned.
+ * Using a single entry ensures that two nodes never get the same number, and that one name never
+ * gets two numbers. As long as free numbers remain, every node keeps its number. Once all numbers
+ * are assigned, {@link NodeNumberReusePolicy} decides which numbers may be reassigned.
  *
  * @param names the names by number
  */

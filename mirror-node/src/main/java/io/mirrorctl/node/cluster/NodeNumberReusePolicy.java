@@ -13,11 +13,11 @@ import java.util.Set;
 import java.util.TreeMap;
 
 /**
- * The policy that decides which node number may be reassigned to a new name when all numbers are
+ * The policy that decides which node number can be reassigned to a new name when all numbers are
  * taken. A number is eligible if its node is offline and none of that node's bitmap slots is
- * waiting for a takeover. The node that has been offline longest is chosen first. The number's new
- * owner has a higher incarnation number than the previous owner, so fencing the previous owner does
- * not block the new one.
+ * waiting for a takeover. The node that has been offline longest is chosen first. The node that
+ * takes over a node number has a higher incarnation number than the previous owner, so fencing the
+ * previous owner does not block the new one.
  *
  * @param roster the nodes in the cluster; a node remains listed until it is confirmed dead and
  *     fenced
@@ -33,8 +33,8 @@ record NodeNumberReusePolicy(
     long now) {
 
   /**
-   * How long a node must be offline before its number is reassigned. A node that was seen more
-   * recently may merely be restarting.
+   * The minimum time that a node must be offline before its number is reassigned. A node that was
+   * seen more recently may merely be restarting.
    */
   static final Duration RESTART_GRACE_PERIOD = Duration.ofSeconds(30);
 
@@ -87,8 +87,8 @@ record NodeNumberReusePolicy(
   }
 
   /**
-   * Returns a summary of why no node number can be reassigned. The summary counts the nodes to
-   * which each reason applies, as in {@code 63 are in the cluster}.
+   * Returns a summary of why no node number can be reassigned. For each reason, the summary gives
+   * the number of nodes to which it applies, as in {@code 63 are in the cluster}.
    */
   String describeObstacles() {
     return known.names().keySet().stream()

@@ -15,7 +15,7 @@ import java.util.function.IntFunction;
 /**
  * A fence agent that runs a shell command. The environment variables {@code MIRRORCTL_NODE} (the
  * name), {@code MIRRORCTL_NODE_NUMBER} and {@code MIRRORCTL_INCARNATION} identify the node to
- * fence. {@code MIRRORCTL_BY} names the node that runs the command. A node may also fence its own
+ * fence. {@code MIRRORCTL_BY} names the node that runs the command. A node can also fence its own
  * earlier incarnation, in which case {@code MIRRORCTL_NODE} equals {@code MIRRORCTL_BY}. The
  * command must exit with status 0 if, and only if, it is certain that the fenced node can no longer
  * write.

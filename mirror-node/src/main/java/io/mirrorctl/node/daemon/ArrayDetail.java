@@ -86,7 +86,10 @@ public record ArrayDetail(
    */
   public record ChecksumState(long coveredBytes, String verifyReads, long unresolvedBlocks) {}
 
-  /** The write-intent bitmap of an array. Its kind is clustered, internal or none. */
+  /**
+   * The write-intent bitmap of an array. The {@code kind} is {@code clustered}, {@code internal} or
+   * {@code none}.
+   */
   public record Bitmap(String kind, long chunkBytes) {}
 
   /**

@@ -75,7 +75,7 @@ public record BlockedOperation(
 
   /**
    * Returns whether this operation, or any operation that blocks it, has waited for at least the
-   * given time. This method also returns true if the duration of a wait is unknown.
+   * given time. A wait of unknown duration counts as long enough.
    */
   public boolean hasLasted(long minMillis) {
     return millis.isEmpty()

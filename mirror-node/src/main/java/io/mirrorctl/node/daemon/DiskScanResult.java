@@ -19,7 +19,7 @@ public record DiskScanResult(int disks, List<Entry> arrays, List<String> unreada
     unreadable = List.copyOf(unreadable);
   }
 
-  /** The outcome of a scan for one array. Command output uses the name of the constant. */
+  /** The outcome of a scan for one array. Command output shows the name of the enum constant. */
   public enum Outcome {
     /** The scan has started the array. */
     ASSEMBLED,

@@ -9,8 +9,8 @@ import java.util.Locale;
 import java.util.Optional;
 
 /**
- * The kinds of events that a node reports. Scripts rely on their names, severities and keys, so new
- * kinds can be added but existing kinds must never change.
+ * The kinds of events that a node reports. Scripts rely on the name, severity and keys of each
+ * kind. New kinds can be added, but existing kinds must never change.
  */
 public enum EventKind {
   ARRAY_FAILED(Severity.CRITICAL, "When `monitor` starts: no member is in sync."),

@@ -97,8 +97,7 @@ public record NodeConfig(
   }
 
   /**
-   * Creates a configuration with an empty {@code settings} map. That map only supplies information
-   * for reports.
+   * Creates a configuration with an empty {@code settings} map. The map is used only in reports.
    */
   public NodeConfig(
       String name,
@@ -252,8 +251,8 @@ public record NodeConfig(
   }
 
   /**
-   * A mutable set of settings from which a modified copy of this configuration is built. Each
-   * setting starts with the value from this configuration.
+   * A mutable set of settings, used to build a modified copy of this configuration. Each setting
+   * starts with the value from this configuration.
    */
   private final class Draft {
     Optional<Path> socket = socket();

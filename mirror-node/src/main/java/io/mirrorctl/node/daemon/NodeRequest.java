@@ -29,8 +29,8 @@ import java.util.Set;
  * URLs.
  *
  * <p>Each record declares everything about its request: the wire name ({@link JsonTypeName}), the
- * type of the response, and whether it is a {@link Query} or {@link Previewable}. Jackson finds the
- * records because the interface is sealed.
+ * type of the response, and whether it is a {@link Query} or {@link Previewable}. Because this
+ * interface is sealed, Jackson discovers the records automatically.
  *
  * @param <A> the type of the node's response
  */
@@ -74,8 +74,8 @@ public sealed interface NodeRequest<A> {
     }
 
     /**
-     * Returns a copy that sets whether the array is assembled read-only, so that nothing is written
-     * to the disks.
+     * Returns a copy with the given read-only setting. If the array is assembled read-only, nothing
+     * is written to the disks.
      */
     public Assemble withReadOnly(boolean value) {
       return new Assemble(array, disks, run, value, force, coherent);
@@ -361,8 +361,8 @@ public sealed interface NodeRequest<A> {
     }
 
     /**
-     * Returns a copy with the given setting for automatic repair. If the setting is on, a check
-     * rewrites data that the checksums show to be incorrect.
+     * Returns a copy with the given setting for automatic repair. If automatic repair is enabled, a
+     * check rewrites data that the checksums show to be incorrect.
      */
     public Scrub withMend(boolean value) {
       return new Scrub(array, repair, from, value);
@@ -431,7 +431,7 @@ public sealed interface NodeRequest<A> {
   }
 
   /**
-   * Waits until the array has reached a state.
+   * Waits until the array has reached the state that {@code until} specifies.
    *
    * @param timeoutMillis the time after which the request fails; empty for no timeout
    */
@@ -445,7 +445,7 @@ public sealed interface NodeRequest<A> {
     /** The state to wait for. */
     public enum Until {
       /**
-       * No copy or check is running, and nothing remains to be copied. The node may still be
+       * No copy or check is running, and nothing remains to be copied. The node might still be
        * computing checksums.
        */
       IDLE,
@@ -561,7 +561,7 @@ public sealed interface NodeRequest<A> {
 
   /**
    * Makes a node, identified by its name or number, the quorum owner. If no node is given, the
-   * request releases the ownership.
+   * request releases the ownership of the quorum.
    */
   @JsonTypeName("set-quorum-owner")
   record SetQuorumOwner(Optional<String> node) implements NodeRequest<Outcome> {
@@ -649,11 +649,11 @@ public sealed interface NodeRequest<A> {
   @JsonTypeName("heads")
   record Heads() implements Query<IscsiHeadsStatus> {}
 
-  /** Transfers the master role to other nodes for all LUNs that have this node as their master. */
+  /** Transfers this node's master role for each LUN to another node. */
   @JsonTypeName("failover")
   record Failover() implements NodeRequest<Outcome> {}
 
-  /** Returns the master role for each LUN to that LUN's preferred node. */
+  /** Moves the master role for each LUN back to that LUN's preferred node. */
   @JsonTypeName("failback")
   record Failback() implements NodeRequest<Outcome> {}
 
