@@ -54,8 +54,8 @@ public final class ClusterLunAdmissionGate implements LunAdmissionGate {
   private final LunAdmissionLock lock;
 
   /**
-   * A mutex that serializes two activities on this head: using the cluster lock, and blocking or
-   * resuming commands.
+   * A local mutex that a thread must hold to use the cluster lock, or to block or resume commands
+   * on this head.
    */
   private final FairTimedMutex gateMutex;
 
@@ -84,7 +84,7 @@ public final class ClusterLunAdmissionGate implements LunAdmissionGate {
    *
    * <p>Another head might hold the LUN's cluster lock for a long time. For example, if a head dies
    * while changing the LUN record, its lock is not released until the death is confirmed. This
-   * method returns even if the lock is unavailable or the LUN record {@linkplain
+   * method returns normally even if the lock is unavailable or the LUN record {@linkplain
    * LunRecordAccessor#isLost is lost}. The logical unit starts admitting commands as soon as it
    * can.
    *
@@ -215,8 +215,9 @@ public final class ClusterLunAdmissionGate implements LunAdmissionGate {
   }
 
   /**
-   * If no other head is serving the LUN, updates the stored LUN record for a restart and returns
-   * the new record. Returns empty if another head is serving the LUN or if the deadline passes.
+   * Starts the LUN as its first head: updates the stored LUN record to reflect a restart of the
+   * LUN, and returns the new record. Returns empty if another head is serving the LUN or if the
+   * deadline passes.
    */
   private Optional<LunRecord> startAsFirstHead(long deadline) throws IOException {
     if (!lock.acquireTurn(deadline)) {
@@ -318,8 +319,8 @@ public final class ClusterLunAdmissionGate implements LunAdmissionGate {
   // Changes made by other heads
 
   /**
-   * Schedules a task that yields the gate to another head, which wants to change the LUN record.
-   * Called on the event loop.
+   * Schedules a task that yields the LUN's cluster lock (the gate) so that another head can change
+   * the LUN record. Called on the event loop.
    */
   private void scheduleYield() {
     if (!yieldRequested.getAndSet(true)) {
@@ -412,7 +413,7 @@ public final class ClusterLunAdmissionGate implements LunAdmissionGate {
 
   // Shutdown
 
-  /** Stops serving the unit on this head. Other heads may continue to serve it. */
+  /** Stops serving the logical unit on this head. Other heads may continue to serve it. */
   private void stopServing(IOException reason) {
     if (!replica.isStopped()) {
       replica.markStopped();

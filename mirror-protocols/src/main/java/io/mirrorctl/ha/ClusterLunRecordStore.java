@@ -117,8 +117,8 @@ final class ClusterLunRecordStore implements LunRecordStore {
   }
 
   /**
-   * Writes the LUN record if the cluster has lost it. Another head may restore the record
-   * concurrently.
+   * Writes the LUN record if the cluster has lost it. Another head might be restoring the record at
+   * the same time.
    */
   @Override
   public boolean restore(LunRecord record) throws IOException {
@@ -126,8 +126,8 @@ final class ClusterLunRecordStore implements LunRecordStore {
   }
 
   /**
-   * Writes the record. Returns false if the version in the cluster differs from the version that
-   * was last read or written.
+   * Writes the record. Returns false if the stored record's version has changed since this object
+   * last read or wrote the record.
    */
   private boolean tryPut(LunRecord next) throws IOException {
     String text = LunRecordCodec.encode(next);

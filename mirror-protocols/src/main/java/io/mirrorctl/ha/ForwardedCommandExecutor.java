@@ -30,12 +30,12 @@ import org.jspecify.annotations.Nullable;
 /**
  * An executor for SCSI commands forwarded by the other head. There is one executor per connection.
  *
- * <p>This head starts a command that modifies data only if the initiator is certain to be still
- * waiting for the result. With each command, the other head reports how long the initiator is
- * certain to wait (the validity period). Each command also carries a deadline for starting it. This
- * head sends pings, and each forwarded command identifies the latest ping that the other head has
- * received. The validity period and the start deadline are both measured from the moment this head
- * sent that ping.
+ * <p>This head starts a command that modifies data only if the initiator is guaranteed to still be
+ * waiting for the result. With each command, the other head reports the validity period, which is
+ * the time for which the initiator is guaranteed to keep waiting for the command. Each command also
+ * carries a deadline by which it must start. This head sends pings, and each forwarded command
+ * identifies the latest ping that the other head has received. The validity period and the start
+ * deadline are both measured from the moment this head sent that ping.
  *
  * <p>Threading: {@link #onMessage} is called by the reader thread. Commands that arrive together
  * start together. If a command has to block, it gets its own thread.
@@ -46,10 +46,13 @@ final class ForwardedCommandExecutor {
 
   static final int MAX_CDB_BYTES = 16;
 
-  /** The transfer direction in which the other head sends the command's data to this head. */
+  /** The direction code for a command whose data flows from the other head to this head. */
   static final int DATA_OUT = 0;
 
-  /** The transfer direction in which the other head receives the command's data into a buffer. */
+  /**
+   * The direction code for a command whose data flows from this head into a buffer on the other
+   * head.
+   */
   static final int DATA_IN = 1;
 
   private static final int MAX_COMMANDS = 128;
@@ -155,7 +158,7 @@ final class ForwardedCommandExecutor {
   }
 
   /**
-   * Handles the loss of the link. After this call, no forwarded command starts modifying anything.
+   * Handles the loss of the link. After this call, no forwarded command can start to modify a LUN.
    */
   void onLinkDown() {
     linkDown = true;
@@ -183,8 +186,8 @@ final class ForwardedCommandExecutor {
     private volatile boolean begun;
 
     /**
-     * This head's decision on whether to serve the command. The field is set only for commands that
-     * were forwarded to this head as the expected owner of the affected blocks.
+     * This head's decision on whether to serve the command. The field is set only if the other head
+     * forwarded the command because it expected this head to own the affected blocks.
      */
     private volatile @Nullable Visit visit;
 

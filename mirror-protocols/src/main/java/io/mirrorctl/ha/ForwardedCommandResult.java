@@ -35,7 +35,8 @@ record ForwardedCommandResult(
 
   /**
    * The replies that a head can give when it is asked to execute a command as the owner of the
-   * affected blocks. The list is ordered by wire code, starting at 1.
+   * affected blocks. Each reply is encoded on the wire as its position in this list, counted from
+   * 1.
    */
   private static final ImmutableList<Visit> VISITS =
       ImmutableList.of(Visit.REFUSED, Visit.SERVED, Visit.LAST);

@@ -39,10 +39,10 @@ import org.jspecify.annotations.Nullable;
 /**
  * A sender that forwards this head's commands to the other head over one connection.
  *
- * <p>Each command has a validity period, during which the initiator is certain to keep waiting for
- * it. After that period, the LUN's master refuses to start the command if it would modify the LUN.
- * After an interlink failure, this head therefore has to wait only until the validity periods of
- * its forwarded commands have expired.
+ * <p>Each command has a validity period, during which the initiator is guaranteed to keep waiting
+ * for the command. After that period, the LUN's master refuses to start the command if it would
+ * modify the LUN. After an interlink failure, this head therefore has to wait only until the
+ * validity periods of its forwarded commands have expired.
  *
  * <p>Commands are sent as soon as their batch is submitted. Holding commands back to send several
  * at once would save system calls, but would increase latency. Each saved system call would also
@@ -64,7 +64,7 @@ final class ForwardedCommandSender {
 
   /**
    * The upper limit on the validity period of a forwarded command. The validity period tells the
-   * other head how long the initiator is certain to keep waiting for the command.
+   * other head how long the initiator is guaranteed to keep waiting for the command.
    */
   private static final long MAX_VALIDITY_NANOS = TimeUnit.SECONDS.toNanos(5);
 
@@ -76,8 +76,8 @@ final class ForwardedCommandSender {
   private static final long VISIT_OVERDUE_NANOS = TimeUnit.SECONDS.toNanos(1);
 
   /**
-   * The divisor that gives the safety margin for clock drift between heads. The value 100 assumes
-   * that the clock rates of two heads differ by at most 1%.
+   * The number by which a period is divided to obtain its safety margin for clock drift between
+   * heads. The value 100 assumes that the clock rates of two heads differ by at most 1%.
    */
   private static final int DRIFT_DIVISOR = 100;
 
@@ -93,14 +93,16 @@ final class ForwardedCommandSender {
 
   /**
    * Whether the other head is assumed to accept forwarded commands for the block ranges that it
-   * owns. Earlier releases do not forward such commands, but take ownership of the range instead.
+   * owns. A head that runs an earlier release takes ownership of a range instead of forwarding
+   * commands to the range's owner.
    */
   private volatile boolean peerSupportsVisits = true;
 
   /**
    * Whether the other head appeared to be stalled at the last poll. The other head counts as
    * stalled if a command that was forwarded for one of its block ranges is overdue. While this flag
-   * is set, this head locks the ranges itself instead of forwarding such commands.
+   * is set, this head locks the other head's block ranges itself instead of forwarding commands for
+   * those ranges.
    */
   private volatile boolean isPeerStalled;
 
@@ -371,9 +373,9 @@ final class ForwardedCommandSender {
 
     /**
      * Appends the command's two time limits to the message. The first limit is how long the
-     * initiator is certain to keep waiting for the command. The second limit is how long the
-     * command may wait before it starts. Both limits are measured from the last ping that this head
-     * received.
+     * initiator is guaranteed to keep waiting for the command. The second limit is the maximum time
+     * that the command is allowed to wait before it starts. Both limits are measured from the last
+     * ping that this head received.
      */
     private void putValidity(ByteBuffer message) {
       // Read the ping first, because the ping must be older than the time at which the periods are
@@ -389,9 +391,9 @@ final class ForwardedCommandSender {
     }
 
     /**
-     * Sends the initiator's state to the other head. For an aborted command, the message reports
-     * the abort. For any other command that modifies the LUN, the message reports how much longer
-     * the initiator is certain to wait.
+     * Notifies the other head whether the initiator is still waiting for the command. For an
+     * aborted command, the message reports the abort. For any other command that modifies the LUN,
+     * the message reports how much longer the initiator is guaranteed to wait.
      */
     void sendInitiatorState() {
       if (forwarded.isAborted()) {
@@ -468,8 +470,8 @@ final class ForwardedCommandSender {
     }
 
     /**
-     * Waits until the other head can no longer start the command, and returns the exception to
-     * report.
+     * Returns the exception to report after the link has gone down. If the command modifies the
+     * LUN, this method first waits until the other head can no longer start the command.
      */
     private DeviceException awaitExpiry() {
       if (!forwarded.modifies()) {

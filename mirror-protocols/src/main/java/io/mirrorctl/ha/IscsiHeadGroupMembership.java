@@ -127,8 +127,8 @@ public final class IscsiHeadGroupMembership implements Closeable {
   /**
    * Returns whether this head's lease is valid according to its own clocks. As long as the lease is
    * valid, no other head can proceed without this head. The head checks the lease before each
-   * response to an initiator, because without a lease the response may be based on an outdated LUN
-   * record.
+   * response to an initiator. If the lease has expired, the response might be based on an outdated
+   * LUN record.
    */
   public boolean hasLease() {
     return node.standing().hasLease();
@@ -190,9 +190,9 @@ public final class IscsiHeadGroupMembership implements Closeable {
 
   /**
    * Returns the timeout for acquiring a LUN's cluster lock (the gate), in nanoseconds. When the
-   * timeout expires, the head continues without the lock. If a wait has timed out recently, the
-   * result is a fraction of the normal value, so that a dead head does not cause a full timeout on
-   * each of its LUNs.
+   * timeout expires, the head continues without the lock. If a wait for any LUN's lock has timed
+   * out recently, this method returns a much shorter timeout. Otherwise, a dead head would cause a
+   * full timeout on each of its LUNs.
    */
   long gateTimeoutNanos() {
     long timedOutAt = lastTimeout;
@@ -226,8 +226,8 @@ public final class IscsiHeadGroupMembership implements Closeable {
   }
 
   /**
-   * Registers a restorer for the record of a LUN. Until the restorer is unregistered, it is called
-   * whenever the record may have been lost.
+   * Registers a callback that restores the record of a LUN. Until the callback is unregistered, it
+   * runs whenever the record might have been lost.
    */
   public void registerRestorer(UUID array, Restorer restorer) {
     restorers.put(array, restorer);

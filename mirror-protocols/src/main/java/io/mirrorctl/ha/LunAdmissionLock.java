@@ -28,15 +28,15 @@ import java.util.stream.Stream;
 
 /**
  * The gate of one LUN: a cluster lock that controls when heads may admit commands. A head holds
- * this lock in PR mode to admit commands, and in EX mode to change the LUN record. The lock's value
- * block holds the version of the LUN record.
+ * this lock in shared (PR) mode to admit commands, and in exclusive (EX) mode to change the LUN
+ * record. The lock's value block holds the version of the LUN record.
  *
  * <p>Before a head requests the gate in EX mode, it acquires a second lock, called the turn lock.
- * The turn lock ensures that only one head at a time requests EX, in order of arrival. To let
- * another head change the record, a head converts its lock to NL and requests PR again in the same
- * ZooKeeper commit. The PR request is granted before any head can make a further change, so the
- * head sees every version of the LUN record. With two heads, changing the LUN record takes five
- * ZooKeeper commits: four by the head that changes it and one by the other head.
+ * The turn lock ensures that the heads request EX mode one at a time, in order of arrival. To let
+ * another head change the record, a head converts its lock to null (NL) mode and requests PR again
+ * in the same ZooKeeper commit. The PR request is granted before any head can make a further
+ * change, so the head sees every version of the LUN record. With two heads, changing the LUN record
+ * takes five ZooKeeper commits: four by the head that changes it and one by the other head.
  *
  * <p>Threading: may be used by one thread at a time. An {@link IOException} means that this head no
  * longer participates in the lockspace.
@@ -238,8 +238,8 @@ final class LunAdmissionLock {
   }
 
   /**
-   * Lets the next head request the lock in exclusive (EX) mode. This head must not be holding the
-   * lock in EX mode.
+   * Ends this head's turn, so that another head can request the lock in exclusive (EX) mode. This
+   * head must not be holding the lock in EX mode.
    */
   void releaseTurn() throws IOException {
     var _ = runSteps(List.of(Step.to(turn, LockMode.NL)));
@@ -253,7 +253,10 @@ final class LunAdmissionLock {
     return Bytes.of(ByteBuffer.allocate(ValueBlock.BYTES).putLong(version).rewind());
   }
 
-  /** Returns whether the value block proves that the LUN record has the given version. */
+  /**
+   * Returns whether the lock's value block is valid and contains the given version of the LUN
+   * record.
+   */
   static boolean hasVersion(ValueBlock value, long version) {
     return value.valid() && value.content().equals(encodeVersion(version));
   }
@@ -278,8 +281,8 @@ final class LunAdmissionLock {
   }
 
   /**
-   * Releases the locks permanently. The last head to leave zeroes the value block, so that the
-   * store keeps no data for the lock.
+   * Releases the locks permanently. The last head to leave zeroes the value block, so that
+   * ZooKeeper keeps no data for the lock.
    */
   void close() throws IOException {
     if (closed) {

@@ -21,8 +21,8 @@ import java.util.concurrent.TimeUnit;
  * A watchdog that ejects other heads from the cluster if they keep this head waiting too long for a
  * LUN's cluster lock (the gate). Because initiators retry their commands, the watchdog adds up the
  * waits of successive attempts to change the LUN record. The total is reset when a node joins or
- * leaves, because the lock holder is then not responsible for the delay. During such a change, the
- * lock holder's I/O is suspended or might be waiting for a dead node's resources.
+ * leaves, because the lock holder is then not responsible for the delay. During a membership
+ * change, the lock holder's I/O is suspended or might be waiting for a dead node's resources.
  *
  * <p>Threading: only one thread may wait at a time; {@link #onViewChange} may be called from any
  * thread.
@@ -33,8 +33,8 @@ final class LunAdmissionWatchdog {
   private static final long EJECT_TIMEOUT_NANOS = TimeUnit.SECONDS.toNanos(35);
 
   /**
-   * The idle time after which the total waiting time is reset. Two waits for the lock are added
-   * together unless the interval between them exceeds this time.
+   * The maximum gap between two waits for the lock that are added together. After a longer gap, the
+   * total waiting time restarts from zero.
    */
   private static final long IDLE_RESET_NANOS = TimeUnit.SECONDS.toNanos(10);
 

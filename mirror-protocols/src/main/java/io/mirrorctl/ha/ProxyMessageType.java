@@ -25,7 +25,7 @@ enum ProxyMessageType {
   EXECUTE(2),
   /**
    * An update to a forwarded command's validity period. The validity period is the time for which
-   * the initiator is certain to keep waiting for the command.
+   * the initiator is guaranteed to keep waiting for the command.
    */
   UPDATE_VALIDITY(3),
   /** A request to abort a command as soon as possible. */

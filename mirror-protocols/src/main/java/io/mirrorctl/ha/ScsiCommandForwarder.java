@@ -62,8 +62,8 @@ public final class ScsiCommandForwarder
   }
 
   /**
-   * Returns whether initiators should use the path through this head. The result remains true
-   * during a brief outage of the interlink. During such an outage, initiators receive BUSY and
+   * Returns whether initiators should use the path through this head. This method still returns
+   * true during a brief outage of the interlink. During such an outage, initiators receive BUSY and
    * retry.
    */
   public boolean isReachable() {

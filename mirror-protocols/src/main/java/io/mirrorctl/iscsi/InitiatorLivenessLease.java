@@ -7,18 +7,18 @@ import java.time.Duration;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A lease that shows whether the initiator still uses a connection. While the lease is valid, the
- * initiator is certain to be waiting for the commands that it sent over the connection. During a
- * brief network outage, the initiator might abandon the connection, resend a write over another
- * connection, and then send newer writes. The original write might still be in a queue or buffer.
- * That write must not take effect, because it could overwrite the newer data.
+ * A lease that shows whether the initiator is still using a connection. While the lease is valid,
+ * the initiator is guaranteed to still be waiting for responses to the commands that it sent over
+ * the connection. During a brief network outage, the initiator might abandon the connection, resend
+ * a write over another connection, and then send newer writes. The original write might still be in
+ * a queue or buffer. That write must not take effect, because it could overwrite the newer data.
  *
  * <p>The initiator renews the lease by answering a ping or a request for data. Each renewal lasts
  * for {@link #DURATION}, counted from the moment when the target sent the ping or request. The
- * target sends a ping every second as long as commands arrive, and whenever an operation is waiting
- * for the lease. An idle connection is not pinged. The target defers a ping if data is in flight,
- * because versions of libiscsi before 1.20 drop the connection if a ping arrives in the middle of a
- * data transfer.
+ * target sends a ping every second as long as commands arrive. It also sends a ping whenever an
+ * operation is waiting for the lease. An idle connection is not pinged. The target defers a ping if
+ * data is in flight, because versions of libiscsi before 1.20 drop the connection if a ping arrives
+ * in the middle of a data transfer.
  *
  * <p>Threading: safe to call from any thread; {@link #isValid} takes no lock.
  */

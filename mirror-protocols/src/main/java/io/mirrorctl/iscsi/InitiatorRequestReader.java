@@ -18,8 +18,8 @@ import org.jspecify.annotations.Nullable;
 
 /**
  * A reader that takes an initiator's requests from the stream and returns them when they are ready
- * to execute. The reader holds back a command until all of the command's data has arrived. It
- * returns a write only if the {@link InitiatorLivenessLease} is valid.
+ * to execute. The reader holds back a command until all of the command's data has arrived. The
+ * reader returns a write command only if the {@link InitiatorLivenessLease} is valid.
  *
  * <p>Threading: used by one thread at a time. The reader blocks only to wait for the initiator,
  * never to wait for memory.
@@ -35,8 +35,8 @@ final class InitiatorRequestReader {
   private static final int MAX_TASKS = CommandWindow.SIZE + 32;
 
   /**
-   * The sense data for "ABORTED COMMAND, protocol service CRC error". The target uses this sense
-   * data not only for CRC errors but also when data from the initiator is lost.
+   * The sense data for "ABORTED COMMAND, protocol service CRC error". The target reports this sense
+   * data for CRC errors and for any other loss of data from the initiator.
    */
   private static final Sense DATA_LOST = new Sense(0xb, 0x4705);
 
@@ -55,8 +55,8 @@ final class InitiatorRequestReader {
   private final List<IscsiTask> awaitingLease = new ArrayList<>();
 
   /**
-   * The tasks that are ready to execute. For example, a write that waits for a ping response is
-   * added when the response arrives.
+   * The tasks that are ready to execute. For example, a write that was waiting for the initiator to
+   * answer a ping joins this queue when the answer arrives.
    */
   private final ArrayDeque<IscsiTask> readyTasks = new ArrayDeque<>();
 
@@ -82,7 +82,10 @@ final class InitiatorRequestReader {
     return !readyTasks.isEmpty() || pdu.hasBufferedInput();
   }
 
-  /** Waits for the next request to execute. Returns null if the stream ends first. */
+  /**
+   * Waits for the next request to execute. Returns null if the stream ends before a request is
+   * ready.
+   */
   @Nullable IscsiMessage next() throws IOException {
     IscsiMessage message = readyTasks.poll();
     while (message == null) {
@@ -104,8 +107,8 @@ final class InitiatorRequestReader {
   }
 
   /**
-   * Reads the rest of the current PDU, after its header has been read. Returns null if there is
-   * nothing to execute.
+   * Reads the rest of the current PDU, after its header has been read. Returns null if the PDU does
+   * not make any request ready to execute.
    */
   private @Nullable IscsiMessage readPdu() throws IOException {
     int opcode = pdu.opcode();
@@ -323,8 +326,8 @@ final class InitiatorRequestReader {
   }
 
   /**
-   * Decides the next step for a task when none of its data is in transit. If the task needs more
-   * data, this method requests the data from the initiator.
+   * Decides the next step for a task that has no data in transit. If the task needs more data, this
+   * method requests the data from the initiator.
    */
   private @Nullable IscsiTask proceed(IscsiTask task) {
     boolean hasAllData = task.hasEnded() || task.received() == task.neededBytes();

@@ -101,7 +101,10 @@ final class IscsiConnection
     this.quota = server.loginQuota();
   }
 
-  /** Moves this connection to another quota. Returns false if that quota is exhausted. */
+  /**
+   * Counts this connection against the given quota instead of its current one. Returns false if the
+   * given quota is exhausted.
+   */
   private boolean tryMoveToQuota(ResourceUsageLimiter next) {
     if (!next.tryAcquire()) {
       return false;
@@ -185,8 +188,8 @@ final class IscsiConnection
   }
 
   /**
-   * Closes the connection and releases its resources. Used for a connection that no thread is
-   * serving.
+   * Closes the connection and releases its resources. Call this method only if no thread is serving
+   * the connection.
    */
   void refuse() {
     socket.abort();
@@ -200,8 +203,9 @@ final class IscsiConnection
 
   /**
    * Waits for this connection to release all its resources. The wait ends early if the deadline
-   * passes, or if this connection's socket is found to have been open after the connection {@code
-   * later} was accepted. An open socket shows that the initiator had not abandoned this connection.
+   * passes. It also ends if a check shows that this connection's socket was still open after the
+   * server accepted the connection {@code later}, because the initiator had then not abandoned this
+   * connection.
    */
   void awaitClosedOrKnownOpen(IscsiConnection later, long deadline) throws InterruptedException {
     while (!socket.wasOpenAfter(later.acceptedAt) && server.env().ticker().read() - deadline < 0) {

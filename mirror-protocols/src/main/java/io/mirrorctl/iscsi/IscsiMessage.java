@@ -59,8 +59,8 @@ sealed interface IscsiMessage
   record ReadyToTransfer(IscsiTask task, int number, long offset, int length) implements Notice {}
 
   /**
-   * One piece of a large read's data. A large read is transferred in several pieces, and this
-   * message carries any piece except the last.
+   * One buffer of data from a read that is too large for a single buffer. A large read is
+   * transferred in several pieces, and this message carries any piece except the last.
    *
    * @param released a latch that opens when the data has been sent or discarded
    */

@@ -53,7 +53,7 @@ final class IscsiOperationalParameters {
 
   /**
    * Processes the initiator's offers and declarations and writes the responses. The first call also
-   * declares the target's segment length.
+   * declares the maximum number of data bytes that the target accepts in one PDU.
    */
   void negotiate(Map<String, String> keys, TextOutput out) throws TextInput.MalformedException {
     String segment = keys.remove(MAX_SEGMENT_KEY);

@@ -28,8 +28,8 @@ import org.jspecify.annotations.Nullable;
  * logical units. The {@link RequestDispatcher} handles receiving, scheduling and sending the
  * messages.
  *
- * <p>Threading: {@link #serve} is called once. It returns when the calling thread is no longer
- * needed, possibly before the session has ended. The other methods are thread-safe.
+ * <p>Threading: {@link #serve} is called once. It returns when the session no longer needs the
+ * calling thread, which can be before the session ends. The other methods are thread-safe.
  */
 final class IscsiSession
     implements RequestDispatcher.Protocol<IscsiMessage, IscsiMessage>,
@@ -86,7 +86,7 @@ final class IscsiSession
 
   /**
    * The timeout that ends a discovery session, or null in a normal session. The number of discovery
-   * sessions is limited, so one initiator must not keep its session forever.
+   * sessions is limited, so no initiator is allowed to keep one open indefinitely.
    */
   private final @Nullable MessageTransferTimeout discoveryTimeout;
 
@@ -99,14 +99,14 @@ final class IscsiSession
   private volatile long lastLun;
 
   /**
-   * A latch that opens when the initiator has been notified that the session is ending, or can no
-   * longer be notified.
+   * A latch that opens when the initiator has been notified that the session is ending. The latch
+   * also opens if the notification can no longer be sent.
    */
   private final CountDownLatch shutdownNoticeSent = new CountDownLatch(1);
 
   /**
-   * Whether the initiator or this server asked to end the session. A session that ends without such
-   * a request counts as lost.
+   * Whether the initiator or this server asked to end the session. If neither side asked, the
+   * session counts as lost when it ends.
    */
   private volatile boolean closeRequested;
 
@@ -183,8 +183,8 @@ final class IscsiSession
   }
 
   /**
-   * Waits until the session has responded to every command that it read earlier. Returns false on
-   * timeout.
+   * Waits until the session has responded to every command that was read before this call. Returns
+   * false on timeout.
    */
   boolean awaitAnswered(long nanos) throws InterruptedException {
     return dispatcher.awaitAnswered(nanos);
@@ -493,9 +493,9 @@ final class IscsiSession
   }
 
   /**
-   * Transfers one piece of a large command's data. For a read, this method sends the current piece
-   * to the initiator. For a write, it requests the next piece from the initiator and waits for the
-   * data.
+   * Transfers the next part of a command whose data does not fit in one buffer. Each such part is
+   * called a piece. For a read, this method sends the current piece to the initiator. For a write,
+   * it requests the next piece from the initiator and waits for the data.
    */
   private void advanceToNextPiece(IscsiTask task) {
     if (task.returned() > 0) {
@@ -525,8 +525,8 @@ final class IscsiSession
   }
 
   /**
-   * Aborts all commands and frees the I_T nexus. The resources of the nexus thus become available
-   * to other initiators before the logout response is sent.
+   * Aborts all commands and frees the I_T nexus. This method runs before the logout response is
+   * sent, so the resources of the nexus are available to other initiators by then.
    */
   private void logOut() throws InterruptedException {
     if (abortAll() && nexus != null) {

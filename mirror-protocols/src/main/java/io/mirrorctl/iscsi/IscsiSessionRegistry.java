@@ -32,9 +32,9 @@ final class IscsiSessionRegistry {
   }
 
   /**
-   * Registers a connection. An existing connection with the same endpoints is terminated first,
-   * because the initiator has abandoned it. When this method returns true, no command of the old
-   * connection is in flight.
+   * Registers a connection. If a connection with the same {@link SessionKey} exists, the initiator
+   * has abandoned that connection, so this method first terminates it. When this method returns
+   * true, no command of the old connection is in flight.
    *
    * @return false if the old connection did not close in time
    */

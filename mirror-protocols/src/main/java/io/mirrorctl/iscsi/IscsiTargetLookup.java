@@ -21,8 +21,8 @@ public interface IscsiTargetLookup {
   List<Offer> offersFor(String initiator);
 
   /**
-   * Returns true if this node is not currently serving the target, although the initiator is
-   * allowed to use it. In that case, the initiator should retry later or at another portal.
+   * Returns true if the initiator is allowed to use the target, but this node is not currently
+   * serving that target. In that case, the initiator should retry later or at another portal.
    */
   default boolean isTemporarilyUnavailable(String target, String initiator) {
     return false;
@@ -71,8 +71,8 @@ public interface IscsiTargetLookup {
   }
 
   /**
-   * Signals that a target cannot be used now, although it exists and the initiator is allowed to
-   * use it.
+   * Signals that a target is currently unavailable, although the target exists and the initiator
+   * has access to it.
    */
   final class UnavailableException extends Exception {
     private static final long serialVersionUID = 1L;

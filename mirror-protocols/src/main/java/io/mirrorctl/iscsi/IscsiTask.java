@@ -22,8 +22,9 @@ import org.jspecify.annotations.Nullable;
 /**
  * A SCSI command of an initiator, from its arrival to its response.
  *
- * <p>A large command transfers its data in pieces, using a single buffer. The thread that runs
- * {@linkplain #execute execute} waits for the initiator to send or receive each piece.
+ * <p>A large command reuses a single buffer, and transfers its data one buffer at a time. Each such
+ * part of the data is called a piece. The thread that runs {@linkplain #execute execute} waits for
+ * the initiator to send or receive each piece.
  *
  * <p>Threading: a task is handed from one thread to the next; only {@link #abort} may be called
  * concurrently.
@@ -64,8 +65,8 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
   private volatile boolean aborted;
 
   /**
-   * Whether the command has started modifying data or is about to. Such a command must be allowed
-   * to continue.
+   * Whether the command has started modifying data or is about to. Once this flag is set, the
+   * command must be allowed to continue.
    */
   private volatile boolean begun;
 
@@ -122,9 +123,9 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
   private volatile boolean dispatched;
 
   /**
-   * The latch on which the task's thread waits for the next piece of data from the initiator. The
-   * latch is open whenever no data is expected. A thread must hold the task's monitor to open the
-   * latch. Once the latch is open, the task's thread owns the buffer again.
+   * The latch that blocks the task's thread until the initiator has sent the next piece of data.
+   * The latch is open whenever no data is expected. A thread must hold the task's monitor to open
+   * the latch. Once the latch is open, the task's thread owns the buffer again.
    */
   private volatile CountDownLatch dataArrived = new CountDownLatch(0);
 
@@ -274,7 +275,8 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
   }
 
   /**
-   * Sets the timeout for the data that the initiator must now send. Null means that no data is due.
+   * Sets the timeout for the data that the initiator must now send. The value is null if no data is
+   * expected.
    */
   void setDataTimeout(@Nullable MessageTransferTimeout timeout) {
     dataTimeout = timeout;

@@ -36,9 +36,10 @@ import org.jspecify.annotations.Nullable;
  * one response. The login ends with a response that either refuses the login or carries the {@link
  * LoginParameters}.
  *
- * <p>Contract: an initiator can log in only to a target that is offered to it. If the offer
- * requires authentication, the initiator must authenticate first. Memory use is bounded by {@link
- * TextInput#MAX_BYTES}. The caller limits the duration of a login by closing the connection.
+ * <p>Contract: an initiator can log in only to a target that is offered to it. If that target
+ * requires authentication, the initiator must authenticate before the login can complete. Memory
+ * use is bounded by {@link TextInput#MAX_BYTES}. The caller limits the duration of a login by
+ * closing the connection.
  *
  * <p>A session has only one connection, so a request to add a second connection is refused with
  * {@link LoginStatus#NO_SUCH_SESSION}.

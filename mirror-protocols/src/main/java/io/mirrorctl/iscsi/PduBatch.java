@@ -13,8 +13,9 @@ import java.util.function.Consumer;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A batch of outgoing iSCSI PDUs. The batch assigns the status sequence numbers, because they must
- * follow the order of sending. Data that spans many segments is sent piece by piece.
+ * A batch of outgoing iSCSI PDUs. The batch assigns the status sequence numbers, because the
+ * numbers must match the order in which the PDUs are sent. Data that needs many PDUs can span
+ * several batches.
  *
  * <p>Threading: used by one thread at a time.
  */
@@ -45,12 +46,15 @@ final class PduBatch implements OutgoingMessageQueue.BatchEncoder<IscsiMessage> 
   private @Nullable IscsiTask unfinished;
 
   /**
-   * Whether the batch is sending the final piece of the current command's read data. If so, the
+   * Whether the batch is sending the last buffer of the current command's read data. If so, the
    * command's response is sent next.
    */
   private boolean isLastPiece;
 
-  /** The number of bytes of the current piece of read data that have been packed into PDUs. */
+  /**
+   * The number of bytes from the command's current buffer of read data that are already packed into
+   * PDUs.
+   */
   private int sentBytes;
 
   /** The maximum number of data bytes that the initiator accepts in one PDU. */

@@ -105,8 +105,8 @@ final class PduConstants {
     }
 
     /**
-     * Returns the digest of all added bytes, and resets the digest. The result is ready to be
-     * written to a big-endian buffer.
+     * Returns the digest of all added bytes, and resets the digest. The result is byte-swapped, so
+     * that writing it to a big-endian buffer produces the wire format.
      */
     int finish() {
       int digest = Integer.reverseBytes((int) crc.getValue());

@@ -57,7 +57,8 @@ final class PduReader {
   }
 
   /**
-   * Waits for the header of the next PDU. Returns false if the stream ends first.
+   * Waits for the header of the next PDU. Returns false if the stream ends before the header
+   * begins.
    *
    * @throws ProtocolViolation if the header is invalid
    */

@@ -93,8 +93,8 @@ final class TaskManagementRequest implements IscsiMessage {
   }
 
   /**
-   * Starts the task management function without blocking. The function does not affect commands
-   * that are accepted later.
+   * Starts the task management function without blocking. Commands that the session accepts after
+   * this call are not affected.
    *
    * @param foundTask whether an affected command was still waiting for data and has therefore been
    *     ended already

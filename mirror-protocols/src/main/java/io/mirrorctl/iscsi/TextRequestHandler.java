@@ -12,8 +12,8 @@ import java.util.Map;
 import java.util.Optional;
 
 /**
- * The handler for the text requests of one connection after its login. A text request lists the
- * targets, or changes the amount of data that the initiator accepts per PDU.
+ * The handler for the text requests of one connection after its login. An initiator sends a text
+ * request to list the targets, or to change the amount of data that it accepts per PDU.
  *
  * <p>Threading: used by one thread.
  */

@@ -5,7 +5,9 @@ import java.util.UUID;
 /** The identity that a client reports to a disk server. */
 public sealed interface DiskClientIdentity {
 
-  /** A client that has not identified itself. NBD clients are not required to do so. */
+  /**
+   * A client that has not identified itself. NBD does not require clients to identify themselves.
+   */
   record Unknown() implements DiskClientIdentity {
     @Override
     public String toString() {

@@ -34,7 +34,8 @@ public interface ExclusiveClientAttachLock {
   }
 
   /**
-   * A record that states which client last held an array and whether that client may reconnect.
+   * A record of which client last held an array, and of whether that client is expected to
+   * reconnect.
    *
    * <p>This record is stored as JSON, so any getter-style method would add a key to the JSON.
    *
@@ -146,8 +147,8 @@ public interface ExclusiveClientAttachLock {
   }
 
   /**
-   * Returns a lock like {@link #processLocal()}, but lets the caller store the record of which
-   * client last held the array.
+   * Returns a lock like {@link #processLocal()}, except that the caller stores the claim, which
+   * records the client that last held the array.
    *
    * @param initial the most recent claim
    * @param store stores each new claim. The lock calls this function before it admits a client and

@@ -170,9 +170,9 @@ public final class NbdProtocolConstants {
   public static final int OPT_CUT = 0x4d52_0006;
 
   /**
-   * A private option that asks whether an export would survive a restart of its server. The
-   * option's data is the length of the export's name, followed by the name. If the export would not
-   * survive a restart, the server sends {@link #REP_PATH_FAULT} before its acknowledgement.
+   * A private option that asks whether the server would find an export's disk again after a
+   * restart. The option's data is the length of the export's name, followed by the name. If the
+   * server would not find the disk, it sends {@link #REP_PATH_FAULT} before its acknowledgement.
    */
   public static final int OPT_CHECK_PATH = 0x4d52_0007;
 
@@ -318,8 +318,8 @@ public final class NbdProtocolConstants {
   public static final int ESHUTDOWN = 108;
 
   /**
-   * A private cookie for {@link #CMD_DISC}, which indicates that the host has detached the array
-   * and will not reconnect. The value spells MRDETACH in ASCII.
+   * A private cookie value. A {@link #CMD_DISC} request with this cookie indicates that the host
+   * has detached the array and will not reconnect. The value spells MRDETACH in ASCII.
    */
   public static final long DETACH_COOKIE = 0x4d52_4445_5441_4348L;
 }

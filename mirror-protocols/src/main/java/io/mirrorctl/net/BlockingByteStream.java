@@ -14,7 +14,7 @@ public class BlockingByteStream {
   private final @Nullable PeerSocket socket;
 
   /**
-   * Creates a stream for a simulation. The simulation's subclass overrides the read and write
+   * Creates a stream for a simulation. In simulation tests, a subclass overrides the read and write
    * methods.
    */
   protected BlockingByteStream() {
@@ -44,7 +44,7 @@ public class BlockingByteStream {
 
   /**
    * Reads the available data without waiting. Returns 0 if no data is available, or if the
-   * transport cannot determine whether any is.
+   * transport cannot determine whether data is available.
    */
   public int readNow(ByteBuffer into) throws IOException {
     return socket.readNow(into);

@@ -74,8 +74,8 @@ public final class ConnectionInputBuffer {
   }
 
   /**
-   * Waits until the buffer holds the given number of bytes. Used when the first part of a message
-   * has already arrived.
+   * Waits until the buffer holds the given number of bytes. Call this method in the middle of a
+   * message, where the end of the stream is an error.
    */
   public void require(int bytes) throws IOException {
     if (!await(bytes)) {

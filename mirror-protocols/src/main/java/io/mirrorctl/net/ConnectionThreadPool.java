@@ -40,8 +40,8 @@ public final class ConnectionThreadPool<T> {
   /** The work that the pool's threads perform. These methods must not throw exceptions. */
   public interface Worker<T> {
     /**
-     * Waits for the next unit of work. Returns null when the work has ended and the pool can stop
-     * reading from the socket.
+     * Waits for the next unit of work. Returns null when no more work will arrive, so that the pool
+     * can stop reading from the socket.
      */
     @Nullable T next();
 
@@ -72,8 +72,8 @@ public final class ConnectionThreadPool<T> {
     default void onIdle() {}
 
     /**
-     * Called when the pool's last thread has exited. This callback does not wait for tasks that
-     * were started with {@link #runDetached}.
+     * Called when the pool's last thread has exited. Tasks that were started with {@link
+     * #runDetached} might still be running.
      */
     void onTerminated();
   }

@@ -46,8 +46,8 @@ interface TargetStore extends Closeable {
   /**
    * Returns the sequence number of this node's latest LUN label for the array. The node either
    * wrote that label to the disks or adopted it from them. Any label with a lower number is
-   * obsolete, even if the array is no longer mapped as a LUN. Returns 0 if this store's LUN records
-   * are not copied to the labels on the disks.
+   * obsolete, even if the array is no longer mapped as a LUN. Returns 0 for a store whose LUN
+   * records are never copied to LUN labels.
    */
   default long lastLabelSequence(UUID array) throws IOException {
     return 0;

@@ -28,7 +28,7 @@ public record WantedTarget(
     initiators = ImmutableList.copyOf(initiators);
   }
 
-  /** Creates a target that one node serves at a time. */
+  /** Creates a failover target, which only one node serves at a time. */
   public WantedTarget(
       String name, List<TargetChangeRequest.Map> luns, List<TargetChangeRequest.Allow> initiators) {
     this(name, Optional.empty(), luns, initiators);

@@ -35,9 +35,8 @@ import javax.net.ssl.SSLException;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The connection manager that keeps this head connected to the other head, as long as both have the
- * same {@link InterlinkCompatibilitySettings}. The head with the lower node number initiates the
- * connection.
+ * A manager that keeps this head connected to the other head, as long as both have the same {@link
+ * InterlinkCompatibilitySettings}. The head with the lower node number initiates the connection.
  *
  * <p>Losing the link does not change which head is allowed to execute commands.
  *
@@ -426,8 +425,8 @@ public final class InterlinkConnectionManager implements Closeable {
 
   /**
    * Notifies the other head and shuts the interlink down. When this method returns, the listener
-   * receives no further calls and all threads of the link have stopped. As an exception, this
-   * method returns after five seconds even if the shutdown is incomplete.
+   * receives no further calls and all threads of the link have stopped. However, if the shutdown
+   * takes longer than five seconds, this method returns without waiting for it to finish.
    */
   @Override
   public void close() throws IOException {

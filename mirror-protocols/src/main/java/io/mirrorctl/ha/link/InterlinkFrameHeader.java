@@ -68,7 +68,7 @@ record InterlinkFrameHeader(Kind kind, boolean last, int length, long id) {
     PUSH(2, 1, PayloadLayout.PIECE),
     /** A request for data from one of the other head's buffers. */
     PULL(2, 2, PayloadLayout.MESSAGE),
-    /** Data that was requested by a pull. */
+    /** Data that the receiving head requested with a pull frame. */
     PULLED(2, 3, PayloadLayout.PIECE),
     /** A notice that a data push has completed, or that a data pull has failed. */
     DONE(2, 4, PayloadLayout.MESSAGE),
@@ -97,8 +97,8 @@ record InterlinkFrameHeader(Kind kind, boolean last, int length, long id) {
   }
 
   /**
-   * Returns the frame header for a message. The header always declares the same payload size, even
-   * if the message needs fewer bytes.
+   * Returns the frame header for a message. The header always declares a payload of {@link
+   * #MESSAGE_BYTES} bytes, even if the message needs fewer bytes.
    */
   static InterlinkFrameHeader message(Kind kind, long id) {
     return new InterlinkFrameHeader(kind, false, MESSAGE_BYTES, id);

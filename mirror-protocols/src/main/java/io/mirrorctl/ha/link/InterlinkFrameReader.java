@@ -15,7 +15,8 @@ import org.jspecify.annotations.Nullable;
 /**
  * The thread that reads frames from an interlink. The reader thread also submits the incoming
  * commands in groups, so that no other thread has to be woken. The reader does not wait for the
- * commands to complete, because in measurements, waiting increased the number of system calls.
+ * commands to complete, because measurements showed that waiting increases the number of system
+ * calls.
  *
  * <p>The reader thread can block on a disk while it is submitting commands. In that case, {@link
  * #replaceIfBlocked} starts a new reader thread, so that pings are still answered.
@@ -38,7 +39,7 @@ final class InterlinkFrameReader {
     /** Returns whether there is nothing more to read. */
     boolean hasEnded();
 
-    /** Reports a read failure. After a failure, the source of the frames must shut down. */
+    /** Reports a read failure. The {@link Source} must then shut down. */
     void onFailure(Throwable cause);
 
     /** Reports that reading has stopped. Called once. */
@@ -130,8 +131,8 @@ final class InterlinkFrameReader {
 
   /**
    * Submits a group of commands. This method never throws an exception, because an exception would
-   * signal that reading has stopped. That signal would be wrong if another thread has taken over
-   * reading in the meantime.
+   * be reported as the end of reading, even if another thread has taken over reading in the
+   * meantime.
    */
   private void submit(List<Consumer<Batch>> commands) {
     try {

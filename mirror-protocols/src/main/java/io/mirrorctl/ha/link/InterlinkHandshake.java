@@ -34,8 +34,8 @@ final class InterlinkHandshake {
   private static final int MAX_SHOWN_CHARS = 1000;
 
   /**
-   * The READY payload that announces support for inline data. Heads that run the first release of
-   * mirrorctl send 0 instead.
+   * The value in a READY frame that announces support for inline data. Heads that run the first
+   * release of mirrorctl send 0 instead.
    */
   private static final int ACCEPTS_INLINE = 1;
 
@@ -77,8 +77,8 @@ final class InterlinkHandshake {
   }
 
   /**
-   * Reads the other head's reply before the connection is closed. If the connection were closed
-   * first, the other head might not receive the reason for the refusal.
+   * Reads the other head's reply before the connection is closed. Closing the connection earlier
+   * could prevent the other head from receiving the reason for the refusal.
    */
   private void drainReply() {
     try {
@@ -177,8 +177,8 @@ final class InterlinkHandshake {
     /**
      * The version of the interlink protocol, which is independent of the release. Heads with
      * different protocol versions do not connect. To add a feature without changing the version,
-     * announce the feature in a field that earlier releases fill with zeroes. The READY message
-     * announces support for inline data in this way.
+     * announce the feature in a field that earlier releases fill with zeroes. For example, the
+     * READY message uses such a field to announce support for inline data.
      */
     private static final String VERSION = "2";
 
@@ -207,8 +207,8 @@ final class InterlinkHandshake {
     }
 
     /**
-     * Returns the hello message that the given head sends. The other head uses this method to
-     * compute the hello that it expects.
+     * Returns the hello message that the given head sends. A head also calls this method to compute
+     * the hello message that it expects from its peer.
      */
     static Hello of(InterlinkPeer head, InterlinkCompatibilitySettings settings) {
       return new Hello(

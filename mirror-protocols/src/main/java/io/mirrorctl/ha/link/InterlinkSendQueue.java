@@ -26,7 +26,7 @@ import org.jspecify.annotations.Nullable;
  */
 final class InterlinkSendQueue
     implements OutgoingMessageQueue.SendListener<InterlinkSendQueue.Item> {
-  /** The maximum number of queued messages that this head has initiated. */
+  /** The queue length at which new messages are refused, unless they are replies. */
   private static final int MAX_MESSAGES = 1024;
 
   /**
@@ -62,8 +62,8 @@ final class InterlinkSendQueue
       WRITE_THRESHOLD_BYTES + InterlinkFrameHeader.MAX_BYTES + MESSAGE_FRAME_BYTES;
 
   /**
-   * An empty payload, for messages in which only the type matters. For {@link Kind#DONE}, empty
-   * content means success.
+   * An empty payload, for messages in which only the type matters. In a {@link Kind#DONE} message,
+   * an empty payload means that the transfer succeeded.
    */
   static final Consumer<ByteBuffer> NO_CONTENT = _ -> {};
 

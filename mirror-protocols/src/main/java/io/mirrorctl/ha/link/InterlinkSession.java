@@ -51,7 +51,7 @@ public final class InterlinkSession implements ConnectionWatchdog.Watched {
   @FunctionalInterface
   public interface Completion {
     /**
-     * Reports the outcome. The buffer belongs to the caller again.
+     * Reports the outcome. The code that started the transfer owns the buffer again.
      *
      * @param result SUCCESS, ERROR or DISCONNECTED
      */
@@ -121,7 +121,10 @@ public final class InterlinkSession implements ConnectionWatchdog.Watched {
     private final PeerAccessibleBuffer memory;
     private final Completion completion;
 
-    /** The number of bytes that have not arrived yet, or 0 if this head is the sender. */
+    /**
+     * The number of bytes of this transfer that have not arrived yet, or 0 if this head is sending
+     * the data.
+     */
     private int missing;
 
     PendingTransfer(PeerAccessibleBuffer memory, int missing, Completion completion) {
@@ -172,8 +175,8 @@ public final class InterlinkSession implements ConnectionWatchdog.Watched {
   }
 
   /**
-   * Returns the inline data that follows a received message. The buffer has no remaining bytes if
-   * there is no such data.
+   * Returns the inline data that follows a received message. If the message has no inline data, the
+   * returned buffer has no remaining bytes.
    */
   public static ByteBuffer inlineData(ByteBuffer message) {
     return message.duplicate().position(InterlinkFrameHeader.MESSAGE_BYTES);
@@ -302,8 +305,8 @@ public final class InterlinkSession implements ConnectionWatchdog.Watched {
   // ---- Age of messages
 
   /**
-   * Returns the number of the last ping received from the other head. This head can quote the ping
-   * number in a message, so that the other head can compute an upper bound on the message's age;
+   * Returns the number of the last ping received from the other head. This head can include the
+   * ping number in a message. The other head can then compute an upper bound on the message's age;
    * see {@link #nanosSince}.
    */
   public long lastReceivedPing() {

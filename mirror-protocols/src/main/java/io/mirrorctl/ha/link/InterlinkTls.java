@@ -94,8 +94,8 @@ record InterlinkTls(LinkConfig files) {
   }
 
   /**
-   * Reads until the other head closes the connection. If this head closed the connection first, the
-   * other head might miss the TLS alert that explains the failure.
+   * Reads until the other head closes the connection. Closing the connection earlier could make the
+   * other head miss the TLS alert that explains the failure.
    */
   private static void drainUntilClosed(PeerSocket socket) {
     ByteBuffer rest = ByteBuffer.allocate(1 << 12);

@@ -15,12 +15,15 @@ import java.util.concurrent.TimeUnit;
 final class PingTracker {
   private static final long INTERVAL_NANOS = TimeUnit.MILLISECONDS.toNanos(500);
 
-  /** The link timeout, measured from the send time of the last ping that was answered. */
+  /**
+   * The time after which the link is considered down. It is measured from the moment when the most
+   * recently answered ping was sent.
+   */
   private static final long TIMEOUT_NANOS = TimeUnit.SECONDS.toNanos(2);
 
   /**
    * The number of recent pings whose send times are kept. The link times out before the number of
-   * unanswered pings can exceed this size.
+   * unanswered pings can exceed this limit.
    */
   private static final int HISTORY_SIZE = 16;
 

@@ -146,8 +146,8 @@ final class ClientHandshake {
   }
 
   /**
-   * Asks the server whether the export would survive a server restart, and then disconnects. If the
-   * export would not survive, returns the reason.
+   * Asks the server whether it would find the export's disk again after a restart, and then
+   * disconnects. Returns the problem that the server reports, or empty if there is none.
    */
   Optional<String> checkPath() throws IOException {
     byte[] export = uri.export().getBytes(UTF_8);
@@ -248,8 +248,8 @@ final class ClientHandshake {
   }
 
   /**
-   * Reports whether this client still needs the disk, and returns whether the server announces its
-   * shutdown. May be called repeatedly.
+   * Reports whether this client still needs the disk, and returns whether the server has announced
+   * that it will shut down. May be called repeatedly.
    */
   boolean pollShutdown(Vote vote, Deadline deadline) throws IOException {
     server.setDeadline(deadline);

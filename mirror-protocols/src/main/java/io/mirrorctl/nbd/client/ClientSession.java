@@ -263,8 +263,8 @@ final class ClientSession {
   }
 
   /**
-   * Verifies that each connection leads to the expected disk. Must be called before any other
-   * request is sent.
+   * Verifies that each connection leads to the expected disk. Call this method before sending any
+   * request on the session.
    *
    * @param deadline the time by which the server must have replied
    * @throws IOException if the disk fails the check or cannot be queried

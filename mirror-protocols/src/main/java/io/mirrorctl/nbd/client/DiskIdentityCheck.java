@@ -39,8 +39,8 @@ final class DiskIdentityCheck {
   /**
    * Checks the disk's identity over a read-only connection. Connecting as a writer or as a node
    * would leave state on the disk server, and that state could lock out the legitimate users of the
-   * disk. If the server keeps no state about its clients, this method does nothing, and {@link
-   * #check} verifies the disk later.
+   * disk. If the server keeps no state about its clients, this method does nothing. In that case,
+   * {@link #check} verifies the disk later.
    *
    * @throws IOException if a different disk is being served, or its identity cannot be determined
    */

@@ -17,9 +17,9 @@ import java.util.Map;
 import java.util.Optional;
 
 /**
- * A client for the administrative calls that a node makes to a disk server. A call either fences
- * dead nodes or terminates the session of a node that has lost its connection to the server. Each
- * call uses its own connection. A slow call can delay the whole cluster.
+ * A client for the administrative calls that a node makes to a disk server. These calls fence dead
+ * nodes, or terminate the session of a node that has lost its connection to the server. Each call
+ * uses its own connection. A slow call can delay the whole cluster.
  *
  * <p>Threading: thread-safe.
  */
@@ -27,14 +27,14 @@ final class DiskServerAdminClient implements DiskServerSessionRecovery {
   private static final Duration TERMINATE_TIMEOUT = Duration.ofSeconds(2);
 
   /**
-   * The connect timeout for testing whether the server is reachable. The timeout can be short,
-   * because the server has just responded to another node.
+   * The connect timeout for testing whether the server is reachable. A short timeout is enough,
+   * because the test runs only when the server has just responded to another node.
    */
   private static final Duration CONNECT_TIMEOUT = Duration.ofSeconds(1);
 
   /**
-   * The timeout for the server's NBD greeting. The host has already accepted the connection, so
-   * only a proxy or a busy server can delay the greeting.
+   * The timeout for the server's NBD greeting. This timeout starts after the server's host has
+   * accepted the connection, so only a proxy or a busy server can delay the greeting.
    */
   private static final Duration GREETING_TIMEOUT = Duration.ofSeconds(3);
 
@@ -119,7 +119,7 @@ final class DiskServerAdminClient implements DiskServerSessionRecovery {
   /**
    * Returns whether the server might be reachable again. A restarted server can already be up while
    * the client is still waiting to reconnect. This method also returns true if the server's host
-   * name cannot be resolved. Such a failure does not prove that the server is down: a name lookup
+   * name cannot be resolved. A failed name lookup does not prove that the server is down. A lookup
    * can fail while a container restarts, and Java caches the failure for 10 s.
    */
   private boolean mayBeReachable() {

@@ -30,8 +30,9 @@ final class DiskServerShutdownPoller {
   private final FutureTask<Void> task = new FutureTask<>(this::run, null);
 
   /**
-   * The reconnect count at which the server was found not to support shutdown polling. The poller
-   * tries again after each reconnection, because the server may have been upgraded.
+   * The value that the link's reconnect count had when the poller found that the server does not
+   * support shutdown polling. The poller tries again after each reconnection, because the server
+   * may have been upgraded.
    */
   private long unsupportedAt = -1;
 

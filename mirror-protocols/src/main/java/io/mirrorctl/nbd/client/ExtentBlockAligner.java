@@ -31,8 +31,8 @@ final class ExtentBlockAligner {
 
   /**
    * Returns the extents rounded to whole blocks. If the extents cover only part of the last block,
-   * the result omits that block. If the extents cover less than one block in total, the result is
-   * one block of data.
+   * the result omits that block. If the extents cover less than one block in total, the result is a
+   * single block that is marked as data.
    */
   static List<Extent> toBlocks(List<Extent> extents, int blockBytes) {
     var aligner = new ExtentBlockAligner(blockBytes);

@@ -26,24 +26,25 @@ import java.util.function.Consumer;
  *
  * <p>Threading: the thread that submits a request normally also sends it. If another thread is
  * already sending, that thread sends the new request too. The thread that calls {@link #run}
- * becomes the reader thread and reads the replies. An isolated request therefore costs one hand-off
- * between threads, and concurrent requests share system calls. The socket never blocks; the reader
- * thread sends any data that the socket does not accept immediately.
+ * becomes the reader thread and reads the replies. A request that is the only one in flight
+ * therefore costs one hand-off between threads, and concurrent requests share system calls. The
+ * socket never blocks; the reader thread sends any data that the socket does not accept
+ * immediately.
  *
  * <p>Locks: a thread holds {@code sendLock} when it writes to the socket. A thread acquires {@code
  * sendLock} before the lock of {@link PendingRequestTracker}. Neither lock is held across a
  * blocking operation.
  *
- * <p>Termination: a connection ends exactly once, for whatever reason, and notifies its owner. Once
- * the owner is notified, no thread accesses the buffers of the unanswered requests; see {@link
+ * <p>Termination: a connection ends exactly once, for whatever reason, and notifies its owner.
+ * After that notification, no thread accesses the buffers of the unanswered requests; see {@link
  * #unansweredRequests}.
  */
 final class NbdClientConnection implements ReplyReader.Requests {
   private static final int RECEIVE_BYTES = 256 << 10;
 
   /**
-   * The maximum number of consecutive sends on the thread that submits a request. The reader thread
-   * sends any remaining data.
+   * The maximum number of consecutive socket writes that a thread performs when it submits a
+   * request. The reader thread sends any remaining data.
    */
   private static final int MAX_CALLER_ROUNDS = 16;
 
@@ -73,7 +74,7 @@ final class NbdClientConnection implements ReplyReader.Requests {
 
   private final PendingRequestTracker requests;
 
-  /** The requests that each pending batch will submit. */
+  /** The requests that are waiting for their batch to be submitted, grouped by batch. */
   private final Map<Batch, SubmitHook> hooks = new ConcurrentHashMap<>();
 
   /**

@@ -49,8 +49,8 @@ import org.jspecify.annotations.Nullable;
  * serves requests again once it is connected. On reconnecting, the device rejects the export if the
  * size has changed, or if the export lacks a feature that the device has advertised.
  *
- * <p>The minimum request size is one sector of 512 bytes, or the minimum that the server requires.
- * A partial block at the end of an export is not used.
+ * <p>The minimum request size is one sector of 512 bytes, unless the server requires a larger
+ * minimum. A partial block at the end of an export is not used.
  *
  * <p>Discard and write-zeroes requests can have any length. The device splits a long request into
  * several NBD requests, so a failed request might have been partly executed.
@@ -58,8 +58,8 @@ import org.jspecify.annotations.Nullable;
 public final class NbdDevice
     implements DiskServerHealthSource, VolatileCacheDevice, FenceableDevice {
   /**
-   * The maximum length of a block status request. The limit is harmless, because the protocol
-   * allows any reply to cover only part of the requested range.
+   * The maximum length of a block status request. The limit does not affect callers, because the
+   * protocol already allows a reply to cover only part of the requested range.
    */
   private static final long MAX_STATUS_BYTES = 1 << 30;
 
@@ -87,8 +87,8 @@ public final class NbdDevice
   private final Optional<DiskServerAdminClient> adminClient;
 
   /**
-   * The features that this device currently advertises. The device withdraws a feature if the
-   * server's implementation turns out to be slow.
+   * The features that this device currently advertises. The device stops advertising a feature if
+   * the server's implementation of that feature turns out to be slow.
    */
   private volatile Set<DeviceFeature> features;
 
@@ -121,10 +121,10 @@ public final class NbdDevice
   }
 
   /**
-   * Attaches to an array that a node serves. The attachment is exclusive: no other client can
-   * attach to the array with this method. The node admits the client only after the client's
-   * earlier requests have finished on all nodes. A reconnecting client is refused if another client
-   * has attached the array in the meantime.
+   * Attaches to an array that a node serves. The attachment is exclusive: while it lasts, this
+   * method fails for any other client of the array. The node admits the client only after the
+   * client's earlier requests have finished on all nodes. A reconnecting client is refused if
+   * another client has attached the array in the meantime.
    *
    * @param client the client's identity, which is the same on all of its connections
    * @param reconnecting whether the client has written data through earlier connections and relies

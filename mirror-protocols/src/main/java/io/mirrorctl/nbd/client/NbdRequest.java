@@ -52,21 +52,21 @@ final class NbdRequest {
   private final boolean flushAfter;
 
   /**
-   * The thread that waits for this request to complete. Unused if a {@link Transfer} is notified
-   * instead.
+   * The thread that waits for this request to complete. An asynchronous request does not use this
+   * field, because it notifies a {@link Transfer}.
    */
   private final Thread caller = Thread.currentThread();
 
   /**
-   * Verifies the node's lease just before the request is sent. The check is present only if the
-   * request is synchronous and its caller needs a lease to write.
+   * The check that verifies the node's lease just before the request is sent. This field has a
+   * value only if the request is synchronous and its caller needs a lease to write.
    */
   private final Optional<LeaseCheckedWrite> leaseCheck = LeaseCheckedWrite.current();
 
-  /** The transfer to notify of completion, or null if the caller waits. */
+  /** The transfer to notify of completion, or null if the request is synchronous. */
   private final Transfer transfer;
 
-  /** The device name, for errors reported to a transfer. */
+  /** The device name to include in the error if an asynchronous transfer fails. */
   private final String device;
 
   // State of the attempt on the current connection.

@@ -102,7 +102,8 @@ record NegotiatedExport(
   /**
    * Returns whether discarded ranges can be made to read as zeroes. NBD does not guarantee that a
    * trimmed range reads as zeroes, so the client discards a range by zeroing it. The client
-   * nevertheless requires trim support, because it shows that the server can deallocate storage.
+   * nevertheless requires trim support, because trim support shows that the server can deallocate
+   * storage.
    */
   boolean discardsToZeroes() {
     return has(NbdProtocolConstants.FLAG_SEND_TRIM)
@@ -206,7 +207,10 @@ record NegotiatedExport(
     return Optional.empty();
   }
 
-  /** The transmission flags that the client relies on if the server has advertised them. */
+  /**
+   * The optional features of an export. Once the server has advertised a feature with its
+   * transmission flag, the client relies on that feature.
+   */
   private enum Capability {
     FLUSH(NbdProtocolConstants.FLAG_SEND_FLUSH, "flush"),
     FUA(NbdProtocolConstants.FLAG_SEND_FUA, "durable writes (FUA)"),

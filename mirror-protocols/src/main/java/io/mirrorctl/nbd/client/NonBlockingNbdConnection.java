@@ -35,7 +35,7 @@ public final class NonBlockingNbdConnection implements Closeable {
 
   /**
    * The number of bytes to read from the socket after a large payload. The next payload is probably
-   * large too, and a short read lets most of that payload bypass the receive buffer.
+   * large too, so reading only a few bytes lets most of that payload bypass the receive buffer.
    */
   private static final int SHORT_READ_BYTES = 8 << 10;
 
@@ -149,7 +149,7 @@ public final class NonBlockingNbdConnection implements Closeable {
     return next;
   }
 
-  /** Reads the replies that have arrived and calls their completions. */
+  /** Reads the replies that have arrived and calls the completion callbacks of their requests. */
   public void receive() throws IOException {
     boolean more = true;
     while (more) {
@@ -214,7 +214,7 @@ public final class NonBlockingNbdConnection implements Closeable {
     }
   }
 
-  /** Resets the connection. The completions of pending requests are never called. */
+  /** Resets the connection. The completion callbacks of pending requests are never called. */
   @Override
   public void close() {
     socket.abort();

@@ -47,8 +47,9 @@ final class PendingRequestTracker {
   private boolean ended;
 
   /**
-   * Whether the reader thread is waiting without a time limit. If so, the submitter of a new
-   * request must wake the reader thread, which enforces the request's timeout.
+   * Whether the reader thread is waiting without a time limit. While this flag is set, a thread
+   * that submits a request must wake the reader thread, so that the reader can enforce the
+   * request's timeout.
    */
   @GuardedBy("lock")
   private boolean readerSleeping;
@@ -166,8 +167,9 @@ final class PendingRequestTracker {
   }
 
   /**
-   * Completes the requests that were not allowed to be sent. The caller must not hold a lock,
-   * because the requests' callbacks may acquire other locks.
+   * Completes the requests that were never sent because {@link NbdRequest#mayBeSent} returned
+   * false. The caller must not hold a lock, because the requests' callbacks may acquire other
+   * locks.
    */
   void completeForbidden() {
     for (NbdRequest next = forbidden.poll(); next != null; next = forbidden.poll()) {

@@ -27,12 +27,12 @@ import java.util.concurrent.TimeUnit;
  * session counts as a possible data loss, because other nodes also write to the device. Some
  * servers, such as the mirrorctl disk server, report a storage ID. If the storage ID is unchanged
  * after a reconnect, no data was lost. If data loss is ruled out, requests wait for the next
- * session and are resent. Resending is safe for every request type. When the retry limit expires,
- * the waiting requests fail and new requests fail immediately. The link keeps trying to reconnect
- * even after the retry limit.
+ * session and are resent. Requests of every type can safely be resent. When the retry limit
+ * expires, the waiting requests fail and new requests fail immediately. The link keeps trying to
+ * reconnect even after the retry limit has expired.
  *
  * <p>Before a new session accepts requests, the link verifies the disk's identity with a {@link
- * DiskIdentityCheck}. An outage lasts until the identity check has passed.
+ * DiskIdentityCheck}. An outage lasts until a new session has passed the disk identity check.
  *
  * <p>Threading: any thread may call {@link #submit} and the accessors. A background thread, called
  * the keeper, waits for a session to end and opens the next session. This object's monitor guards
@@ -83,14 +83,14 @@ final class ReconnectingServerLink {
   private Optional<LostSession> lastUsableSession;
 
   /**
-   * The requests that are waiting for a session. This object's monitor guards the queue, but a
-   * thread never holds the monitor when it reports failed requests.
+   * The requests that are waiting for a session. This object's monitor guards the queue. Failed
+   * requests are always reported without holding the monitor.
    */
   private final ReconnectWaitQueue parked = new ReconnectWaitQueue();
 
   /**
-   * The reason why the server may have lost writes; null if no data loss is suspected or {@link
-   * #acknowledgeLoss} has been called since.
+   * The reason why the server might have lost writes, or null if no data loss is suspected. A call
+   * to {@link #acknowledgeLoss} resets this field to null.
    */
   @GuardedBy("this")
   private Failure suspectedLoss;
@@ -119,8 +119,9 @@ final class ReconnectingServerLink {
   private Failure closeFailure = CLOSED;
 
   /**
-   * The background thread that reconnects to the server. The field is null except during a
-   * connection attempt, which is when other threads are allowed to interrupt this thread.
+   * The background thread that reconnects to the server. The field is set only during a connection
+   * attempt, because other threads are allowed to interrupt the background thread only at that
+   * time.
    */
   @GuardedBy("this")
   private Thread connectingThread;
@@ -253,9 +254,10 @@ final class ReconnectingServerLink {
   }
 
   /**
-   * Stops trying to replace the given lost session, fails all current and future requests, and
-   * returns true. If the link has reconnected since that session was lost, this method does nothing
-   * and returns false, because the requests might already have been resent.
+   * Stops trying to reconnect after the loss of the given session. This method fails all current
+   * and future requests, and returns true. If the link has reconnected since that session was lost,
+   * this method does nothing and returns false, because the requests might already have been
+   * resent.
    */
   boolean abandon(LostSession expected) {
     synchronized (this) {
@@ -307,9 +309,9 @@ final class ReconnectingServerLink {
 
   /**
    * Closes the link. Requests that were already submitted to the session are allowed to complete,
-   * and all other requests fail. The method disconnects after the submitted requests have
-   * completed, and returns once all threads have ended. If the calling thread is interrupted, the
-   * method stops waiting for the server.
+   * and all other requests fail. This method disconnects from the server after the submitted
+   * requests have completed, and returns once all threads have ended. If the calling thread is
+   * interrupted, the method stops waiting for the server.
    *
    * @param disconnectCookie the cookie to send with the disconnect request
    */
@@ -513,8 +515,8 @@ final class ReconnectingServerLink {
   }
 
   /**
-   * Starts using a session. If any fence request has not yet been sent to the server, this method
-   * discards the session instead and returns false.
+   * Starts using a session. If the session's handshake did not deliver all pending fence requests
+   * to the server, this method discards the session instead and returns false.
    */
   private boolean install(ClientSession next) {
     List<NbdRequest> waiting;

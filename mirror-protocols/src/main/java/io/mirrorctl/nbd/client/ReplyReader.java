@@ -28,8 +28,8 @@ final class ReplyReader {
   private static final int MAX_ERROR_CHUNK = NbdProtocolConstants.MAX_STRING + 14;
 
   /**
-   * The maximum size of a block status chunk. The size follows from the maximum number of extents
-   * that the protocol recommends.
+   * The maximum size of a block status chunk. A chunk of this size holds the maximum number of
+   * extents that the protocol recommends.
    */
   private static final int MAX_STATUS_CHUNK = 4 + 8 * (1 << 20);
 

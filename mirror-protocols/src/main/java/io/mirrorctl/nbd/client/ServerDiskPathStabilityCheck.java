@@ -23,8 +23,9 @@ final class ServerDiskPathStabilityCheck {
   private Deadline expiry;
 
   /**
-   * The reconnect count at which the server was found not to support this check. The check is
-   * retried after each reconnect, because the server may have been upgraded.
+   * The value that the link's reconnect count had when the client found that the server does not
+   * support this check. The check is retried after each reconnect, because the server may have been
+   * upgraded.
    */
   private long unsupportedAt = -1;
 

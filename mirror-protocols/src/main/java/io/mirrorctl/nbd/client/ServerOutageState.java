@@ -62,9 +62,9 @@ final class ServerOutageState {
   }
 
   /**
-   * Extends the time that requests wait during this outage. The client sometimes detects an outage
-   * before the request timeout expires. The extension then gives the server the rest of that
-   * timeout to recover.
+   * Extends the time that requests wait during this outage. If the client detects an outage before
+   * the request timeout expires, it adds the unused part of that timeout, so that the server has
+   * the full time to recover.
    */
   void extend(Duration extraTime) {
     extension = extraTime;
@@ -116,7 +116,7 @@ final class ServerOutageState {
     return true;
   }
 
-  /** Makes requests fail from now on, because waiting is pointless. */
+  /** Makes requests fail with the given cause from now on, instead of waiting for the server. */
   void failWith(Failure cause) {
     failure = cause;
   }

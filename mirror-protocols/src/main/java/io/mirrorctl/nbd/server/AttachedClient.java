@@ -19,9 +19,9 @@ import org.jspecify.annotations.Nullable;
 /**
  * A tracker for the one client that has attached an export, and for that client's sessions. The
  * client keeps the export until its last session has ended and all its requests have completed. If
- * another client is waiting, sessions whose host is unresponsive are terminated. After a
- * disconnect, the export stays {@linkplain ReattachGracePeriod reserved} for a grace period, unless
- * the client has reported that it detached the array.
+ * another client is waiting to attach, the server terminates any session whose host does not
+ * respond. After a disconnect, the export stays {@linkplain ReattachGracePeriod reserved} for a
+ * grace period, unless the client has reported that it detached the array.
  *
  * <p>Threading: thread-safe.
  */
@@ -29,8 +29,8 @@ final class AttachedClient {
   private static final long POLL_INTERVAL_NANOS = TimeUnit.MILLISECONDS.toNanos(20);
 
   /**
-   * The time for which the server keeps checking whether the attached client's host is alive. The
-   * check need not run longer, because any client that is waiting to attach will retry and trigger
+   * The time for which the server keeps checking whether the attached client's host is alive. A
+   * short time is enough, because any client that is waiting to attach will retry and trigger
    * another check.
    */
   private static final long PROBE_DURATION_NANOS = TimeUnit.SECONDS.toNanos(10);
@@ -137,8 +137,8 @@ final class AttachedClient {
   }
 
   /**
-   * Returns the name of the connected host. The call also starts checking whether that host is
-   * alive. If the host is dead, its sessions are terminated a few seconds later.
+   * Returns the name of the connected host. This method also starts a background check of whether
+   * that host is alive. If the host is dead, its sessions are terminated a few seconds later.
    */
   synchronized Optional<String> probeConnectedHost(Env env) {
     if (holder == null) {

@@ -57,8 +57,8 @@ final class DiskClientRegistry<S> {
 
   /**
    * Returns the writer, if any, that might have changed the disk while the given client was
-   * disconnected. After another client's writes, a reconnecting client has a stale view of the disk
-   * and must not issue writes that are based on this view.
+   * disconnected. If there is such a writer, the given client's view of the disk is stale, and the
+   * client must not issue writes that are based on that view.
    */
   Optional<DiskClientIdentity> interveningWriter(DiskClientIdentity client) {
     boolean reconnecting =

@@ -69,8 +69,8 @@ public final class DiskFencingEnforcer {
   private final DiskClientRegistry<NbdTransmissionSession> clients = new DiskClientRegistry<>();
 
   /**
-   * Guards the state file. The state to be written is copied under this lock, so the file never
-   * reverts to an older state.
+   * Guards the state file. A thread takes its snapshot of the fences while it holds this lock, so
+   * an older snapshot never overwrites a newer one in the file.
    */
   private final ReentrantLock persistLock = new ReentrantLock();
 
@@ -132,8 +132,9 @@ public final class DiskFencingEnforcer {
 
   /**
    * Registers a client as a cluster node, and fences that node's earlier incarnations. If a client
-   * outside any cluster has the disk open for writing, this method records nothing. Recording a
-   * node would reserve the disk for a cluster while the outside client is still using it.
+   * outside any cluster has the disk open for writing, this method does not record the node.
+   * Recording a node would reserve the disk for a cluster while the outside client is still using
+   * it.
    *
    * @throws RefusedException if the node may not use the disk
    * @throws IOException if the change cannot be stored, or requests of an earlier incarnation are
@@ -341,9 +342,10 @@ public final class DiskFencingEnforcer {
   }
 
   /**
-   * Returns true if a new anonymous client and the existing writer are certainly different clients.
-   * A writer that was still active after the anonymous client connected cannot be the same client.
-   * The {@code arrivalNanos} parameter is the time at which the anonymous client connected.
+   * Returns true if a new anonymous client and the existing writer are known to be different
+   * clients. If the writer was still active after the anonymous client connected, the two cannot be
+   * the same client. The {@code arrivalNanos} parameter is the time at which the anonymous client
+   * connected.
    */
   private static boolean isDifferentClient(
       DiskClientRegistry.ConnectedClient<NbdTransmissionSession> writer, long arrivalNanos) {

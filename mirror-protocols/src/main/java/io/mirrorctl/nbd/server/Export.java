@@ -22,8 +22,8 @@ import org.jspecify.annotations.Nullable;
  *
  * <p>When a client reconnects, a write from its old connection must not overwrite the data that the
  * client writes over the new connection. The server therefore admits a new session only after all
- * writes of closed sessions have completed. Because a session can appear open after its client has
- * disconnected, the server also confirms that each remaining session was still open when the new
+ * writes of closed sessions have completed. A session can appear open even after its client has
+ * disconnected, so the server also confirms that each remaining session was still open when the new
  * client connected. If clients identify themselves, the server checks only the sessions of the same
  * client.
  *
@@ -283,8 +283,8 @@ final class Export {
   }
 
   /**
-   * Returns the running sessions whose client might have disconnected. Such a session is either
-   * ending or has not been confirmed as open since the given time.
+   * Returns the running sessions whose client might have disconnected. A session is included if it
+   * is ending, or if it has not been confirmed as open since the given time.
    */
   private static List<NbdTransmissionSession> possiblyDisconnected(
       List<NbdTransmissionSession> all, long sinceNanos) throws InterruptedException {

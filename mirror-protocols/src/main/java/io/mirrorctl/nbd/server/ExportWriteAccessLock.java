@@ -4,7 +4,7 @@ import java.time.Duration;
 
 /**
  * A lock that decides whether the clients of an export may write. An export needs this lock if
- * another user of its device might require exclusive write access.
+ * something other than its clients also uses the device and might require exclusive write access.
  *
  * <p>Threading: thread-safe.
  */

@@ -40,8 +40,8 @@ final class NbdCommandExecutor {
   private static final long MAX_STEP_BYTES = 1L << 30;
 
   /**
-   * The number of bytes that a cache request reads at a time. {@code MAX_CACHE_BYTES} limits the
-   * total.
+   * The number of bytes that a cache request reads at a time. One cache request reads at most
+   * {@code MAX_CACHE_BYTES} in total.
    */
   static final int CACHE_STEP_BYTES = 1 << 20;
 

@@ -13,7 +13,7 @@ import java.util.concurrent.ConcurrentSkipListMap;
 
 /**
  * The devices that an {@link NbdServer} exports, by name. A client that specifies no export sends
- * the empty name. If there is exactly one export, the empty name selects that export.
+ * an empty string as the name. If there is exactly one export, the empty name selects that export.
  *
  * <p>The caller keeps ownership of the devices; this class never closes them.
  *
@@ -98,7 +98,7 @@ public final class NbdExports {
   }
 
   /**
-   * Waits for the end of each session whose client has just disconnected from the export. A
+   * If clients have just disconnected from the export, waits until their sessions have ended. A
    * leftover session could cause the server to refuse an operation on the export. This method waits
    * at most one second for a busy session.
    */

@@ -11,7 +11,7 @@ sealed interface NbdRequestResult {
   /** A success without data. */
   record Done(Request request) implements NbdRequestResult {}
 
-  /** A failure. The client cannot rely on any effect of the request. */
+  /** A failure. The client cannot assume that any part of the request took effect. */
   record Failed(Request request, RequestError fault) implements NbdRequestResult {}
 
   /**

@@ -38,8 +38,9 @@ public final class NbdServer implements Closeable {
   private static final System.Logger LOG = System.getLogger(NbdServer.class.getName());
 
   /**
-   * The number of connections that the server accepts beyond its limit, only to send them an error
-   * message. Any further connection is closed without a message.
+   * The maximum number of excess connections that the server accepts at a time in order to report
+   * that its connection limit has been reached. Any further connection is closed without an error
+   * message.
    */
   private static final int MAX_CONCURRENT_REFUSALS = 16;
 
@@ -88,7 +89,7 @@ public final class NbdServer implements Closeable {
 
   /**
    * Starts a server like {@link #start(NbdServerConfig, NbdExports, Optional, Env)}, but lets the
-   * caller choose when connections share a reader thread. When enough connections are busy, one
+   * caller set the threshold for sharing a reader thread. When enough connections are busy, one
    * thread reads from all of them.
    *
    * @param sharedReaderThreshold the number of busy connections at which the shared thread takes

@@ -75,7 +75,8 @@ public record NbdServerConfig(
 
   /**
    * The default limit on payload bytes in memory. This amount is enough to keep disks and networks
-   * busy. The array needs the same amount again to execute the requests on its disks.
+   * busy. The array needs an equal amount of additional memory to execute the requests on its
+   * disks.
    */
   private static final long DEFAULT_IN_FLIGHT_BYTES = 32L << 20;
 

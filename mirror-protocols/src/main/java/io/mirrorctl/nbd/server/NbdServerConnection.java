@@ -144,8 +144,9 @@ final class NbdServerConnection
   }
 
   /**
-   * Returns how long the client may be kept waiting for admission. The limit is half of the time
-   * that remains until the handshake deadline, so that the handshake can still finish.
+   * Returns the maximum time that the server can make the client wait for admission to the export.
+   * The limit is half of the time that remains until the handshake deadline, so that the handshake
+   * can still finish.
    */
   private long maxWaitNanos() {
     return (deadline - server.env().ticker().read()) / 2;

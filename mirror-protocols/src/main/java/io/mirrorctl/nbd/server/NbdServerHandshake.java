@@ -26,7 +26,8 @@ import org.jspecify.annotations.Nullable;
  * The server side of the fixed newstyle handshake, up to the point at which the first request may
  * arrive.
  *
- * <p>Threading: confined to one thread. Time limits are enforced externally, by closing the socket.
+ * <p>Threading: confined to one thread. This class enforces no time limits; another thread closes
+ * the socket when a limit expires.
  */
 final class NbdServerHandshake {
   /** The ID of base:allocation, the only supported metadata context. */
@@ -40,7 +41,8 @@ final class NbdServerHandshake {
 
   /**
    * The maximum number of bytes that the server discards to skip an oversized option. If an option
-   * is even longer, the server treats it as an attack or as invalid data and closes the connection.
+   * exceeds this limit, the server treats it as an attack or as invalid data and closes the
+   * connection.
    */
   private static final int MAX_SKIPPED_BYTES = 1 << 20;
 

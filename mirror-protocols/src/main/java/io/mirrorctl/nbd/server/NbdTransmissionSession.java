@@ -266,7 +266,8 @@ final class NbdTransmissionSession
   }
 
   /**
-   * Handles the completion of an asynchronous request. Runs on a thread that must not be blocked.
+   * Handles the completion of an asynchronous request. This method must not block the calling
+   * thread.
    */
   private void onAsyncResult(NbdRequestResult reply) {
     onDeviceCompleted(reply);

@@ -10,12 +10,12 @@ import java.util.concurrent.TimeUnit;
 /**
  * The grace period during which an attached array stays reserved for a host that has disconnected.
  * The disconnected host may be failing over to another node. Another host can attach the array once
- * this node has seen the previous host stay disconnected for one minute. The minute restarts
- * whenever the array's attachment record changes. Each node measures the grace period itself, so
- * nodes never need to compare their clocks.
+ * this node has seen the previous host stay disconnected for one minute. This one-minute period
+ * restarts whenever the array's attachment record changes. Each node measures the grace period
+ * itself, so nodes never need to compare their clocks.
  *
  * <p>Time is counted in timer ticks. If this node stalls, the stall counts as at most two ticks,
- * because the host had no chance to reconnect during it.
+ * because the host had no chance to reconnect during the stall.
  *
  * <p>Threading: thread-safe.
  */
@@ -24,7 +24,7 @@ final class ReattachGracePeriod {
   private static final long TICK_NANOS = TimeUnit.SECONDS.toNanos(1);
 
   /**
-   * The granularity, in seconds, with which messages state the remaining grace period. Without
+   * Messages round the remaining grace period to a multiple of this number of seconds. Without
    * rounding, a waiting client would log a new message for every attempt.
    */
   private static final long REPORT_STEP_SECONDS = 10;

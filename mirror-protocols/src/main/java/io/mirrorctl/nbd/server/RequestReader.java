@@ -108,8 +108,8 @@ final class RequestReader {
   }
 
   /**
-   * Returns the total length of the request whose header is in the buffer, or 0 if the header is
-   * invalid or the request does not fit into the buffer.
+   * Returns the total length of the request whose header is in the buffer. Returns 0 if the header
+   * is invalid or the request does not fit into the buffer.
    */
   private int requestLength() {
     ByteBuffer header = input.bytes();

@@ -45,8 +45,8 @@ final class ShutdownAnnouncer {
   }
 
   /**
-   * Records a connection's vote, waits up to {@link #LONG_POLL_TIMEOUT} for a shutdown
-   * announcement, and returns whether a shutdown was announced.
+   * Records a client's vote on a shutdown, and then waits up to {@link #LONG_POLL_TIMEOUT} for a
+   * shutdown announcement. Returns whether a shutdown was announced.
    */
   boolean poll(Object connection, Vote vote) throws InterruptedException {
     recordVote(connection, vote);

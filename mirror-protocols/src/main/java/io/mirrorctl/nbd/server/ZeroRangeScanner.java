@@ -9,9 +9,9 @@ import java.util.List;
  * A scanner that finds ranges of zeroes in read data, so that the server need not send those
  * ranges.
  *
- * <p>Scanning the data is cheap: a page of real data is usually nonzero in its first word, and a
- * page of zeroes is compared at memory speed. A scan also finds more zeroes than the device's
- * allocation map shows, and querying that map would cost an extra call.
+ * <p>Scanning the data is cheap: a page of real data usually has a nonzero byte among its first
+ * eight, and a page of zeroes can be checked at memory speed. A scan also finds more zeroes than
+ * the device's allocation map shows, and querying that map would cost an extra call.
  */
 final class ZeroRangeScanner {
   private static final int PAGE = 4096;
@@ -67,8 +67,8 @@ final class ZeroRangeScanner {
   }
 
   /**
-   * Returns the number of zero bytes starting at {@code at}, in whole pages or up to the end of the
-   * data.
+   * Returns the length in bytes of the run of zeros that starts at {@code at}. The length is a
+   * multiple of the page size, unless the run reaches the end of the data.
    */
   private static int zeroLength(MemorySegment segment, ByteBuffer data, int at) {
     int length = data.limit();
