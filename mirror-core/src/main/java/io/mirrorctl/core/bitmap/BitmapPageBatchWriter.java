@@ -28,8 +28,8 @@ import java.util.function.BooleanSupplier;
  * method {@link #await} releases the lock while it waits. A separate thread writes the batches
  * without holding the lock, so interrupting a waiting thread does not stop a batch.
  *
- * <p>Failure: the pages of a failed batch stay dirty, and are written again in the next batch that
- * a caller waits for. The error from a failed batch is reported only to the callers that were
+ * <p>Failure: the pages of a failed batch stay dirty, and are written again the next time that a
+ * caller waits for a batch. The error from a failed batch is reported only to the callers that were
  * already waiting when that batch started.
  */
 final class BitmapPageBatchWriter {
@@ -70,8 +70,8 @@ final class BitmapPageBatchWriter {
   private long pagesWritten;
 
   /**
-   * The start time of the newest batch. If the next batch is waiting for a thread, this field
-   * instead holds the time at which a writer thread was requested.
+   * The start time of the newest batch. While the next batch is waiting for a writer thread, this
+   * field holds the time at which that thread was requested.
    */
   private long batchStartNanos;
 
@@ -147,8 +147,8 @@ final class BitmapPageBatchWriter {
   /**
    * Registers an asynchronous data write that must wait until its bitmap bits are durable. The
    * waiting write is notified when {@code durable} returns true, or when a bitmap page cannot be
-   * written. The {@code durable} condition must become true no later than when all scheduled bitmap
-   * pages are on disk. The caller must also call {@link #requestWrite} to have the pages written.
+   * written. Once all scheduled bitmap pages are on disk, {@code durable} must return true. The
+   * caller must also call {@link #requestWrite} to have the pages written.
    */
   void whenDurable(BooleanSupplier durable, BitmapWaiter write) {
     asyncWaiters.add(durable, write);
@@ -215,8 +215,8 @@ final class BitmapPageBatchWriter {
   }
 
   /**
-   * Writes the given pages, and returns when they are durable. The write can also include changes
-   * that are made during the wait.
+   * Writes the given pages, and returns when they are durable. The pages on disk might also include
+   * changes that were made while this method was waiting.
    */
   void write(BitSet pages) throws IOException {
     pages.stream().forEach(this::schedule);
@@ -330,8 +330,8 @@ final class BitmapPageBatchWriter {
   /**
    * Fills a batch with the pages that are due to be written. A batch begins only if a caller is
    * waiting for a write or has requested one. If this method throws an exception, the caller must
-   * still {@linkplain #endBatch end} the batch and report it as failed. Without that call, the
-   * threads that are waiting for the batch would block forever.
+   * still {@linkplain #endBatch end} the batch and report it as failed. If the batch were never
+   * ended, the threads that are waiting for the batch would block forever.
    */
   private boolean beginBatch(List<BitmapPage> batch) {
     lock.lock();

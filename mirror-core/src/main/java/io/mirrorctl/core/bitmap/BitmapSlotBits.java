@@ -15,9 +15,9 @@ import java.util.BitSet;
  *
  * <p>A page image is a snapshot of a bitmap page, encoded for writing to disk. A bit is
  * <em>stable</em> if it is set on disk and is also set in the latest image prepared for its page. A
- * stable bit is still set after a crash, even if the crash interrupts a page write. When a bit is
- * cleared, it stops being stable as soon as its page is prepared for writing. When a bit is set, it
- * becomes stable only after its page has been written durably.
+ * stable bit is still set after a crash, even if the crash interrupts a page write. A bit that is
+ * cleared in memory stops being stable as soon as the next image of its page is prepared. A bit
+ * that is set in memory becomes stable only after its page has been written durably.
  *
  * <p>Threading: the bitmap's lock guards this class, but any thread may call {@link #areStable}.
  * Each page has at most one write in flight.
@@ -104,8 +104,8 @@ final class BitmapSlotBits {
   }
 
   /**
-   * Returns the number of the first chunk whose bit is clear, searching from the given chunk
-   * inclusive. Returns the number of chunks if the search finds no clear bit.
+   * Returns the index of the first chunk at or after the given chunk whose bit is clear. If there
+   * is no such chunk, returns the total number of chunks.
    */
   long nextClear(long chunk) {
     return nextWith(chunk, -1);

@@ -55,7 +55,7 @@ final class BitmapWaitQueue {
 
   /**
    * Handles a failed write of bitmap pages. All queued data writes fall back to the blocking I/O
-   * path, including those that do not depend on the failed pages.
+   * path, even the writes that do not depend on the failed pages.
    */
   void onPageWriteFailed() {
     waiting.forEach(one -> ready.add(_ -> one.write.onMarkFailed()));
@@ -64,7 +64,7 @@ final class BitmapWaitQueue {
 
   /**
    * Starts the writes that have finished waiting for the bitmap. If a file system is frozen, this
-   * method may block until the file system is thawed.
+   * method can block until the file system is thawed.
    */
   void startReady() {
     Consumer<Batch> next = ready.poll();

@@ -13,8 +13,8 @@ import java.lang.invoke.VarHandle;
  * A periodic task, the sweep, lowers the count of an idle chunk from 2 to 1, and clears the bit on
  * its next pass. The count is also 1 if the chunk's bit was set {@linkplain
  * SequentialWritePredictor ahead of a predicted write}. While a chunk is flagged as needing or
- * undergoing a resync, its count is at least 2. A write or resync thus leaves a count of at least
- * 2, so two sweeps are needed to lower the count to 0.
+ * undergoing a resync, its count is at least 2. After a write or resync, it therefore takes two
+ * passes of the sweep to lower the count to 0.
  *
  * <p>Threading: a thread must hold the bitmap's lock to change a counter to zero or from zero. Any
  * thread may change a counter from one nonzero value to another, using compare-and-set. A page is
@@ -31,8 +31,8 @@ final class ChunkCounterPage {
   static final int RESYNC = 0x4000;
 
   /**
-   * The bit mask that extracts the count from a counter. A count equal to this mask is at its
-   * maximum and accepts no more writers.
+   * The bit mask that extracts the count from a counter. The mask is also the maximum count. A
+   * counter that has reached it accepts no more writers.
    */
   static final int COUNT_MASK = 0x3fff;
 
@@ -42,9 +42,9 @@ final class ChunkCounterPage {
   private final short[] words = new short[CHUNKS];
 
   /**
-   * Whether this page may contain an idle chunk. If the flag is set, the next sweep must scan the
-   * page for bits to clear. An idle chunk has its bit set, but has no writer and needs no resync.
-   * Its count is 1 or 2.
+   * Whether this page might contain the counter of an idle chunk. If the flag is set, the next
+   * sweep must scan the page for bits to clear. An idle chunk has its bit set, but has no writer
+   * and needs no resync. Its count is 1 or 2.
    */
   private volatile boolean sweepPending;
 

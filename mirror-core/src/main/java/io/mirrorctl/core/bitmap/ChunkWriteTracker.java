@@ -51,8 +51,8 @@ final class ChunkWriteTracker {
   }
 
   /**
-   * Registers the start of a write, like {@link #start(long, long)}. The caller decides whether
-   * this write is used to predict sequential writes.
+   * Registers the start of a write, like {@link #start(long, long)}. This overload lets the caller
+   * exclude the write from the prediction of sequential writes.
    *
    * @param mayBeSequential whether the write may extend a run of sequential writes
    */

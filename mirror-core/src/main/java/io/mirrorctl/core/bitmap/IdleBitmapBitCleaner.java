@@ -19,8 +19,9 @@ import java.util.concurrent.locks.ReentrantLock;
  *
  * <p>The sweep also updates the trace, a counter that reveals a disk restored from a snapshot
  * ({@link io.mirrorctl.core.format.RollbackDetectionCounter}). The sweep writes a new trace value
- * if any data write has ended since the previous pass, and also before it clears bits. A restored
- * disk thus has an outdated trace if it lacks any data from before the last pass.
+ * if any data write has ended since the previous pass, and also before it clears bits. If a
+ * restored disk lacks any data that was written before the last pass, its trace is therefore
+ * outdated.
  *
  * <p>Threading: the caller ensures that one pass runs at a time. A pass holds the bitmap's lock for
  * one page of counters at a time.

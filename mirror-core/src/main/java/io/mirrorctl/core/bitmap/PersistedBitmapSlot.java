@@ -31,14 +31,15 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
 
   /**
    * The number of times that this bitmap slot has been copied to a new member. Whenever a bitmap
-   * page is encoded for writing, {@link #copyCountAtEncode} saves this number for that page.
+   * page is encoded for writing, the current value of this field is saved for that page in {@link
+   * #copyCountAtEncode}.
    */
   private int copyCount;
 
   private final Map<Integer, Integer> copyCountAtEncode = new HashMap<>();
 
   /**
-   * The newest value of the rollback detection counter, or trace. This value has been written to
+   * The newest value of the rollback detection counter (the trace). This value has been written to
    * the members or is being written now.
    */
   private RollbackDetectionCounter trace = RollbackDetectionCounter.NONE;
@@ -124,8 +125,8 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
 
   /**
    * Marks the slot as idle, which means that no data has been written since its rollback detection
-   * counter (trace) last advanced. Before data is written again, a new value of that counter must
-   * be durable.
+   * counter (trace) last advanced. The counter must then be advanced durably before any more data
+   * is written.
    */
   void markIdle() {
     idle = isTraced();
@@ -169,8 +170,8 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
   /**
    * Records in the rollback detection counter that bitmap bits are being cleared. The counter's
    * {@code cleared} field is set to the counter's latest durable value. The field is written to the
-   * disks with the next counter update. Any member whose counter has reached that value holds
-   * current data in the cleared chunks.
+   * disks with the next counter update. If a member's counter is at least {@code cleared}, that
+   * member holds current data in the chunks whose bits were cleared.
    */
   void recordClearInTrace() {
     trace = new RollbackDetectionCounter(trace.number(), trace.before(), durableTrace.number());
@@ -194,8 +195,8 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
   }
 
   /**
-   * Merges a word of 64 bits into the slot. Returns the merged bits, excluding any that lie past
-   * the last chunk.
+   * Sets the bits of {@code mask} in one 64-bit word of the slot's bitmap. Returns {@code mask}
+   * without any bits that lie past the last chunk.
    */
   long merge(int word, long mask) {
     long merged = bits.merge(word, mask);
@@ -229,7 +230,10 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
     pageWriter.whenDurable(() -> bits.areStable(first, last), write);
   }
 
-  /** Requests a write of the bits that were set; see {@link BitmapPageBatchWriter#requestWrite}. */
+  /**
+   * Requests that the newly set bits be written to the members; see {@link
+   * BitmapPageBatchWriter#requestWrite}.
+   */
   boolean requestWrite() {
     return pageWriter.requestWrite();
   }
@@ -327,7 +331,8 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
 
   /**
    * Copies all bitmap pages to a new member. A page write that is already in flight does not reach
-   * the new member. The affected page must be written again before it counts as durable.
+   * the new member. A page that was in flight during the copy therefore counts as durable only
+   * after it has been written again.
    */
   void copyTo(WriteIntentBitmap.PageSink sink) throws IOException {
     copyCount++;

@@ -8,16 +8,17 @@ import java.util.concurrent.locks.ReentrantLock;
 /**
  * A scheduler that decides when a bitmap slot's rollback detection counter (the trace) is written
  * to the members. The counter is written on every periodic sweep of the bitmap. The counter is also
- * written when a client flushes, provided that the extra write adds little to the time spent on
- * flushes. In both cases, the write is skipped if no data has been written since the counter's last
- * update.
+ * written when a client flushes, as long as these extra writes add only a small fraction to the
+ * total flush time. In both cases, the write is skipped if no data has been written since the
+ * counter's last update.
  *
  * <p>Threading: thread-safe.
  */
 final class RollbackCounterWriteScheduler {
   /**
-   * The factor that limits how often a flush updates the rollback detection counter. After an
-   * update that took time T, flushes skip the update for T times this factor.
+   * The factor that limits how often a flush updates the rollback detection counter. If a counter
+   * update takes time T, flushes do not update the counter again until T multiplied by this factor
+   * has elapsed.
    */
   private static final int INTERVAL_FACTOR = 20;
 
@@ -32,7 +33,10 @@ final class RollbackCounterWriteScheduler {
    */
   private volatile boolean writtenSinceTrace;
 
-  /** The earliest ticker time at which a flush may update the rollback detection counter again. */
+  /**
+   * The earliest time, as read from the ticker, at which a flush is allowed to update the rollback
+   * detection counter again.
+   */
   private volatile long dueAt;
 
   RollbackCounterWriteScheduler(ReentrantLock lock, PersistedBitmapSlot slot, Ticker ticker) {
@@ -58,8 +62,8 @@ final class RollbackCounterWriteScheduler {
   }
 
   /**
-   * Updates the rollback detection counter after a client's flush, if an update is due. The flush
-   * completes when this method returns.
+   * Updates the rollback detection counter after a client's flush, if an update is due. The
+   * client's flush is not complete until this method returns.
    */
   void onFlushCompleted() {
     if (writtenSinceTrace && ticker.read() - dueAt >= 0 && flushing.compareAndSet(false, true)) {
@@ -74,9 +78,9 @@ final class RollbackCounterWriteScheduler {
   }
 
   /**
-   * Advances the rollback detection counter, and returns when the new value is durable. Any
-   * snapshot that lacks the last completed write then has an outdated counter, so a member that is
-   * restored from such a snapshot can be detected.
+   * Advances the rollback detection counter, and returns when the new value is durable. After this
+   * call, any snapshot that lacks the last completed write also has an outdated counter. The
+   * outdated counter reveals a member that is restored from such a snapshot.
    *
    * @return false if no data was written since the counter was last updated
    */

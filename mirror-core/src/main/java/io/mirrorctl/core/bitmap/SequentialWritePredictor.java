@@ -10,14 +10,14 @@ import java.util.concurrent.locks.ReentrantLock;
  * <p>The predictor looks for runs of consecutive chunks that were all written since the last sweep
  * (the periodic pass that clears idle bits). The predictor assumes that each run will continue.
  * After a client has written N consecutive chunks, the predictor sets the bits of the next N
- * chunks, up to 64 MiB. Wrong predictions enlarge the resync after a crash, but by no more than the
- * amount that clients had recently written.
+ * chunks, up to 64 MiB. After a crash, wrong predictions increase the amount of data to resync. The
+ * increase is at most the amount of data that clients had recently written.
  *
- * <p>A chunk whose bit was set in advance has a counter of 1 until a client writes to it. A counter
- * of 1 is never confused with a recent write, because a write leaves the counter above 1 until the
- * next sweep. The predictor therefore does not mistake its own predictions for client writes. The
- * first write to a predicted chunk shows how far the sequential writer has advanced. If a
- * prediction was wrong, the next sweep can clear the unused bit.
+ * <p>A chunk whose bit was set in advance has a counter of 1 until a client writes to it. In
+ * contrast, a recently written chunk has a counter above 1 until the next sweep. The predictor
+ * therefore does not mistake its own predictions for client writes. The first write to a predicted
+ * chunk shows how far the sequential writer has advanced. If a prediction was wrong, the next sweep
+ * can clear the unused bit.
  *
  * <p>Threading: thread-safe.
  */
@@ -48,7 +48,7 @@ final class SequentialWritePredictor {
   }
 
   /**
-   * Returns whether a write that ends in the given chunk may extend a run of sequential writes.
+   * Returns whether a write that ends in the given chunk might extend a run of sequential writes.
    * Call this method before the write increments its chunk counters.
    */
   boolean mayAdvanceSequence(long last) {
@@ -97,8 +97,8 @@ final class SequentialWritePredictor {
   }
 
   /**
-   * Counts the consecutive, recently written chunks that precede the given chunk. The count is
-   * capped at {@code maxChunks}.
+   * Returns the length of the run of recently written chunks that ends just before the given chunk.
+   * The count is capped at {@code maxChunks}.
    */
   private int runLengthBefore(long first) {
     int runLength = 0;
@@ -109,8 +109,8 @@ final class SequentialWritePredictor {
   }
 
   /**
-   * Returns whether a sequential writer has advanced halfway through the chunks whose bits were set
-   * ahead of it.
+   * Returns whether more bits should be set in advance. That is the case once a sequential writer
+   * is halfway through the chunks that were predicted for it.
    */
   private boolean needsMoreBits(long last, int runLength) {
     for (long chunk = last + 1; chunk <= last + (runLength + 1) / 2; chunk++) {

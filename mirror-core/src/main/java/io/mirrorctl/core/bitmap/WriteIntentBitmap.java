@@ -24,15 +24,15 @@ import java.util.function.Supplier;
 import java.util.function.UnaryOperator;
 
 /**
- * The write-intent bitmap of one slot. It records the chunks in which the array's members may
+ * The write-intent bitmap of one slot. It records the chunks in which the array's members might
  * differ.
  *
  * <p>Contract: between {@link #startWrite} and {@link #endWrite}, the bits that cover the write are
- * durably set on every member. The bits can be cleared only after a later flush of all members. The
- * array must be fully in sync during that flush. A bit on disk can be set unnecessarily, but it is
- * never clear when it should be set. If a client writes sequentially, the bitmap sets the bits of
- * the following chunks in advance. A chunk that has to be copied is called <em>needed</em>, and
- * keeps its bit until the copy has succeeded.
+ * durably set on every member. The bits can be cleared only after a later flush of all members.
+ * That flush counts only if the array is fully in sync while it runs. A bit on disk can be set
+ * unnecessarily, but it is never clear when it should be set. If a client writes sequentially, the
+ * bitmap sets the bits of the following chunks in advance. A chunk that has to be copied is called
+ * <em>needed</em>, and keeps its bit until the copy has succeeded.
  *
  * <p>Units: ranges are in 512-byte sectors from the start of the array's data, and chunks are
  * numbered from 0. A range that extends past the end of the array is rejected with {@link
@@ -67,7 +67,10 @@ public final class WriteIntentBitmap {
    */
   private final PendingCopyChunkSet untrackedChunks = new PendingCopyChunkSet();
 
-  /** The chunks that gained sectors when the array grew, because they straddle its former end. */
+  /**
+   * The chunks that straddle a former end of the array, and therefore gained sectors when the array
+   * grew.
+   */
   private final PendingCopyChunkSet extendedChunks = new PendingCopyChunkSet();
 
   private final BitmapChunkCounterTable counters;
@@ -252,17 +255,17 @@ public final class WriteIntentBitmap {
   }
 
   /**
-   * Records that a flush has made all writes of a client durable. This method occasionally writes a
-   * {@code RollbackDetectionCounter} (a trace) to the members. A member that is later rolled back
-   * to an older state can be recognized by its outdated counter.
+   * Records that a flush has made all writes of a client durable. Some calls of this method also
+   * write the rollback detection counter (the trace) to the members. A member that is later rolled
+   * back to an older state can be recognized by its outdated counter.
    */
   public void onFlushCompleted() {
     traceScheduler.onFlushCompleted();
   }
 
   /**
-   * Returns the next chunk that needs a copy, searching from the given chunk inclusive. Skips
-   * chunks that are already being copied.
+   * Returns the first chunk at or after the given chunk that has to be copied. Skips chunks that
+   * are already being copied.
    */
   public OptionalLong nextNeeded(long fromChunk) {
     return counters.nextNeeded(fromChunk, geometry.chunks());
@@ -306,9 +309,9 @@ public final class WriteIntentBitmap {
   }
 
   /**
-   * Returns whether the in-sync members may hold different data in a chunk that is marked for
-   * copying. A chunk that may differ has to be copied between the in-sync members, and also to any
-   * members that are being rebuilt.
+   * Returns whether the in-sync members might hold different data in the given chunk, which is
+   * marked for copying. If they might, the chunk has to be copied between the in-sync members, and
+   * also to any members that are being rebuilt.
    */
   public boolean mayDiffer(long chunk) {
     return untrackedChunks.get(chunk) || extendedChunks.get(chunk);
@@ -326,7 +329,8 @@ public final class WriteIntentBitmap {
   }
 
   /**
-   * Records the start of a chunk's copy. Must be called before the source is read.
+   * Records that copying of a chunk has started. This method must be called before the chunk is
+   * read from the source member.
    *
    * @return whether the chunk has to be copied; false if the chunk no longer exists because the
    *     array has shrunk
@@ -359,8 +363,8 @@ public final class WriteIntentBitmap {
 
   /**
    * Sets the bits of a range's chunks durably, and then marks those chunks as needing to be copied
-   * between members. If this method throws an exception, the chunks at the end of the range remain
-   * unmarked.
+   * between members. If this method throws an exception, marking stops partway, and the rest of the
+   * range remains unmarked.
    */
   public void markNeeded(SectorRange range) throws IOException {
     if (!range.isEmpty()) {
@@ -387,16 +391,16 @@ public final class WriteIntentBitmap {
   }
 
   /**
-   * Marks every dirty chunk for copying to a re-added member. Call this method after that member
-   * has started to receive all new writes.
+   * Marks every dirty chunk for copying to a re-added member. Call this method after the re-added
+   * member has started to receive all new writes.
    */
   public void markDirtyNeeded() {
     markDirtyChunksNeeded(true);
   }
 
   /**
-   * Marks every dirty chunk for resync, because a member may have lost unflushed writes. The caller
-   * must call this method before that member's next successful flush.
+   * Marks every dirty chunk for resync, because a member might have lost unflushed writes. This
+   * method must be called before the next successful flush of the affected member.
    */
   public void markDirtyUntracked() {
     markDirtyChunksNeeded(false);
@@ -435,8 +439,8 @@ public final class WriteIntentBitmap {
   }
 
   /**
-   * Clears all eligible bits without the usual delay, and writes the changed pages. Used for a
-   * clean shutdown.
+   * Clears every bit that can safely be cleared, without the usual delay, and writes the changed
+   * pages. Used for a clean shutdown.
    */
   public void flushClean() throws IOException {
     sweepWith(IdleBitmapBitCleaner::sweepFully);
@@ -489,9 +493,9 @@ public final class WriteIntentBitmap {
   }
 
   /**
-   * Changes the header, and returns when page 0 is durable with the new header. The size and chunk
-   * size must not change, and events_cleared must not decrease. If page 0 cannot be written, the
-   * change remains in memory.
+   * Changes the header, and returns when page 0 is durable with the new header. The array size and
+   * the chunk size must not change, and the header's {@code events_cleared} field must not
+   * decrease. If page 0 cannot be written, the changed header still remains in effect in memory.
    *
    * @param change called once, with the lock held
    */
@@ -517,8 +521,9 @@ public final class WriteIntentBitmap {
 
   /**
    * Passes the current image of every page to a sink, including bits that are not yet durable. The
-   * images initialize the bitmap of a new member. That member receives all later page writes. If a
-   * page write to the other members is in flight, the new member receives that page later.
+   * images initialize the bitmap of a new member. The new member is included in all later page
+   * writes. If a page write to the other members is already in flight, that page is later written
+   * to the new member as well.
    *
    * @param sink the receiver of the images. This method holds the lock during each call to the
    *     sink, so no bit can change. The buffer passed to the sink is reused
@@ -529,8 +534,9 @@ public final class WriteIntentBitmap {
 
   /**
    * Fills the buffer, from 0 to its limit, with the current contents of bitmap page 0. The caller
-   * may write this copy to a member at any time, provided that the copy reaches the disk before any
-   * newer page write. Writing this copy does not cause the bitmap to treat any bits as durable.
+   * is allowed to write this copy to a member at any time. However, the copy must reach the disk
+   * before any newer page write does. The bitmap does not treat any bits as durable just because
+   * the caller has written this copy.
    */
   public void copyFirstPage(ByteBuffer into) {
     runLocked(() -> slot.copyPage(0, into));
@@ -577,8 +583,8 @@ public final class WriteIntentBitmap {
   /**
    * Adopts the new size after another node has resized the array. The size changes in memory only.
    * This method marks no chunks for resync, because the resizing node is responsible for the new
-   * range. Nothing is written or copied during the call. Before I/O resumes, the caller must write
-   * the pages to the members with {@link #copyTo}.
+   * range. Data writes and chunk copies must be paused during the call. Before I/O resumes, the
+   * caller must write the pages to the members with {@link #copyTo}.
    */
   public void follow(BitmapGeometry resized) {
     checkArgument(

@@ -60,8 +60,8 @@ final class AioBatch implements Batch {
   private final Batch nonAioBatch = new DefaultIoBatch();
 
   /**
-   * For each request, the ID of the file system or disk that may block the caller. An entry can
-   * instead be {@link #NON_BLOCKING} or {@link #SUBMITTED}.
+   * For each request, the ID of the file system or disk that might block the submitting thread. An
+   * entry can instead be {@link #NON_BLOCKING} or {@link #SUBMITTED}.
    */
   private final long[] blockers = new long[MAX_REQUESTS];
 
@@ -69,8 +69,8 @@ final class AioBatch implements Batch {
   private int count;
 
   /**
-   * Whether the requests have different values in {@link #blockers}. If so, one blocked file system
-   * or disk can delay the other requests.
+   * Whether the requests in this batch differ in what can block their submission; see {@link
+   * #blockers}. If they do, one blocked file system or disk can delay the other requests.
    */
   private boolean hasMultipleBlockers;
 
@@ -95,8 +95,9 @@ final class AioBatch implements Batch {
   private int callsAtLastCheck;
 
   /**
-   * The number of batches for which the submitting thread stops polling after a timeout. Another
-   * thread delivers the completions of those batches.
+   * The length of the polling backoff, in batches. After a poll times out, the submitting thread
+   * does not poll for the completions of this many batches. Another thread delivers those
+   * completions instead.
    */
   private static final int POLL_BACKOFF_BATCHES = 16;
 
@@ -335,7 +336,7 @@ final class AioBatch implements Batch {
     return blocked;
   }
 
-  /** Delivers the available completions on behalf of the batch's thread, which may be blocked. */
+  /** Delivers the available completions on behalf of the batch's thread, which might be blocked. */
   void deliverAvailable(AioContext.Listener listener) {
     AioContext last;
     synchronized (this) {
@@ -360,10 +361,10 @@ final class AioBatch implements Batch {
   }
 
   /**
-   * A policy that determines whether submitting a request to a file or disk may block the
+   * A policy that determines whether submitting a request to a file or disk might block the
    * submitting thread. With RWF_NOWAIT, the kernel rejects a request instead of blocking.
-   * RWF_NOWAIT is not used for writes to files, because the kernel rejects those writes too often.
-   * Some drivers, such as the device mapper's thin and encrypted volumes, do not support
+   * RWF_NOWAIT is not used for writes to regular files, because the kernel would reject too many of
+   * them. Some drivers, such as the device mapper's thin and encrypted volumes, do not support
    * RWF_NOWAIT. If a disk reports that it does not support RWF_NOWAIT, the policy remembers that
    * result.
    *
@@ -382,8 +383,8 @@ final class AioBatch implements Batch {
     }
 
     /**
-     * Returns the ID of the file system or disk that may block the thread, or {@link
-     * AioBatch#NON_BLOCKING}.
+     * Returns the ID of the file system or disk that might block the submitting thread, or {@link
+     * AioBatch#NON_BLOCKING} if the submission cannot block.
      */
     long blockerOf(Transfer transfer) {
       if (file.isBlockDevice()) {
@@ -394,7 +395,7 @@ final class AioBatch implements Batch {
 
     /**
      * Checks the result of a non-blocking request to learn whether the disk supports RWF_NOWAIT.
-     * The result of the check affects later calls of {@link #blockerOf}.
+     * The outcome of this check affects later calls of {@link #blockerOf}.
      */
     void recordNonBlockingResult(Transfer transfer, int result) {
       // For a durable write, the unsupported flag may be RWF_DSYNC instead.

@@ -19,7 +19,10 @@ import java.util.concurrent.locks.ReentrantLock;
 final class AioContext {
   private static final ValueLayout.OfLong LONG = ValueLayout.JAVA_LONG;
 
-  /** The size of {@code struct io_event} in linux/aio_abi.h: data, obj, res, res2. */
+  /**
+   * The size of {@code struct io_event} in linux/aio_abi.h. Its fields are {@code data}, {@code
+   * obj}, {@code res} and {@code res2}.
+   */
   private static final int EVENT_BYTES = 32;
 
   private final long id;
@@ -35,8 +38,8 @@ final class AioContext {
   private final ReentrantLock completionLock = new ReentrantLock();
 
   /**
-   * The task that delivers fetched completions. It is allocated in advance, because it must run
-   * even if memory is exhausted.
+   * The task that delivers fetched completions. The task is allocated in advance, because it must
+   * run even if memory is exhausted.
    */
   private final Runnable deliveryTask = this::deliverFetched;
 

@@ -58,7 +58,8 @@ public final class AioEngine implements Closeable {
   private final AioRequestTable requestTable;
 
   /**
-   * The batches that are being submitted now and need a helper thread if their submission blocks.
+   * The batches that are currently being submitted and that would need a helper thread if their
+   * submission blocked.
    */
   private final Set<AioBatch> submittingBatches = ConcurrentHashMap.newKeySet();
 
@@ -227,10 +228,10 @@ public final class AioEngine implements Closeable {
   }
 
   /**
-   * Returns the I/O batch that belongs to the calling thread. Using the batch may block the thread,
-   * as with a batch from {@link #blockingBatch}. The caller must leave the batch empty after use.
-   * File I/O can be added to the batch only on a platform thread, and only if Linux AIO is
-   * available.
+   * Returns the I/O batch that belongs to the calling thread. Like a batch from {@link
+   * #blockingBatch}, the returned batch can block the calling thread. The caller must leave the
+   * batch empty after use. File I/O can be added to the batch only on a platform thread, and only
+   * if Linux AIO is available.
    */
   public static Batch blockingThreadBatch() {
     return Thread.currentThread().isVirtual() ? Batch.withoutFiles() : Shared.BLOCKING_BATCH.get();
@@ -369,19 +370,22 @@ public final class AioEngine implements Closeable {
    * produces two completions at about the same time. If many requests are in flight, delivering
    * several completions together costs no more than delivering one. Waiting for several completions
    * can take a long time if one of the disks is slow. After a timeout, the policy temporarily
-   * delivers completions one by one. With each further timeout, the policy waits longer before it
-   * tries to combine completions again.
+   * delivers completions one by one. Each further timeout extends this period of one-by-one
+   * delivery.
    *
    * <p>Threading: confined to one thread.
    */
   static final class CompletionCoalescer {
     /**
-     * The maximum number of waits for which coalescing is turned off after a timeout. Each of those
-     * waits is for a single completion.
+     * The maximum backoff after a timeout, as a number of waits in which completions are not
+     * coalesced. Each of those waits is for a single completion.
      */
     private static final int MAX_SKIPPED_WAITS = 1023;
 
-    /** The number of waits for which coalescing will be turned off after the next timeout. */
+    /**
+     * The backoff that applies after the next timeout: the number of waits in which completions
+     * will not be coalesced.
+     */
     private int backoff = 1;
 
     private int waitsToSkip;

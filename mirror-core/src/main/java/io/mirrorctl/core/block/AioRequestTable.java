@@ -12,8 +12,8 @@ import java.util.concurrent.atomic.AtomicReferenceArray;
  * reference to its request's buffer, so that the buffer is not freed. The kernel identifies a
  * completed request only by its slot number.
  *
- * <p>Threading: thread-safe. Every request both acquires and releases a slot, so the table is
- * lock-free for speed.
+ * <p>Threading: thread-safe. The table is lock-free for speed, because every request has to acquire
+ * and release a slot.
  */
 final class AioRequestTable {
   private static final int NONE = -1;
@@ -30,7 +30,8 @@ final class AioRequestTable {
   /**
    * The head of the free list. The low 32 bits hold the first free slot, and the high 32 bits hold
    * a version counter. The counter prevents the ABA problem. Without the counter, a compare-and-set
-   * would succeed even if another thread had taken and returned the slot.
+   * would succeed even if another thread had taken the first free slot and put it back in the
+   * meantime.
    */
   private final AtomicLong freeHead = new AtomicLong(NONE & 0xffffffffL);
 

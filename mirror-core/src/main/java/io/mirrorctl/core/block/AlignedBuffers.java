@@ -126,8 +126,8 @@ public final class AlignedBuffers {
   }
 
   /**
-   * Returns a buffer's memory to the system. If the system refuses, for example because the memory
-   * is locked, the memory is freed later, when the buffer is garbage collected.
+   * Returns a buffer's memory to the system. The operating system can refuse, for example because
+   * the memory is locked. In that case, the memory is freed when the buffer is garbage collected.
    */
   private static void discard(ByteBuffer buffer) {
     int _ = Libc.discardMemory(MemorySegment.ofBuffer(buffer.clear()));
@@ -145,7 +145,7 @@ public final class AlignedBuffers {
 
   /**
    * A stack of idle buffers of one size. The most recently used buffer is on top, because its
-   * memory is still cached.
+   * memory is still in the CPU cache.
    */
   private static final class SizeClass {
     private final int bytes;

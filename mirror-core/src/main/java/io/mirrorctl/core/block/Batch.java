@@ -35,8 +35,8 @@ public interface Batch {
 
   /**
    * Submits the batch like {@link #submit}. Use this method if the calling thread has nothing to do
-   * until the transfers complete. If they complete soon, the calling thread runs their completion
-   * callbacks before this method returns.
+   * until the transfers complete. If the transfers complete soon, the calling thread runs their
+   * completion callbacks before this method returns.
    */
   default void submitAndDeliver() {
     submit();
@@ -44,9 +44,9 @@ public interface Batch {
 
   /**
    * Submits the batch like {@link #submit}. Use this method if the calling thread keeps many
-   * transfers in flight. The calling thread runs the completion callbacks of some transfers now,
-   * and the rest in later calls of this method. If no transfer completes within the timeout,
-   * another thread takes over running the callbacks.
+   * transfers in flight. During this call, the calling thread runs the completion callbacks of some
+   * of the transfers. It runs the remaining callbacks in later calls of this method. If no transfer
+   * completes within the timeout, the completion callbacks run on another thread instead.
    *
    * @param timeoutNanos how long to wait for a completion
    * @return true if the caller must call this method again, which is the case when no other thread

@@ -113,8 +113,8 @@ public interface BlockDevice extends Closeable {
   @FunctionalInterface
   interface Update {
     /**
-     * Changes the range's data in place in the given buffer. This method is called once, and other
-     * users of the range wait until it returns.
+     * Modifies the given buffer, which holds the current data of the range. This method is called
+     * once, and other users of the range wait until it returns.
      *
      * @param data the whole range, from position 0 to the limit; the position and limit after the
      *     call are ignored
@@ -128,8 +128,9 @@ public interface BlockDevice extends Closeable {
 
   /**
    * Returns the number of write-loss events. In such an event, the device may have lost writes that
-   * were acknowledged but not yet flushed. The count never decreases. A failed flush informs only
-   * its own caller of a loss, whereas {@link LostWriteReporter} informs every user of the device.
+   * were acknowledged but not yet flushed. The count never decreases. A failed flush reports lost
+   * writes only to the caller of that flush. {@link LostWriteReporter} reports them to every user
+   * of the device.
    */
   default long losses() {
     return 0;

@@ -3,7 +3,8 @@ package io.mirrorctl.core.block;
 import static com.google.common.base.Preconditions.checkArgument;
 
 /**
- * The request sizes that a device accepts, in bytes. The terms are those of the NBD protocol.
+ * The request sizes that a device accepts, in bytes. The three sizes are named as in the NBD
+ * protocol.
  *
  * @param minimum the alignment of every offset and length; a power of two
  * @param preferred the size whose multiples perform best; a power of two

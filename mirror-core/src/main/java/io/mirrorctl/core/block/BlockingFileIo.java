@@ -24,7 +24,7 @@ final class BlockingFileIo {
   private final DeviceFileHandle file;
   private final LongSupplier sizeBytes;
 
-  /** Whether RWF_DSYNC works for this file, as far as is known. */
+  /** Whether this file is currently assumed to support RWF_DSYNC. */
   private volatile boolean supportsDsync;
 
   private final Object syncLock = new Object();

@@ -4,16 +4,16 @@ import java.io.IOException;
 import java.util.function.BooleanSupplier;
 
 /**
- * A check of whether a client is still waiting for the requests that it sent on one connection. A
- * write can be delayed, for example by other requests for the same range. During the delay, the
- * client might abandon the connection, resend the write on another connection, and then write newer
- * data. The delayed write must not overwrite the newer data.
+ * A check that determines whether a client is still waiting for the requests that it sent on one
+ * connection. A write can be delayed, for example by other requests for the same range. During the
+ * delay, the client might abandon the connection, resend the write on another connection, and then
+ * write newer data. The delayed write must not overwrite the newer data.
  *
- * <p>A write inside {@link #run} first locks its range. The array runs this check as the last step
- * before the write starts, when nothing else can delay the write. Once a write has passed the
- * check, newer writes wait for it to complete. A long range of zeroes is written in several steps,
- * with a check before each step. For asynchronous transfers, {@link Transfer#mayBegin} performs the
- * check.
+ * <p>When a write is issued inside {@link #run}, the array first locks the write's range. The array
+ * then runs this check immediately before starting the write, when nothing else can delay it. Once
+ * a write has passed the check, newer writes wait for it to complete. A long range of zeroes is
+ * written in several steps, with a check before each step. For asynchronous transfers, {@link
+ * Transfer#mayBegin} performs the check.
  */
 public final class ClientLivenessCheck {
   private static final ScopedValue<ClientLivenessCheck> CURRENT = ScopedValue.newInstance();

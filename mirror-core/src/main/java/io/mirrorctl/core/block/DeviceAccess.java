@@ -11,8 +11,8 @@ import static com.google.common.base.Preconditions.checkArgument;
  * with locking, other hosts see the lock too. The lock is released when the device is closed or
  * when the process that opened it dies. Closing another descriptor of the same file does not
  * release the lock. A block device is locked through its device file. One device can have several
- * device files, for example if a container has its own {@code /dev}. Only exclusive access covers
- * all device files of a device.
+ * device files, for example if a container has its own {@code /dev}. Exclusive access is the only
+ * mode that also protects the device from being opened through its other device files.
  *
  * <p>This class also detects QEMU programs that are writing to an image. QEMU, in turn, sees a
  * locked file as being in use.

@@ -11,8 +11,9 @@ import java.nio.channels.SeekableByteChannel;
  * A {@link SeekableByteChannel} view of an array or any other {@link BlockDevice}. Use {@link
  * java.nio.channels.Channels} to obtain streams, readers and writers.
  *
- * <p>Positions and lengths need no alignment. A partial block is read, modified and written back,
- * so different nodes must not write to the same block concurrently unless the array is coherent.
+ * <p>Positions and lengths need no alignment. To write part of a block, the channel reads the
+ * block, modifies it and writes it back. Different nodes must therefore not write to the same block
+ * concurrently unless the array is coherent.
  *
  * <p>The channel cannot change the size of the device. Closing the channel flushes its writes and
  * leaves the device open. The channel is thread-safe, and an interrupt does not close it.

@@ -7,8 +7,8 @@ public class DeviceException extends IOException {
   private static final long serialVersionUID = 1L;
 
   /**
-   * The end of the description that {@link BlockDevice#trouble} returns for a block device that has
-   * been unplugged.
+   * The message suffix for a block device that has been unplugged. For such a device, the
+   * description from {@link BlockDevice#trouble} ends with this text.
    */
   public static final String UNPLUGGED = " was removed from this host";
 

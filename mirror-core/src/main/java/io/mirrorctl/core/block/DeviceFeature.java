@@ -8,7 +8,7 @@ public enum DeviceFeature {
   DISCARD,
   /** A discarded range reads as zeroes from then on. */
   DISCARD_ZEROES,
-  /** {@link BlockDevice#writeZeroes} can be quicker than writing the zeroes. */
+  /** {@link BlockDevice#writeZeroes} can be faster than writing a buffer of zeroes. */
   FAST_ZEROES,
   /**
    * A flush covers the writes of every user of the storage, not only the writes made through this

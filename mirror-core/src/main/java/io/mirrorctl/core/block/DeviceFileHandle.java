@@ -13,8 +13,8 @@ import java.time.Duration;
 import java.util.Optional;
 
 /**
- * An open regular file or block device, with its detected properties. It holds the locks that its
- * access mode requires.
+ * An open regular file or block device, with its detected properties. The handle holds the file
+ * locks that its access mode requires.
  *
  * @param sizeBytes the size, rounded down to a multiple of {@code minBlockBytes} bytes
  * @param memoryAlign the required alignment of a buffer's address
@@ -93,7 +93,7 @@ record DeviceFileHandle(
 
   /**
    * Opens a disk exclusively, and retries briefly if the disk is busy. A disk can stay busy for a
-   * moment after it is closed by a process that used Linux AIO.
+   * moment after a process that used Linux AIO has closed it.
    *
    * @param pause waits between two attempts
    */
@@ -246,7 +246,7 @@ record DeviceFileHandle(
    * Checks that a shared disk is not mounted. The check opens the disk exclusively for a moment. A
    * node cannot keep the disk open exclusively, because other nodes need it too. The check
    * therefore runs only once, after the disk has been locked. The nodes take turns running the
-   * check, because one node would mistake another's exclusive open for a mount.
+   * check, because a node would otherwise mistake another node's exclusive open for a mount.
    */
   private static void checkNotMounted(int fd, Path path, FileStatus file) throws DeviceException {
     int exclusiveFd;
@@ -283,7 +283,7 @@ record DeviceFileHandle(
    *
    * <p>FUSE, network file systems and others pass requests to a server, which might carry them out
    * only in part. For example, QEMU's FUSE export treats hole punching as a hint and keeps the
-   * data. A FUSE server may also ignore the flag that marks a write as durable. On a file system
+   * data. A FUSE server might also ignore the flag that marks a write as durable. On a file system
    * that this enum does not list, the device writes zeroes explicitly and makes writes durable with
    * a separate flush. The device also reports every range as allocated.
    */
@@ -320,9 +320,9 @@ record DeviceFileHandle(
     }
 
     /**
-     * Returns whether the file is local, which means that only this host's kernel serves it. In a
-     * local file, holes read as zeroes and can be distinguished from data. Flushing a local file
-     * also covers the writes of every other process that uses it.
+     * Returns whether the file is local, which means that this host's kernel handles its I/O
+     * without involving a server. In a local file, holes read as zeroes and can be distinguished
+     * from data. Flushing a local file also covers the writes of every other process that uses it.
      */
     boolean isLocal() {
       return this != OTHER;

@@ -27,8 +27,8 @@ final class DevicePathVerifier {
 
   /**
    * Whether the access(2) system call reported the file as accessible at the time the file was
-   * opened. The value is false if the process needed a Linux capability to open the file, because
-   * access(2) ignores capabilities.
+   * opened. Because access(2) ignores Linux capabilities, the value is false if the process could
+   * open the file only with a capability.
    */
   private final boolean wasAccessible;
 

@@ -20,8 +20,8 @@ import java.util.function.BooleanSupplier;
  *
  * <p>A discard is only advisory: the device chooses which parts of the range to deallocate. For
  * example, the device might silently skip thin-pool blocks that the range covers only in part, or
- * ranges that another user is reading. This class therefore reads the whole range after a discard,
- * and writes zeroes over any data that is not zero.
+ * skip ranges that another user of the device is reading. This class therefore reads the whole
+ * range after a discard, and writes zeroes over any data that is not zero.
  */
 final class DiscardBasedThinProvisioning implements ThinProvisioningOperations {
   private static final int READ_BYTES = 1 << 20;

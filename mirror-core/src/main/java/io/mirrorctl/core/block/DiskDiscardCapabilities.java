@@ -14,10 +14,11 @@ import java.util.stream.Stream;
  * <p>All disks of an array must return the same data after a trim. An array therefore offers trim
  * only if every member can zero a range without physically writing zeroes ({@link
  * DeviceFeature#DISCARD_ZEROES}). The {@link #zeroingUnmaps} flag shows whether a device can zero a
- * range by deallocating it. SATA SSDs and thin volumes may skip parts of a trimmed range. If a SATA
- * SSD or thin volume promises that deallocated ranges read as zeroes, {@link
- * BlockDeviceThinProvisioning} delegates to {@link DiscardBasedThinProvisioning}. The command
- * {@code mirrorctl help trim} shows users the conditions for trim support.
+ * range by deallocating it. SATA SSDs and thin volumes might leave parts of a trimmed range
+ * unchanged. Some of these devices guarantee that deallocated ranges read as zeroes. For a device
+ * with that guarantee, {@link BlockDeviceThinProvisioning} delegates to {@link
+ * DiscardBasedThinProvisioning}. The command {@code mirrorctl help trim} shows users the conditions
+ * for trim support.
  *
  * @param supportsWriteZeroes whether the device has a command to write zeroes
  * @param zeroingUnmaps whether the zeroing command deallocates storage instead of writing all the
@@ -60,8 +61,8 @@ record DiskDiscardCapabilities(
   /**
    * Returns whether the disk's zeroing command deallocates storage. SCSI and NVMe disks can have
    * two zeroing commands: one writes all the zeroes, and the other unmaps the range. The kernel
-   * reports which of the two it uses. For NVMe disks, this information is available only in Linux
-   * 6.17 and later.
+   * reports which of the two commands it sends to the disk. For NVMe disks, this information is
+   * available only in Linux 6.17 and later.
    */
   private static boolean detectZeroingUnmaps(Path disk) throws IOException {
     ImmutableList<Path> underlying = entries(disk.resolve("slaves"));

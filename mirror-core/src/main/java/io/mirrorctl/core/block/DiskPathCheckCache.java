@@ -10,7 +10,7 @@ import java.util.concurrent.atomic.AtomicBoolean;
  * A monitor that caches the latest result of {@link BlockDevice#checkPath} for one disk, so that
  * status reports never wait for a file system or a server.
  *
- * <p>Threading: thread-safe. A disk that hangs occupies at most one thread.
+ * <p>Threading: thread-safe. If the disk hangs, its checks block at most one thread.
  */
 public final class DiskPathCheckCache {
   /** The interval at which {@link #poll} should be called. */

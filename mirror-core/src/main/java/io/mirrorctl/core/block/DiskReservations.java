@@ -37,9 +37,10 @@ final class DiskReservations {
   private static final int SCSI_STATUS = 0xff;
 
   /**
-   * The SCSI host status codes that indicate a lost path. They are: no connection, bus busy,
-   * timeout, bad target, and a disrupted, failed or marginal transport. The host status is the
-   * third byte of a result. The path failures of {@code enum pr_status} use the same encoding.
+   * The SCSI host status codes that indicate a lost path. The codes stand for no connection, bus
+   * busy, timeout, bad target, and a disrupted, failed or marginal transport. The host status is
+   * the third byte of a result. The kernel's {@code enum pr_status} encodes its path failures in
+   * the same way.
    */
   private static final ImmutableSet<Integer> PATH_FAILURES =
       ImmutableSet.of(0x01, 0x02, 0x03, 0x04, 0x0e, 0x0f, 0x14);
@@ -78,8 +79,8 @@ final class DiskReservations {
   /**
    * Registers this host with the disk. A registration belongs to a host identity, which is the NVMe
    * host ID or the SCSI initiator port. Cloned hosts share one identity. This method replaces an
-   * existing key only if the key belongs to the same node. If another node's key were replaced,
-   * that node would look fenced even though it could still write.
+   * existing key only if the key belongs to the same node. If this method replaced another node's
+   * key, that node would appear to be fenced even though it could still write.
    *
    * @throws DeviceException of kind {@link IoFailure#BUSY} if the identity is registered with
    *     another node's key

@@ -17,8 +17,8 @@ public interface DiskServerShutdownListener {
      */
     REBUILDING,
     /**
-     * The client agrees to the shutdown, because it no longer needs the disk or would gain nothing
-     * from a delay.
+     * The client agrees to the shutdown, because it no longer needs the disk or because delaying
+     * the shutdown would not help.
      */
     PROCEED
   }

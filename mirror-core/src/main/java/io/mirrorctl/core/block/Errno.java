@@ -2,7 +2,7 @@ package io.mirrorctl.core.block;
 
 /**
  * The Linux error numbers that can occur in member I/O, each with its meaning for the user of a
- * device. The numbers are those of x86_64 and aarch64.
+ * device. The numeric values apply to x86_64 and aarch64.
  */
 enum Errno {
   EPERM(1, IoFailure.READ_ONLY, "Operation not permitted"),
@@ -74,7 +74,7 @@ enum Errno {
     return result == -number;
   }
 
-  /** Returns the result of a system call that fails with this error. */
+  /** Returns the negated errno, which is the result of a system call that fails with this error. */
   int result() {
     return -number;
   }

@@ -29,7 +29,7 @@ public interface FenceableDevice extends BlockDevice {
    * Fences nodes of the cluster for which this device was opened. The storage applies the fence
    * before it executes any request that is submitted after this call. Once the fence is in effect,
    * the storage accepts no more requests from the fenced nodes. This method blocks for at most a
-   * few seconds. It is safe to call it repeatedly and from several nodes.
+   * few seconds. It is safe to call this method repeatedly and from several nodes.
    *
    * @param victims a map from node number to incarnation; that incarnation and all earlier ones are
    *     fenced, but later ones are not

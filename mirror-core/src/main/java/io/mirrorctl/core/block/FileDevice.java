@@ -34,14 +34,14 @@ import java.util.function.Supplier;
  *
  * <p>Durability: on block devices, ext4, XFS and btrfs, a write with {@link WriteOption#DURABLE}
  * uses RWF_DSYNC. Devices that support FUA execute an RWF_DSYNC write without a full flush. On
- * other file systems, a durable write is followed by fdatasync. Durable zeroing and discards are
- * followed by fdatasync.
+ * other file systems, a durable write is followed by fdatasync. A zeroing or discard request with
+ * {@code DURABLE} is also followed by fdatasync.
  *
- * <p>Zeroing a range of a file punches a hole. With {@link WriteOption#KEEP_ALLOCATED}, the range
- * is marked as unwritten instead. A block device uses its own zeroing command if it has one. If no
- * faster method is available, explicit zeroes are written. A discard punches a hole in a file. On a
- * block device, a discard zeroes the range in a way that deallocates storage. A discard does
- * nothing if the storage cannot deallocate the range in either of these ways.
+ * <p>Zeroing a range of a file punches a hole. With {@link WriteOption#KEEP_ALLOCATED}, the file
+ * system keeps the range allocated and marks it as unwritten instead. A block device uses its own
+ * zeroing command if it has one. If no faster method is available, explicit zeroes are written. A
+ * discard punches a hole in a file. On a block device, a discard zeroes the range in a way that
+ * deallocates storage. If the storage supports neither method, a discard does nothing.
  *
  * <p>Threading: calls block uninterruptibly in the kernel. Use platform threads, because a virtual
  * thread would block its carrier. A thread that is interrupted before its request starts gets
@@ -179,7 +179,7 @@ public final class FileDevice implements KernelDisk {
 
   /**
    * Measures how much a writable sparse file can still grow, and the free space on its file system.
-   * This can block on the file system.
+   * The call can block while it waits for the file system.
    */
   public Optional<SparseFileSpaceUsage> space() throws IOException {
     return pathVerifier.space();
@@ -329,8 +329,9 @@ public final class FileDevice implements KernelDisk {
   }
 
   /**
-   * Returns the outcome of a flush. A flush may be retried only if it never started. The kernel
-   * reports a write error only once, so the retry of a failed flush would wrongly succeed.
+   * Returns the outcome of a flush. Retrying a flush is allowed only if the flush never started.
+   * The kernel reports a write error only once, so the retry of a failed flush would wrongly
+   * succeed.
    */
   static Transfer.Outcome outcomeOfFlush(int result, String name) {
     if (result == 0) {
@@ -476,8 +477,8 @@ public final class FileDevice implements KernelDisk {
   }
 
   /**
-   * Validates a request and returns the descriptor. The caller must call {@link
-   * RefCountedDescriptor#leave} afterwards.
+   * Validates a request and returns the file descriptor on which to execute it. The caller must
+   * call {@link RefCountedDescriptor#leave} afterwards.
    */
   private int beginRequest(String operation, long offset, long length, long maxLength)
       throws IOException {
@@ -519,9 +520,9 @@ public final class FileDevice implements KernelDisk {
   }
 
   /**
-   * Returns the offset at which the current step of zeroing or discarding a range ends. Ranges are
-   * divided at multiples of {@link #RANGE_PIECE_BYTES}, so the storage's allocation units are never
-   * split.
+   * Returns the end offset of the current step when a range is zeroed or discarded in steps. Ranges
+   * are divided at multiples of {@link #RANGE_PIECE_BYTES}, so the storage's allocation units are
+   * never split.
    */
   private static long endOfPiece(long at, long end) {
     return Math.min(end, (at / RANGE_PIECE_BYTES + 1) * RANGE_PIECE_BYTES);

@@ -12,9 +12,9 @@ import java.util.List;
  *
  * <p>The kernel does not report which process holds a mirrorctl or QEMU file lock. The search must
  * therefore inspect the open files of processes, and a host may have a hundred thousand open files.
- * To save time, the search first checks whether the file is locked at all. It then inspects the
- * programs that are known to take these file locks. Other processes are inspected only if none of
- * the known programs holds the lock.
+ * To save time, the search first checks whether the file is locked at all. The search then inspects
+ * the processes of programs that are known to take these file locks. Other processes are inspected
+ * only if none of the known programs holds the lock.
  */
 final class FileLockHolderFinder {
   static final String THIS_PROCESS = "this process itself";
@@ -41,7 +41,7 @@ final class FileLockHolderFinder {
 
   /**
    * Returns whether {@code /proc/locks} lists a mirrorctl or QEMU lock on the file. Also returns
-   * true if that list is empty or unavailable.
+   * true if {@code /proc/locks} is empty or unavailable.
    */
   private boolean isLocked() {
     String locks = DeviceUserFinder.readOrEmpty(proc.resolve("locks"));

@@ -17,15 +17,16 @@ import java.nio.charset.StandardCharsets;
  * </pre>
  *
  * <p>To claim a file for shared use, a cluster first locks its own byte and then checks that no
- * other byte is locked. If two clusters race, at least one sees the other's lock and is refused. A
- * race can end with both clusters being refused.
+ * other byte is locked. If two clusters race, at least one sees the other's lock and is refused. It
+ * is possible that both clusters are refused.
  *
- * <p>QEMU announces its use of an image with read locks. QEMU numbers its permissions: 0 for
- * consistent reads, 1 for writes, and 3 for resizing. QEMU locks byte 100 + p if it uses permission
- * p, and byte 200 + p if it denies permission p to others. When mirrorctl opens a file for writing,
- * it locks the bytes that deny writes and resizing. The open fails if QEMU already has the file
- * open for writing. An exclusive open also locks the byte that announces writes, and fails if QEMU
- * denies writes to others.
+ * <p>QEMU takes read locks on an image to announce how it is using the image. QEMU numbers its
+ * permissions: 0 for consistent reads, 1 for writes, and 3 for resizing. QEMU locks byte 100 + p if
+ * it uses permission p, and byte 200 + p if it denies permission p to others. When mirrorctl opens
+ * a file for writing, it locks the bytes that deny the write and resize permissions to others. The
+ * open fails if QEMU already has the file open for writing. An exclusive open also locks the byte
+ * which shows that the write permission is in use. Such an open fails if QEMU denies that
+ * permission to others.
  */
 final class FileLocks {
   private static final long REGION_START = 1L << 62;
@@ -96,7 +97,7 @@ final class FileLocks {
 
   /**
    * Prevents QEMU from writing to the file. If a QEMU process tries to lock the file for writing at
-   * the same moment, at least one side detects the conflict.
+   * the same moment, at least one of the two processes detects the conflict.
    */
   private static void denyQemuWrites(int fd, FileStatus file, String name) throws DeviceException {
     if (!tryLock(fd, name, Libc.LOCK_READ, QEMU_DENIES_WRITES, 1)

@@ -6,7 +6,7 @@ import java.util.List;
 
 /**
  * A group of I/O completions that one thread delivers together. Some follow-up work, such as
- * sending replies, can be done once for the whole group. Work of that kind is deferred until the
+ * sending replies, can be done once for the whole group. Such follow-up work is deferred until the
  * last completion has been delivered.
  */
 public final class IoCompletionGroup {

@@ -16,8 +16,8 @@ public enum IoFailure {
   /**
    * The storage has returned after an outage and may have lost writes that were acknowledged but
    * not flushed. Every request to a {@link VolatileCacheDevice} fails with this kind until {@link
-   * VolatileCacheDevice#acknowledgeLoss} is called. An array, in contrast, reports lost writes by
-   * failing only one flush.
+   * VolatileCacheDevice#acknowledgeLoss} is called. In contrast, an array that has lost writes
+   * fails only a single flush.
    */
   VOLATILE_LOSS,
   /** The device is read-only, or the user lacks permission (EROFS, EPERM, EACCES). */

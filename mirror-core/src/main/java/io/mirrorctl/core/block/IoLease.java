@@ -2,7 +2,7 @@ package io.mirrorctl.core.block;
 
 /**
  * A node's permission to read and write the member disks. The permission expires unless the node
- * renews it in time (docs/protocols/membership.md, The lease).
+ * renews it in time (see "The lease" in docs/protocols/membership.md).
  *
  * <p>Threading: thread-safe, and lock-free while the lease is valid.
  */
@@ -53,7 +53,7 @@ public interface IoLease {
 
   /**
    * Reports a write that completed after the lease had ended permanently. The other nodes might
-   * already have taken over from this node in the belief that it could no longer write.
+   * already have assumed that this node could no longer write, and taken over from it.
    */
   void reportLateWrite(String device, SectorRange range);
 }

@@ -57,8 +57,8 @@ public final class LeaseCheckedWrite {
   }
 
   /**
-   * Returns whether the write may have modified data. The result is true if the device never
-   * checked the lease, because nothing then prevented the write.
+   * Returns whether the write might have modified data. If the device never checked the lease,
+   * nothing prevented the write, so the result is true.
    */
   boolean mayHaveBegun() {
     return begun || !refused;

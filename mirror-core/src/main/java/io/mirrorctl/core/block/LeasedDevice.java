@@ -12,11 +12,11 @@ import java.util.function.Predicate;
 
 /**
  * A wrapper that enforces a cluster node's lease on a member disk. While the lease is invalid, the
- * wrapper neither submits requests nor uses their results (invariant I4). The wrapper checks the
- * lease before submitting a request and again when the request completes. Both data and metadata
- * requests are checked. A multi-step write checks the lease before each step (see {@link
- * LeaseCheckedWrite}). If the lease lapses during a write and becomes valid again, the write
- * restarts.
+ * wrapper neither submits requests nor uses their results (invariant I4 in
+ * docs/reference/invariants.md). The wrapper checks the lease before submitting a request and again
+ * when the request completes. Both data and metadata requests are checked. A multi-step write
+ * checks the lease before each step (see {@link LeaseCheckedWrite}). If the lease lapses during a
+ * write and becomes valid again, the write restarts.
  *
  * <p>Failure: once the lease has ended permanently, every request fails with {@link
  * IoFailure#CLOSED}, regardless of whether the disk executed it successfully.

@@ -319,7 +319,10 @@ final class Libc {
     }
   }
 
-  /** Returns 1 if another user's lock conflicts with the given lock, or 0 if none does. */
+  /**
+   * Returns 1 if the given lock would conflict with a lock that another user of the file holds, and
+   * 0 otherwise.
+   */
   static int wouldConflict(int fd, short type, long start, long length) {
     try (Arena arena = Arena.ofConfined()) {
       MemorySegment lock = newFlock(arena, type, start, length);
@@ -369,7 +372,10 @@ final class Libc {
     }
   }
 
-  /** Creates a {@code struct flock} for 64-bit Linux. l_whence is SEEK_SET, and l_pid must be 0. */
+  /**
+   * Creates a {@code struct flock} for 64-bit Linux. The {@code l_whence} field is SEEK_SET. The
+   * {@code l_pid} field must be 0.
+   */
   private static MemorySegment newFlock(Arena arena, short type, long start, long length) {
     MemorySegment lock = arena.allocate(32, 8);
     lock.set(ValueLayout.JAVA_SHORT, 0, type);

@@ -14,8 +14,8 @@ import java.util.concurrent.atomic.AtomicLong;
  */
 public final class LostWriteReporter {
   /**
-   * The kinds of flush failure that can indicate lost writes. The set has several kinds, because an
-   * array does not report lost writes with one dedicated kind.
+   * The kinds of flush failure that can indicate lost writes. The set has several elements, because
+   * an array can report lost writes with more than one kind of failure.
    */
   private static final Set<IoFailure> LOSS_FAILURES =
       Sets.immutableEnumSet(IoFailure.VOLATILE_LOSS, IoFailure.MEDIUM, IoFailure.OTHER);
@@ -23,7 +23,7 @@ public final class LostWriteReporter {
   private final BlockDevice device;
   private final AtomicLong reportedLosses;
 
-  /** Creates a tracker for a user that has not written anything yet. */
+  /** Creates a tracker for a user of the device that has not written anything to it yet. */
   public LostWriteReporter(BlockDevice device) {
     this(device, device.losses());
   }
@@ -40,8 +40,8 @@ public final class LostWriteReporter {
   }
 
   /**
-   * Returns the number of the device's write-loss events that need no further report to this user.
-   * These events were either reported already or excluded when the tracker was created.
+   * Returns the number of write-loss events on the device that no longer have to be reported to
+   * this user. These events were either reported already or excluded when the tracker was created.
    */
   public long reportedLosses() {
     return reportedLosses.get();

@@ -13,9 +13,9 @@ import java.util.Optional;
 import java.util.Set;
 
 /**
- * A helper that lists the keys registered with an NVMe disk and removes this host's key. It uses
- * passthrough commands, because the kernel's own interface can list the keys only since Linux 6.19,
- * and remove a key only since Linux 7.3.
+ * A helper that lists the keys registered with an NVMe disk and removes this host's key. This class
+ * sends NVMe passthrough commands, because the kernel's own interface requires Linux 6.19 to list
+ * the keys and Linux 7.3 to remove a key.
  */
 final class NvmeReservationKeys {
   static final long ID = 0x4e40;
@@ -36,8 +36,8 @@ final class NvmeReservationKeys {
   private static final int UNREGISTER = 1;
 
   /**
-   * Requests a report with 128-bit host identifiers, as some controllers require. Other controllers
-   * do not support these identifiers.
+   * Requests a report with 128-bit host identifiers, which some controllers require and others do
+   * not support.
    */
   private static final int EXTENDED = 1;
 

@@ -8,8 +8,8 @@ import java.nio.ByteBuffer;
 /**
  * A sparse in-memory image of a disk. It contains selected parts of the disk at their original
  * offsets, and all other ranges read as zeroes. With this image, the host's libblkid can probe a
- * disk that is not a local file. The image also lets the caller choose which parts of the disk
- * libblkid sees.
+ * disk that is not a local file. By choosing what to put into the image, the caller also controls
+ * which parts of the disk libblkid sees.
  *
  * <p>Threading: confined to one thread.
  */

@@ -4,9 +4,9 @@ import java.util.Map;
 import java.util.concurrent.ConcurrentHashMap;
 
 /**
- * The fence requests that have not been delivered to a disk yet. They are delivered before the disk
- * receives any other request. Each request maps a node number to the highest incarnation that must
- * be fenced.
+ * The fence requests that have not been delivered to a disk yet. These fence requests are delivered
+ * before the disk receives any other request. Each fence request maps a node number to the highest
+ * incarnation that must be fenced.
  *
  * <p>Threading: thread-safe.
  */

@@ -14,10 +14,10 @@ import java.nio.file.StandardOpenOption;
  * A small file that can be replaced atomically even when its file system is full.
  *
  * <p>Each new version overwrites the blocks of a spare file, {@code NAME.new}, and the previous
- * version becomes the new spare file. A replacement therefore never frees any blocks that another
- * program could take while it fills the file system. A copy-on-write file system does not overwrite
- * blocks in place. On such a file system, the spare file only reserves space, which can be freed
- * when needed.
+ * version becomes the new spare file. A replacement therefore never frees any blocks, so another
+ * program that is filling the file system cannot take them. A copy-on-write file system does not
+ * overwrite blocks in place. On such a file system, the spare file only reserves space, which can
+ * be freed when needed.
  *
  * <p>Threading: one thread at a time.
  */

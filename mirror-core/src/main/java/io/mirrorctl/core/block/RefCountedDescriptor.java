@@ -64,9 +64,9 @@ class RefCountedDescriptor {
   }
 
   /**
-   * Records the end of a system call. If a thread is waiting in {@link #close}, this method leaves
-   * it to that thread to close the file. Closing can block for a long time on a failing disk, and
-   * this method can run on the I/O completion thread, which must never block.
+   * Records the end of a system call. If a thread is waiting in {@link #close}, that thread closes
+   * the file instead of this method. Closing can block for a long time on a failing disk, and this
+   * method can run on the I/O completion thread, which must never block.
    */
   void leave() {
     if (refCount.decrementAndGet() == CLOSED) {

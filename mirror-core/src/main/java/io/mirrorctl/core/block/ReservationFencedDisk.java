@@ -56,7 +56,9 @@ public final class ReservationFencedDisk implements FenceableDevice {
 
   private static final Duration RETRY_DELAY = Duration.ofMillis(50);
 
-  /** A key that no node has, because every node's key contains a nonzero node number. */
+  /**
+   * A key that cannot belong to any node, because every node's key contains a nonzero node number.
+   */
   private static final long UNUSED_KEY = 1;
 
   private final KernelDisk disk;
@@ -72,7 +74,10 @@ public final class ReservationFencedDisk implements FenceableDevice {
    */
   private volatile ReservationKey ownKey;
 
-  /** Whether this node has ensured that only registered nodes can write. */
+  /**
+   * Whether this node has ensured that the disk is reserved, so that only registered nodes can
+   * write.
+   */
   private volatile boolean reserved;
 
   private ReservationFencedDisk(
@@ -215,8 +220,8 @@ public final class ReservationFencedDisk implements FenceableDevice {
    * Tries to remove this node's reservation key from the disk, and returns false if the attempt
    * must be repeated. After a node has been fenced, one key must stay registered to preserve the
    * reservation. The surviving nodes record this requirement by setting the {@code guards} flag in
-   * their keys. These nodes unregister one at a time, so that the last flagged key is never
-   * removed.
+   * their keys. Nodes that have set this flag unregister one at a time, so that the last key with
+   * the flag is never removed.
    */
   private boolean tryUnregister(DiskReservations closingDisk) throws DeviceException {
     ReservationKey leaving = ownKey.busy(true);
@@ -288,9 +293,9 @@ public final class ReservationFencedDisk implements FenceableDevice {
   /**
    * Performs one step of fencing the given nodes. Returns true once those nodes can no longer write
    * and have no requests in flight. The absence of a node's reservation key does not prove that the
-   * node is fenced, because the node's earlier requests may still be in flight. A node that removes
-   * another node's key therefore keeps the {@code busy} flag set in its own key until those
-   * requests have ended.
+   * node is fenced, because the node's earlier requests may still be in flight. The node that
+   * performs the fencing therefore keeps the {@code busy} flag set in its own key until the fenced
+   * node's requests have ended.
    */
   private boolean fenceStep(Map<Integer, Long> victims) throws DeviceException {
     List<ReservationKey> keys = refreshKeys();
@@ -322,7 +327,7 @@ public final class ReservationFencedDisk implements FenceableDevice {
 
   /**
    * Reads the registered keys, and refreshes the cached key of this node. The refresh is needed
-   * because a command may have changed this node's key even though the response was lost.
+   * because a command whose response was lost might still have changed this node's key.
    */
   private List<ReservationKey> refreshKeys() throws DeviceException {
     List<ReservationKey> keys = clusterKeys(reservations);

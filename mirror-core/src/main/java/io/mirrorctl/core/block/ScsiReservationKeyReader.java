@@ -12,8 +12,9 @@ import java.nio.ByteOrder;
 import java.util.Set;
 
 /**
- * A reader for the reservation state of a SCSI disk. It sends PERSISTENT RESERVE IN through {@code
- * SG_IO}, because drivers before Linux 6.19 do not report the registered keys.
+ * A reader for the reservation state of a SCSI disk. The reader sends the PERSISTENT RESERVE IN
+ * command through {@code SG_IO}, because drivers before Linux 6.19 do not report the registered
+ * keys.
  */
 final class ScsiReservationKeyReader {
   private static final ValueLayout.OfInt WORD = JAVA_INT_UNALIGNED.withOrder(ByteOrder.BIG_ENDIAN);

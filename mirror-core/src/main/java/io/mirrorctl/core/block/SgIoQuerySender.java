@@ -80,8 +80,8 @@ final class SgIoQuerySender {
 
     /**
      * Returns whether the disk guarantees that unmapped blocks read as zeroes. For a SATA disk, the
-     * response to this SCSI query comes from Linux rather than from the disk. Linux promises zeroes
-     * only for SATA models that are known to return them reliably.
+     * response to this SCSI query comes from Linux rather than from the disk. Linux reports this
+     * guarantee only for SATA models that are known to return zeroes reliably.
      */
     static boolean unmappedReadsAsZero(DiskCalls disk) {
       byte[] command = new byte[16];

@@ -1,10 +1,10 @@
 package io.mirrorctl.core.block;
 
 /**
- * The ranges of a device that several nodes share. The nodes serialize their requests within each
- * range. The node that owns a range executes requests in that range immediately. A node that does
- * not own the range has to wait for a transfer of ownership. Transferring ownership takes longer
- * than executing a small request.
+ * The ranges of a device that several nodes share. Requests from different nodes to the same range
+ * are serialized. The node that owns a range executes requests in that range immediately. A node
+ * that does not own the range has to wait for a transfer of ownership. Transferring ownership takes
+ * longer than executing a small request.
  *
  * <p>The methods of this interface return only hints and grant no ownership, so a later request may
  * still have to wait.
@@ -55,16 +55,16 @@ public interface SharedRanges {
   Visit visit(long offset, long length, boolean writes);
 
   /**
-   * Makes this node acquire the given ranges for its next request, instead of forwarding that
-   * request to their owner. Call this method when the current owner replies with {@link
-   * Visit#LAST}, which asks this node to take over the ranges.
+   * Makes this node acquire ownership of the given ranges for its next request, instead of
+   * forwarding that request to the current owner. Call this method when the current owner replies
+   * with {@link Visit#LAST}, which asks this node to take over the ranges.
    */
   void takeNext(long offset, long length);
 
   /**
    * Records that another node has executed a write on behalf of this node, and that the write is
-   * not yet durable. The device's next flush makes that write durable, just as if this node had
-   * executed it.
+   * not yet durable. The device's next flush makes the write durable, just as if this node had
+   * executed the write itself.
    *
    * @return false if the device has been out of use since {@link BlockDevice#ranges} returned this
    *     object. If the result is false, a flush cannot cover the write, so this node must repeat

@@ -12,13 +12,14 @@ import java.util.function.Function;
  * block later, the unwritten parts of that block also read as zeroes.
  */
 final class ThinVolumeDetector {
-  /** Pool features that do not affect zeroing. */
+  /** The thin pool features that do not affect whether the pool zeroes new blocks. */
   private static final ImmutableSet<String> HARMLESS_FEATURES =
       ImmutableSet.of("no_discard_passdown", "error_if_no_space");
 
   /**
    * The index of the first feature argument in a thin pool's device-mapper table. In the table, the
-   * feature arguments come after the two disks, the block size and the low water mark.
+   * feature arguments come after the metadata device, the data device, the block size and the low
+   * water mark.
    */
   private static final int FIRST_FEATURE_INDEX = 5;
 

@@ -45,10 +45,13 @@ public abstract class Transfer {
    */
   public record Deferred(Result result) implements Outcome {}
 
-  /** A handle on the outcome of a completed transfer whose result must not be used yet. */
+  /**
+   * A handle for awaiting the outcome of a transfer. The transfer has completed, but its result
+   * must not be used yet.
+   */
   @FunctionalInterface
   public interface Result {
-    /** Waits for the outcome, which is never another {@link Deferred}. */
+    /** Waits for the final outcome of the transfer. The result is never {@link Deferred}. */
     Outcome await() throws IOException;
   }
 

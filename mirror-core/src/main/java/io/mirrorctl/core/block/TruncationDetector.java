@@ -5,8 +5,8 @@ import java.util.function.LongSupplier;
 
 /**
  * A detector for a file that has been truncated while in use. A truncated file is treated as
- * permanently lost, because the next write would extend the file again and the data that was cut
- * off would read as zeroes.
+ * permanently lost. If it stayed in use, the next write would extend the file again, and the
+ * truncated data would read as zeroes.
  *
  * <p>Only files on local file systems are checked, because on other file systems each check would
  * query a server.
@@ -60,8 +60,8 @@ final class TruncationDetector {
   }
 
   /**
-   * Returns a human-readable description of any fault. A disk that was removed from the host has a
-   * length of zero.
+   * Returns a human-readable description of the fault if the file has been truncated or the disk
+   * has been removed from the host. A removed disk is recognized by its length of zero.
    */
   Optional<String> describeFault(int fd) {
     if (isBlockDevice) {

@@ -9,8 +9,8 @@ import java.util.Optional;
  *
  * <p>If the connection is lost before all writes have been flushed, every request fails with {@link
  * IoFailure#VOLATILE_LOSS}, even after the device reconnects. Requests keep failing until the
- * caller invokes {@link #acknowledgeLoss}. By invoking that method, the caller confirms that it no
- * longer trusts any data written since the last flush.
+ * caller invokes {@link #acknowledgeLoss}. By invoking {@code acknowledgeLoss}, the caller confirms
+ * that it no longer trusts any data written since the last flush.
  */
 public interface VolatileCacheDevice extends BlockDevice {
 
@@ -24,7 +24,7 @@ public interface VolatileCacheDevice extends BlockDevice {
 
   /**
    * Returns whether a write could still take effect even though its request has ended. If a write
-   * was in flight when the connection was lost, the server may still execute that write. Does not
+   * was in flight when the connection was lost, the server might still execute that write. Does not
    * block.
    */
   default boolean hasWritesInDoubt() {
@@ -40,15 +40,15 @@ public interface VolatileCacheDevice extends BlockDevice {
   }
 
   /**
-   * Notifies the device that other nodes may be waiting for its requests to complete. Normally, a
-   * device that notices an outage early allows its requests extra time for retries. If the device
-   * is currently disconnected, this method cancels the extra retry time. Does not block.
+   * Notifies the device that other nodes might be waiting for the device's requests to complete.
+   * Normally, a device that notices an outage early allows its requests extra time for retries. If
+   * the device is currently disconnected, this method cancels the extra retry time. Does not block.
    */
   default void cancelRetryExtension() {}
 
   /**
-   * Returns the operations for session recovery. These operations are available only if the server
-   * is a disk server and has identified this client as a node.
+   * Returns the operations for session recovery. These operations are available only if the device
+   * is connected to a mirrorctl disk server that has identified this client as a node.
    */
   default Optional<DiskServerSessionRecovery> sessionRecovery() {
     return Optional.empty();
@@ -59,7 +59,7 @@ public interface VolatileCacheDevice extends BlockDevice {
     close();
   }
 
-  /** A check of whether a new connection leads to the disk that the user expects. */
+  /** A check that verifies that a new connection leads to the expected disk. */
   @FunctionalInterface
   interface ConnectionCheck {
     /**
@@ -73,7 +73,8 @@ public interface VolatileCacheDevice extends BlockDevice {
 
   /**
    * Sets a check that each future connection must pass before it serves requests. While the check
-   * runs, requests wait as they do during a reconnect. The current connection is not checked.
+   * runs, requests are held back, just as during a reconnect. The current connection is not
+   * checked.
    */
   default void setConnectionCheck(ConnectionCheck check) {}
 

@@ -9,8 +9,8 @@ import java.util.zip.CRC32C;
 
 /**
  * The checksums of a run of adjacent blocks of an array. A block's checksum value is its CRC-32C,
- * or 1 if the CRC is 0. Blocks are numbered from the start of the array. An instance has no value
- * for blocks outside its run.
+ * or 1 if the CRC is 0. Blocks are numbered from the start of the array. An instance holds no
+ * checksums for blocks outside its run.
  *
  * <p>Threading: one thread at a time.
  */

@@ -52,14 +52,15 @@ import org.jspecify.annotations.Nullable;
  */
 public final class ChecksumTable {
   /**
-   * The maximum distance, in blocks, between two ranges that are merged into one read when missing
-   * checksums are computed. The blocks between the ranges are read although they are not needed.
+   * The largest gap, in blocks, that a single read spans. When missing checksums are computed, two
+   * ranges that are at most this far apart are read together. The blocks between the ranges are
+   * read although they are not needed.
    */
   private static final int MAX_GAP_BLOCKS = 32;
 
   /**
-   * The divisor that converts the memory budget into the maximum number of entries in {@link
-   * #gapCounts}. At this ratio, the map uses at most a sixteenth of the budget.
+   * The number of bytes of memory budget required for each entry that {@link #gapCounts} is allowed
+   * to hold. At this ratio, the map uses at most a sixteenth of the budget.
    */
   private static final int BUDGET_BYTES_PER_GAP_ENTRY = 1024;
 
@@ -84,7 +85,7 @@ public final class ChecksumTable {
 
   /**
    * The pages whose checksums were incomplete at two consecutive calls to {@link #age}. Each call
-   * adds the pages that are already in {@link #agingPages}.
+   * to {@code age} adds the pages that the previous call left in {@link #agingPages}.
    */
   private final BitSet overduePages = new BitSet();
 
@@ -95,8 +96,8 @@ public final class ChecksumTable {
   private final Map<Integer, Integer> gapCounts = new HashMap<>();
 
   /**
-   * The pages whose missing checksums are not counted individually, because {@link #gapCounts} is
-   * full. All blocks of these pages count as having no checksum.
+   * The pages for which the number of missing checksums is not recorded, because {@link #gapCounts}
+   * is full. All blocks of these pages count as having no checksum.
    */
   private final BitSet uncountedGaps = new BitSet();
 
@@ -178,7 +179,9 @@ public final class ChecksumTable {
     }
   }
 
-  /** Returns whether this node may have written the block without storing its new checksum yet. */
+  /**
+   * Returns whether this node might have written the block without storing its new checksum yet.
+   */
   public synchronized boolean mayBeWritten(long block) {
     int page = area.pageOf(block);
     int index = (int) (block % area.valuesPerPage());
@@ -347,7 +350,10 @@ public final class ChecksumTable {
     return isCached(range) ? Optional.of(valuesOf(range, Map.of())) : Optional.empty();
   }
 
-  /** Returns whether {@link #cached} would return the checksums of the range. */
+  /**
+   * Returns whether the checksums of the range are available from {@link #cached}, without reading
+   * any page from the members.
+   */
   public synchronized boolean isCached(SectorRange range) {
     for (int page = area.firstPage(range); page < area.endPage(range); page++) {
       if (!cache.containsKey(page) && needsStoredPage(page)) {
@@ -363,8 +369,8 @@ public final class ChecksumTable {
   }
 
   /**
-   * Returns whether the page before the range is cached, which suggests that a client is reading
-   * sequentially.
+   * Returns whether the checksum page that precedes the range's first page is cached. If it is,
+   * that suggests that a client is reading sequentially.
    */
   public synchronized boolean isPreviousPageCached(SectorRange range) {
     return cache.containsKey(area.firstPage(range) - 1);
@@ -376,8 +382,8 @@ public final class ChecksumTable {
   }
 
   /**
-   * Returns the available checksums of a range. The checksums come from the unstored changes, the
-   * given pages and the cache.
+   * Returns the available checksums of a range. The checksums come from three sources: the changes
+   * that are not stored yet, the pages in {@code read}, and the page cache.
    *
    * @param read pages as they are currently stored on the members
    */
@@ -582,8 +588,8 @@ public final class ChecksumTable {
   }
 
   /**
-   * Records which pages are still waiting for their checksums. A recorded page that is still
-   * waiting at the next call {@linkplain #isOverdue becomes overdue}.
+   * Records which pages are still waiting for their checksums. If one of these pages is still
+   * waiting at the next call of this method, the page {@linkplain #isOverdue becomes overdue}.
    */
   public synchronized void age() {
     overduePages.or(agingPages);
@@ -633,7 +639,8 @@ public final class ChecksumTable {
 
   /**
    * Returns the blocks of the outdated-page bitmap that have changed since the last call. Each bit
-   * in this bitmap marks one checksum page as out of date. The result is keyed by block index.
+   * in this bitmap marks one checksum page as out of date. The keys of the result are the indexes
+   * of the bitmap's blocks.
    *
    * @param all whether to include the unchanged blocks too
    */

@@ -54,8 +54,8 @@ final class PendingChecksumUpdates {
   }
 
   /**
-   * Returns whether a complete checksum page can be built. That requires either a valid page on
-   * disk or a new checksum for every block.
+   * Returns whether a complete checksum page can be built. Building one requires either a valid
+   * page on disk or a new checksum for every block.
    */
   boolean isComplete() {
     return amendsStoredPage || count == blocks;
@@ -120,8 +120,8 @@ final class PendingChecksumUpdates {
   }
 
   /**
-   * Returns the next block that was written without a known checksum, or -1. The search starts at
-   * the given index.
+   * Returns the next block that was written without a known checksum, or -1 if there is no such
+   * block. The search starts at the given index.
    */
   int nextStale(int from) {
     return stale == null ? -1 : stale.nextSetBit(from);
@@ -132,9 +132,9 @@ final class PendingChecksumUpdates {
   }
 
   /**
-   * Returns whether the checksum page should be stored now. The page must be {@linkplain
-   * #isComplete complete}, although some of its blocks can be stale. A page whose only changes are
-   * invalidations is not ready.
+   * Returns whether the checksum page should be stored now. A page is ready to be stored only if it
+   * is {@linkplain #isComplete complete}. Stale blocks do not prevent that, unless marking blocks
+   * as stale is the only change to the page.
    */
   boolean isReadyToStore() {
     return isComplete() && (count > 0 || stale == null);
@@ -158,8 +158,8 @@ final class PendingChecksumUpdates {
 
   /**
    * Records that a draft (version) of the page has been written, and removes the pending checksums
-   * that the draft contains. Does nothing if a later draft exists, because that draft might already
-   * have been written to the members.
+   * that the draft contains. Does nothing if a later draft exists, because the later draft might
+   * already have been written to the members.
    */
   void rebase(long draft, Page stored) {
     if (draft != latestDraft) {

@@ -19,7 +19,10 @@ import java.util.function.Function;
 public final class ReadChecksumCache {
   private static final long LIFETIME_NANOS = TimeUnit.MINUTES.toNanos(1);
 
-  /** The memory use in bytes of a page, its two bit sets and its map entry. */
+  /**
+   * The memory, in bytes, that one cached page occupies together with its two bit sets and its map
+   * entry.
+   */
   private static final int ENTRY_BYTES = 4608;
 
   /**

@@ -19,7 +19,7 @@ import java.util.concurrent.TimeoutException;
  *
  * <p>The parameter {@code what} describes the operation, for example "joining lockspace a". If the
  * future fails, the methods throw an {@link IOException} that wraps the failure. The exception's
- * message begins with the description.
+ * message begins with {@code what}.
  *
  * <p>Timeouts use the system clock, so code that runs in simulations must not call the methods that
  * have a timeout.
@@ -68,7 +68,7 @@ public final class Await {
 
   /**
    * Returns a future's result, waiting without a timeout. Use this method only for a future that is
-   * guaranteed to complete, at the latest when this node leaves the cluster. The thread's interrupt
+   * guaranteed to complete no later than when this node leaves the cluster. The thread's interrupt
    * status is preserved.
    */
   public static <T> T uninterruptibly(Future<T> future, String what) throws IOException {

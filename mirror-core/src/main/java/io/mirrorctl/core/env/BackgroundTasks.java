@@ -38,7 +38,8 @@ public final class BackgroundTasks {
 
   /**
    * Runs a callback when the stage completes. The callback's two arguments are the result and the
-   * failure. The argument that does not apply is null.
+   * failure. The failure is null if the stage succeeded, and the result is null if the stage
+   * failed.
    */
   public static <T> void onCompletion(
       CompletionStage<T> stage, BiConsumer<? super T, ? super Throwable> callback) {

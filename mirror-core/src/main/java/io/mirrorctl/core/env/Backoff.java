@@ -24,7 +24,7 @@ public record Backoff(Duration first, Duration max) {
 
   /**
    * Returns the delay that follows the given delay. A loop can start with {@link Duration#ZERO} to
-   * make its first retry immediate. The delay after zero is {@link #first}.
+   * make its first retry immediate. If the given delay is zero, the result is {@link #first}.
    */
   public Duration after(Duration previous) {
     return Comparators.min(max, Comparators.max(first, previous.multipliedBy(2)));

@@ -9,7 +9,7 @@ import org.jspecify.annotations.Nullable;
 
 /**
  * A single-threaded timer that reports task failures to the uncaught exception handler of its
- * thread, as an ordinary executor does. The JDK's timer would hide a failure, because it only
+ * thread, as an ordinary executor does. The JDK's timer would hide a failure. That timer only
  * stores the exception in a future, and nothing reads the future of a background task. Unlike the
  * JDK's timer, this timer keeps running a periodic task after the task has failed.
  */

@@ -9,11 +9,11 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 
 /**
- * The name of this host. In superblocks, the host name is the prefix of the names of this host's
- * arrays. A host name that is too long for a superblock is truncated, and a hash of the full name
- * is appended, as in {@code ip-10-0-12-2_k3v7qa}. A shortened name cannot collide with a real one,
- * because no host name contains an underscore. Other programs treat a shortened name as the name of
- * a different host.
+ * The name of this host. The superblock of each of this host's arrays stores the host name as a
+ * prefix of the array's name. A host name that is too long for a superblock is truncated, and a
+ * hash of the full name is appended, as in {@code ip-10-0-12-2_k3v7qa}. A shortened name cannot
+ * collide with a real one, because no host name contains an underscore. Other programs treat a
+ * shortened name as the name of a different host.
  */
 public final class HostName {
   private static final Path FILE = Path.of("/proc/sys/kernel/hostname");

@@ -37,8 +37,8 @@ public final class Timeouts {
 
   /**
    * The time for which a disk server delays its shutdown, so that the nodes can stop using its
-   * disk. During this wait, the nodes probe another copy of the data and mark the server's disk as
-   * failed.
+   * disk. During this delay, the nodes check that another copy of the data is reachable, and mark
+   * the server's disk as failed.
    */
   public static final Duration DISK_RELEASE = PATH_PROBE.plus(MEMBER_CHANGE);
 
@@ -50,17 +50,20 @@ public final class Timeouts {
   public static final Duration NODE_REQUEST =
       SLOW_DISK.plus(PATH_PROBE.multipliedBy(2)).plus(MEMBER_CHANGE);
 
-  /** The time for which a node can keep other nodes waiting before it is ejected. */
+  /**
+   * The maximum time for which a node can keep other nodes waiting. A node that exceeds this time
+   * is ejected.
+   */
   public static final Duration PEER_RESPONSE = NODE_REQUEST.plusSeconds(5);
 
   private Timeouts() {}
 
   /**
    * Returns how long requests wait for a disconnected disk server before the nodes probe the disk.
-   * The wait has to suit two kinds of failure. If a host that runs both the disk server and a node
-   * dies, the probes should end just when that node's ZooKeeper session expires. If a single node
-   * is cut off from the disk server, that node should have time to leave the array before the
-   * probes start.
+   * The wait has to suit two kinds of failure. The first is the death of a host that runs both the
+   * disk server and a node. In that case, the probes should finish at the moment when the dead
+   * node's ZooKeeper session expires. The second is a single node losing its connection to the disk
+   * server. That node should have time to leave the array before the probes start.
    */
   public static Duration unreachableDisk(Duration sessionTimeout) {
     Duration beforeProbes = sessionTimeout.minus(PATH_PROBE);

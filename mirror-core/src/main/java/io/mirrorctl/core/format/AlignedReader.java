@@ -9,9 +9,10 @@ import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
 
 /**
- * A reader for arbitrary byte ranges of a device. It issues only requests that the device accepts.
- * Each request is aligned to the minimum block size, does not exceed the maximum request size, and
- * uses memory that is suitable for direct I/O. Bytes past the end of the device are omitted.
+ * A reader for arbitrary byte ranges of a device. The reader issues only requests that the device
+ * accepts. Each request is aligned to the minimum block size, does not exceed the maximum request
+ * size, and uses memory that is suitable for direct I/O. Bytes past the end of the device are
+ * omitted.
  */
 public final class AlignedReader {
   private static final int MEMORY_ALIGNMENT = 4096;

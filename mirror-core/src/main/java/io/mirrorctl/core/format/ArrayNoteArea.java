@@ -51,7 +51,7 @@ public record ArrayNoteArea(long startSector) {
   }
 
   /**
-   * A note: text that the array's user stores on the members.
+   * A text note that the array's user stores on the members.
    *
    * @param number the sequence number; of two notes, the note with the higher number is current
    * @param text the text; empty if the note was withdrawn

@@ -209,14 +209,14 @@ public record BadBlockLog(ImmutableList<SectorRange> ranges) {
 
   /**
    * Converts a range from sectors to the block size that the log uses on disk. The range is rounded
-   * outwards, because it is safe to list a good sector as bad, but not to omit a bad sector.
+   * outwards, because listing a good sector as bad is safe, whereas omitting a bad sector is not.
    */
   private static SectorRange toUnits(SectorRange range, int shift) {
     return new SectorRange(range.start() >>> shift, ((range.end() - 1) >>> shift) + 1);
   }
 
   /**
-   * Encodes this log in little-endian order, padded with ones.
+   * Encodes this log in little-endian byte order, and fills the unused space with 0xFF bytes.
    *
    * @throws IllegalArgumentException if the log does not {@linkplain #fits fit}
    */

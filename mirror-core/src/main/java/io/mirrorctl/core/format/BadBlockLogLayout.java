@@ -6,10 +6,11 @@ import java.util.Optional;
 
 /**
  * The location of the bad-block log on the members of a clustered array. This layout applies to
- * clustered arrays that were created with a bad-block log. The Linux md tools never create such
- * arrays. The log alternates between two adjacent locations just before the ownership record. An
- * update is written to the inactive location, and takes effect when the superblock points to that
- * location. The active log is therefore always complete and always matches the member's superblock.
+ * clustered arrays that were created with a bad-block log. The Linux md tools never create a
+ * clustered array with a log. The log alternates between two adjacent locations just before the
+ * ownership record. An update is written to the inactive location, and takes effect when the
+ * superblock points to that location. The active log is therefore always complete and always
+ * matches the member's superblock.
  *
  * <p>A clustered array that was created without a log can still get a <em>temporary</em> log. A
  * member gets a temporary log if its rebuild finds sectors that are unreadable on all members. The

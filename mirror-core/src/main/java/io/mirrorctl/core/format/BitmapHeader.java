@@ -38,18 +38,16 @@ public record BitmapHeader(
     int nodes,
     String clusterName) {
 
-  /**
-   * The format version of an array that has a single bitmap, stored in little-endian byte order.
-   */
+  /** The format version for a single, non-clustered bitmap in little-endian byte order. */
   public static final int VERSION_INTERNAL = 4;
 
   /** The format version of an array that has one bitmap for each node. */
   public static final int VERSION_CLUSTERED = 5;
 
-  /** State bit: the bitmap missed updates and must not be used. */
+  /** The state bit which indicates that the bitmap missed updates and must not be used. */
   public static final int STATE_STALE = 0x2;
 
-  /** State bit: the bitmap could not be written. */
+  /** The state bit which indicates that the bitmap could not be written. */
   public static final int STATE_WRITE_ERROR = 0x4;
 
   private static final int CLUSTER_NAME_BYTES = 64;
@@ -98,7 +96,10 @@ public record BitmapHeader(
     return new Builder();
   }
 
-  /** Returns a builder for an internal bitmap that is scanned for idle chunks every 5 seconds. */
+  /**
+   * Returns a builder for an internal bitmap with an interval of 5 seconds between scans for idle
+   * chunks.
+   */
   public static Builder builder() {
     return ZERO.toBuilder().version(VERSION_INTERNAL).daemonSleep(5);
   }

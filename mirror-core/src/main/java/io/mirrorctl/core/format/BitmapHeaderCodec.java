@@ -126,8 +126,8 @@ public final class BitmapHeaderCodec {
   }
 
   /**
-   * Returns the chunk size in bytes. A lockless bitmap stores its chunk size in sectors, so that
-   * value is converted.
+   * Returns the chunk size in bytes. A lockless bitmap stores its chunk size in sectors, which this
+   * method converts to bytes.
    */
   private static long chunkBytes(ByteBuffer b) {
     long chunksize = Integer.toUnsignedLong(b.getInt(AT_CHUNKSIZE));

@@ -1,6 +1,8 @@
 package io.mirrorctl.core.format;
 
-/** The kind of bitmap in which an array records the chunks that may differ between its members. */
+/**
+ * The kind of bitmap in which an array records the chunks that might differ between its members.
+ */
 public enum BitmapKind {
   /** One bitmap for each node (bitmap format version 5). */
   CLUSTERED,

@@ -10,9 +10,9 @@ import java.util.OptionalLong;
 import java.util.TreeSet;
 
 /**
- * A scanner that checks whether a disk contains data of any kind. It reads the whole first and last
- * MiB, and samples the allocated ranges in between. Blocks of 0x00 bytes count as blank. So do
- * blocks of 0xFF bytes, because erased flash memory reads as 0xFF.
+ * A scanner that checks whether a disk contains data of any kind. The scanner reads the first and
+ * the last MiB completely, and samples the allocated ranges in between. Blocks of 0x00 bytes count
+ * as blank. Blocks of 0xFF bytes also count as blank, because erased flash memory reads as 0xFF.
  */
 public final class BlankDiskScanner {
   private static final long EDGE_BYTES = 1 << 20;
@@ -71,9 +71,9 @@ public final class BlankDiskScanner {
   }
 
   /**
-   * Returns the ranges that may contain data, omitting those that the device reports as zero. In a
-   * file with thousands of extents, the scan stops early and treats the rest of the file as a
-   * single range.
+   * Returns the ranges that may contain data, omitting those that the device reports as zero. If a
+   * file has thousands of extents, this method stops listing them early and treats the rest of the
+   * file as a single range.
    */
   private List<ByteRange> nonZeroRanges(long from, long to) throws IOException {
     var ranges = new ArrayList<ByteRange>();
@@ -93,8 +93,8 @@ public final class BlankDiskScanner {
   }
 
   /**
-   * Returns the offsets to sample: the starts of ranges, and evenly spaced offsets across all
-   * ranges.
+   * Returns the offsets to sample: the start offsets of the ranges, and evenly spaced offsets
+   * across all ranges.
    */
   private static Iterable<Long> sampleOffsets(List<ByteRange> ranges) {
     var offsets = new TreeSet<Long>();

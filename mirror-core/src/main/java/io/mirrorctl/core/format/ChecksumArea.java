@@ -137,7 +137,7 @@ public record ChecksumArea(long arrayBytes, int slots, int valuesPerPage) {
     return pageOf(range.startBytes() / BLOCK_BYTES);
   }
 
-  /** Returns the index that follows the last page that holds checksums for the given range. */
+  /** Returns the exclusive end index of the pages that hold the checksums of the given range. */
   public int endPage(SectorRange range) {
     long end = Math.ceilDiv(range.startBytes() + range.lengthBytes(), BLOCK_BYTES);
     return (int) Math.ceilDiv(Math.min(end, blocks()), valuesPerPage);

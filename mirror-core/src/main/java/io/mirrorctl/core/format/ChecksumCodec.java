@@ -14,7 +14,8 @@ import java.util.UUID;
  * Each block records its kind and its position, so that a torn, corrupt or misplaced block is
  * rejected.
  *
- * <p>A block starts at the position of its buffer. The methods do not change the buffer's position.
+ * <p>The methods read or write a block starting at the buffer's current position. They do not
+ * change that position.
  */
 public final class ChecksumCodec {
   private static final MetadataBlockHeader LABEL = new MetadataBlockHeader("MirrorSumsLabel\n");
@@ -35,7 +36,7 @@ public final class ChecksumCodec {
   private ChecksumCodec() {}
 
   /**
-   * The label block of a checksum area. Its presence enables checksums for the array.
+   * The label block of a checksum area. An array has checksums enabled if this block is present.
    *
    * @param verifiesAll whether every read is verified, regardless of the cost
    */

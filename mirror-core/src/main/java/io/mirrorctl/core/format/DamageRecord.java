@@ -14,11 +14,11 @@ import java.util.stream.IntStream;
 
 /**
  * A persistent record of the damage found while checking, reading or recovering an array. All
- * positions are sectors of the array.
+ * positions are sector numbers within the array.
  *
- * <p>The record has a bounded size. If a list exceeds {@link #MAX_RANGES}, the ranges that are
- * closest to each other are merged. A list can therefore include intact sectors, but never omits an
- * affected sector.
+ * <p>The record has a bounded size. If one of its lists of sectors has more than {@link
+ * #MAX_RANGES} ranges, the ranges that are closest to each other are merged. A list can therefore
+ * include intact sectors, but never omits an affected sector.
  *
  * @param damaged sectors in which no member matched the checksum
  * @param differing sectors in which the members differ and have not been repaired

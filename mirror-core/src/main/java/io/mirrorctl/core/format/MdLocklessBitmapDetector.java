@@ -4,9 +4,9 @@ import io.mirrorctl.core.block.SectorRange;
 
 /**
  * A detector for Linux's lockless bitmap (version 6), which stores one state byte per chunk instead
- * of one bit. mirrorctl does not import the state bytes, because no state guarantees that a chunk
- * is identical on all members. For example, a chunk in the unwritten state has never been
- * synchronized between the members. The header of a lockless bitmap records the chunk size in
+ * of one bit. The state bytes are never imported, because none of the possible states guarantees
+ * that a chunk is identical on all members. For example, a chunk in the unwritten state has never
+ * been synchronized between the members. The header of a lockless bitmap records the chunk size in
  * sectors.
  */
 public final class MdLocklessBitmapDetector {
@@ -17,7 +17,7 @@ public final class MdLocklessBitmapDetector {
 
   private MdLocklessBitmapDetector() {}
 
-  /** Returns whether a lockless bitmap was found at the location of a member's bitmap. */
+  /** Returns whether a member's bitmap area was found to contain a Linux md lockless bitmap. */
   public static boolean isLockless(BitmapHeaderReadResult read) {
     return read instanceof BitmapHeaderReadResult.Unsupported(BitmapHeader header, String _)
         && header.version() == VERSION;

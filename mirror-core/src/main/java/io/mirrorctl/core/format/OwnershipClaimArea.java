@@ -60,7 +60,7 @@ public record OwnershipClaimArea(long startSector, int slots) {
   }
 
   /**
-   * Returns the sectors of the bad-block log. Linux may write to these sectors regardless of the
+   * Returns the sectors of the bad-block log. Linux might write to these sectors regardless of the
    * superblock's feature bits.
    */
   static SectorRange badBlockLogRange(Superblock member) {

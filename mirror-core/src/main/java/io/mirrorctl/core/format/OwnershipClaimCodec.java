@@ -15,7 +15,10 @@ import java.nio.ByteOrder;
  * atomically.
  */
 public final class OwnershipClaimCodec {
-  /** The size of the content; the rest of the block is zero. */
+  /**
+   * The size in bytes of the encoded content at the start of a block. The rest of the block is
+   * zero.
+   */
   public static final int BYTES = 512;
 
   private static final MetadataBlockHeader HEADER = new MetadataBlockHeader("mirrorctl claim\n");

@@ -12,7 +12,10 @@ import java.util.UUID;
  * writes atomically.
  */
 public final class RedoRecordCodec {
-  /** The size of the content; the rest of the block is zero. */
+  /**
+   * The size in bytes of the encoded content at the start of a block. The rest of the block is
+   * zero.
+   */
   static final int BYTES = 512;
 
   private static final MetadataBlockHeader LABEL = new MetadataBlockHeader("MirrorRedoLabel\n");
@@ -44,7 +47,8 @@ public final class RedoRecordCodec {
   }
 
   /**
-   * Decodes the redo area of an array from its label. Returns empty if the array has no redo area.
+   * Decodes the label block of an array's redo area, and returns the area that it describes.
+   * Returns empty if the array has no redo area.
    *
    * @param label the block at {@link RedoArea#labelOffsetFor}
    */

@@ -10,13 +10,13 @@ import java.nio.ByteOrder;
  *
  * <p>The counter is stored at the end of the slot's last page, in bytes that neither the bitmap nor
  * Linux uses. The counter increases with every write of that page. Each page write reaches all
- * members before the next write begins. A crash can therefore leave a member's counter at most one
- * write behind the others. A member that lags by more than one write holds an older state of the
- * array.
+ * members before the next write begins. After a crash, a member's counter is therefore at most one
+ * write behind the counters of the other members. A member that lags by more than one write holds
+ * an older state of the array.
  *
  * @param number the sequence number of the page write; 0 if the slot has no counter
  * @param before the sequence number that every member had when this write began
- * @param cleared the lowest sequence number that guarantees complete data: a member with at least
+ * @param cleared the lowest sequence number that guarantees complete data. A member with at least
  *     this number has the data of every chunk whose bit was cleared
  */
 public record RollbackDetectionCounter(long number, long before, long cleared) {
@@ -43,18 +43,18 @@ public record RollbackDetectionCounter(long number, long before, long cleared) {
   }
 
   /**
-   * Returns whether the disk with this counter is in an older state than the disk with the other
-   * counter. A counter that is only one write behind does not count as older, because a crash can
-   * cause that lag.
+   * Returns whether this counter shows that its disk is in an older state than the disk that has
+   * the other counter. A counter that is only one write behind does not count as older, because a
+   * crash can cause that lag.
    */
   public boolean isOlderThan(RollbackDetectionCounter other) {
     return isKnown() && number < other.number && number != other.before;
   }
 
   /**
-   * Returns the counter for the next write of the bitmap page. Normally, all members must have
-   * stored the current counter before this call. After a crash, it is sufficient that one member
-   * has stored the current counter.
+   * Returns the counter for the next write of the bitmap page. In normal operation, all members
+   * must have stored the current counter before this call. After a crash, it is sufficient that one
+   * member has stored the current counter.
    */
   public RollbackDetectionCounter next(long atLeast) {
     return new RollbackDetectionCounter(Math.max(number + 1, atLeast), number, cleared);

@@ -13,13 +13,13 @@ import java.util.stream.IntStream;
 import java.util.stream.Stream;
 
 /**
- * The superblock of one member, in metadata version 1.2. It describes both the array and the member
- * itself.
+ * The superblock of one member, in metadata version 1.2. A superblock describes both the array and
+ * the member on which it is stored.
  *
  * <p>The field names come from md_p.h, converted to camel case. The unit is the 512-byte sector.
- * Unsigned on-disk numbers are kept bit for bit in an int or long of the same width, so that every
- * value is written back exactly as it was read. Values are known to be in range only if {@link
- * SuperblockCodec#decode} reports the superblock as valid.
+ * Each unsigned on-disk number is held with its bits unchanged in an {@code int} or {@code long} of
+ * the same width, so that every value is written back exactly as it was read. Values are known to
+ * be in range only if {@link SuperblockCodec#decode} reports the superblock as valid.
  *
  * @param featureMap the bits of {@link SuperblockFeature}
  * @param setUuid the array's UUID
@@ -113,8 +113,8 @@ public record Superblock(
   public static final int MAX_DEV = 1920;
 
   /**
-   * A flag in {@code devflags} that directs reads to this device only if no other device can be
-   * read.
+   * The write-mostly flag in {@code devflags}. Reads go to a device with this flag only if no other
+   * device can be read.
    */
   public static final int WRITE_MOSTLY = 1;
 
@@ -123,7 +123,7 @@ public record Superblock(
    */
   public static final int FAILFAST = 2;
 
-  /** The sector of the superblock in version 1.2. */
+  /** The sector at which the superblock is stored in metadata version 1.2. */
   public static final long SUPER_OFFSET = 8;
 
   private static final int MAX_LOGICAL_BLOCK = 4096;
@@ -134,9 +134,9 @@ public record Superblock(
    * The flag for {@link #keepsRedo}. It is bit 60 of {@code utime}, just above the bits that hold
    * the microseconds. Linux clears the upper bits of {@code utime} whenever it writes the
    * superblock. A write by Linux can therefore be detected by the absence of the flag. No other
-   * field can serve this purpose. The padding cannot hold the flag, because Linux rejects a disk
-   * with nonzero padding. The event count cannot reveal a write by Linux, because the count can
-   * rise and then fall back to its old value.
+   * field can serve this purpose. The superblock's padding bytes cannot hold the flag, because
+   * Linux rejects a disk with nonzero padding. The event count cannot reveal a write by Linux,
+   * because the count can rise and then fall back to its old value.
    */
   private static final long KEEPS_REDO = 1L << 60;
 
@@ -194,9 +194,9 @@ public record Superblock(
 
   /**
    * Returns the most up-to-date of an array's superblocks, or empty if none of the disks has a role
-   * in the array. If event counts are equal, this method prefers a disk that is not being rebuilt,
-   * because the superblock of a disk under rebuild cannot record which members {@linkplain
-   * #isLeaving are being removed}.
+   * in the array. If event counts are equal, this method prefers a disk that is not being rebuilt.
+   * The reason is that the superblock of a disk under rebuild cannot record which members
+   * {@linkplain #isLeaving are being removed}.
    */
   public static Optional<Superblock> freshest(Stream<Superblock> superblocks) {
     return superblocks
@@ -226,8 +226,8 @@ public record Superblock(
   }
 
   /**
-   * Returns this device's role, as recorded in {@code devRoles}. Returns the spare role if the
-   * device has no entry there.
+   * Returns this device's role, as recorded in {@code devRoles}. A device that has no entry in
+   * {@code devRoles} is treated as a spare.
    */
   public int role() {
     return roleOf(devNumber);
@@ -252,9 +252,10 @@ public record Superblock(
   /**
    * Returns whether the given member is leaving, which means that it is being removed. This
    * superblock records the removal, but the superblocks on other disks might not record it yet. A
-   * leaving member keeps its role, and no node has used the array without it yet. The leaving
-   * members are stored in {@code recoveryOffset}, as one bit for each device number below 64. Linux
-   * reads and preserves {@code recoveryOffset} only on a disk that is being rebuilt.
+   * leaving member still has its role, and no node has used the array without that member yet. The
+   * set of leaving members is stored as a bit mask in {@code recoveryOffset}, with one bit for each
+   * device number below 64. Linux reads and preserves that field only on a disk that is being
+   * rebuilt.
    */
   public boolean isLeaving(int number) {
     return !isSettled() && number < Long.SIZE && (recoveryOffset >>> number & 1) != 0;
@@ -263,11 +264,11 @@ public record Superblock(
   /**
    * Returns whether this member has all of the array's data. The result depends on how far the
    * member's event count lags behind the freshest superblock. A member lags by one event if a node
-   * died in the middle of a change to the array. A member lags by two events if two nodes in a row
-   * died while trying to remove it. A lag of one event is always accepted. A lag of two is accepted
-   * only if the freshest superblock marks the member's device number as being removed. The mark
-   * cannot refer to a newer disk with the same number, because reassigning the number and starting
-   * another removal would take more than two events.
+   * died in the middle of a change to the array. A member lags by two events if a node died while
+   * trying to remove the member, and the next node that tried also died. A lag of one event is
+   * always accepted. A lag of two is accepted only if the freshest superblock marks the member's
+   * device number as being removed. That removal cannot concern a newer disk that reuses the device
+   * number. Reassigning the number and starting another removal would take more than two events.
    */
   public boolean keepsUpWith(Superblock freshest) {
     long behind = freshest.events() - events;
@@ -284,7 +285,8 @@ public record Superblock(
 
   /**
    * Returns a copy of this superblock that completes all pending removals by marking the leaving
-   * members as faulty. The copy is written once all nodes have applied the removals.
+   * members as faulty. The returned superblock is written to the members once all nodes have
+   * applied the removals.
    */
   public Superblock settled() {
     if (isSettled()) {
@@ -348,8 +350,8 @@ public record Superblock(
 
   /**
    * Returns {@code ctime} without its microseconds. The command {@code mdadm --grow} fails if the
-   * stored {@code ctime} includes microseconds. The reason is that Linux compares the whole {@code
-   * ctime} field with the value from mdadm, which contains only seconds.
+   * stored {@code ctime} includes microseconds. It fails because mdadm supplies only the seconds,
+   * and Linux compares that value with the whole {@code ctime} field.
    */
   public long ctimeSeconds() {
     return ctime & SECONDS_MASK;
