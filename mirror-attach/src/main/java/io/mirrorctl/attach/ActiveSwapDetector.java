@@ -9,7 +9,7 @@ import java.util.List;
 
 /**
  * A detector for active swap areas on an attached array. Swapping to an attached array can deadlock
- * the host. The processes that serve the array need memory to write a page out, and may even be
+ * the host. The processes that serve the array need memory to write a page out, and might even be
  * swapped out themselves.
  */
 final class ActiveSwapDetector {

@@ -61,7 +61,9 @@ final class AttachWorkerSupervisor implements Closeable {
   private final CompletableFuture<Boolean> firstReport = new CompletableFuture<>();
   private final CompletableFuture<Boolean> detachRequested = new CompletableFuture<>();
 
-  /** Completes when no more workers are needed. The value is the result of the final flush. */
+  /**
+   * Completes when no more workers are needed. The future's value is the result of the final flush.
+   */
   private final CompletableFuture<Boolean> finished = new CompletableFuture<>();
 
   private volatile @Nullable WorkerProcess current;
@@ -147,8 +149,8 @@ final class AttachWorkerSupervisor implements Closeable {
   }
 
   /**
-   * Starts a replacement worker, and retries until a worker starts. The attempts alternate between
-   * the installed version and the version that the previous worker ran.
+   * Starts a replacement worker, and retries until a worker starts. Successive attempts alternate
+   * between the installed version of mirrorctl and the version that the previous worker ran.
    *
    * @return the delay before the next restart
    */
@@ -193,7 +195,10 @@ final class AttachWorkerSupervisor implements Closeable {
     firstReport.complete(true);
   }
 
-  /** Replaces the current worker with a worker of the installed version, if that version starts. */
+  /**
+   * Replaces the current worker with one that runs the installed version of mirrorctl, provided
+   * that the new worker starts successfully.
+   */
   synchronized void reload() {
     if (!firstReport.isDone() || finished.isDone()) {
       return;

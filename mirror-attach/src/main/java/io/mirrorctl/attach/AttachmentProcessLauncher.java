@@ -28,7 +28,8 @@ public final class AttachmentProcessLauncher {
 
   /**
    * The JVM options of the supervisor. By default, Java starts child processes through a helper
-   * program, which an upgrade may replace. The FORK launch mechanism avoids that helper.
+   * program, which an upgrade might replace. These options select the FORK launch mechanism, which
+   * does not use the helper program.
    */
   private static final List<String> SUPERVISOR_OPTIONS =
       List.of("-XX:TieredStopAtLevel=1", "-Djdk.lang.Process.launchMechanism=FORK");

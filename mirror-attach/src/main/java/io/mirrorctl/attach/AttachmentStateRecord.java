@@ -50,8 +50,8 @@ public record AttachmentStateRecord(
     AttachmentStatus.State reported,
     Instant since) {
   /**
-   * The directory that holds the files of all attachments. systemd's RUNTIME_DIRECTORY is ignored,
-   * because that directory belongs to whichever service runs the command.
+   * The directory that holds the files of all attachments. The systemd variable RUNTIME_DIRECTORY
+   * is ignored, because it names the directory of whichever service runs the command.
    */
   private static final Path ATTACHMENTS_DIRECTORY =
       Path.of(System.getenv().getOrDefault("MIRRORCTL_RUNTIME_DIRECTORY", "/run/mirrorctl"))
@@ -180,8 +180,8 @@ public record AttachmentStateRecord(
 
   /**
    * Returns a string that distinguishes a process from other processes with the same ID. The string
-   * contains the start time relative to the host's boot, because a wall-clock time would change
-   * when the host's clock is set.
+   * contains the process's start time, measured from the host's boot. A wall-clock start time is
+   * not used, because it would change when the host's clock is set.
    */
   static String processIdentity(long pid) {
     String fields;
@@ -304,8 +304,8 @@ public record AttachmentStateRecord(
 
   /**
    * Flushes the kernel's cached data for the device to durable storage. The sync runs in child
-   * processes. This process must not run the sync itself, because it could not be killed while it
-   * waited for its own device.
+   * processes. This process must not run the sync itself, because a process that is blocked on the
+   * device that it serves cannot be killed.
    */
   void sync() throws IOException {
     if (device.isEmpty()) {

@@ -19,13 +19,16 @@ public record AttachmentStatus(String array, State state, Instant since, String 
   public enum State {
     /** Requests are served. */
     SERVING,
-    /** Requests are served by the previous version, because the installed version did not start. */
+    /**
+     * Requests are served by the previous version of mirrorctl, because the installed version did
+     * not start.
+     */
     RELOAD_FAILED,
     /** Requests wait because no node serves the array. */
     WAITING_FOR_NODE,
     /** Writes wait because the file systems that store the array's members are full. */
     WAITING_FOR_SPACE,
-    /** Requests wait for a new worker process. */
+    /** I/O requests are waiting for a new worker process. */
     RESTARTING,
     /** Requests fail because another host has attached the array. */
     FAILED,

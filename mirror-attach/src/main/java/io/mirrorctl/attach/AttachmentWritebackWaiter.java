@@ -21,9 +21,9 @@ public final class AttachmentWritebackWaiter {
 
   /**
    * Waits until every attachment on this host has written back its cached data or has stalled.
-   * Every attachment is asked to write back, because it can depend on this process even without
-   * being connected to it. For example, an attachment may rely on this process for a disk, an
-   * embedded ZooKeeper server or its next failover path.
+   * Every attachment is asked to write back, because even an attachment that is not connected to
+   * this process can depend on it. For example, an attachment might rely on this process for a
+   * disk, an embedded ZooKeeper server or its next failover path.
    */
   public static void awaitWriteback(Env env) {
     List<String> names;

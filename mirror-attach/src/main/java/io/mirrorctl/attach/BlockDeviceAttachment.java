@@ -90,7 +90,7 @@ public final class BlockDeviceAttachment implements Closeable {
   private final Request request;
   private final LockFile lock;
 
-  /** The connection that reserves the array until the first worker takes over. */
+  /** The initial NBD connection, which reserves the array until the first worker takes over. */
   private final NbdDevice firstConnection;
 
   private final AttachedDeviceGeometry geometry;
@@ -98,7 +98,7 @@ public final class BlockDeviceAttachment implements Closeable {
   private final AttachWorkerSupervisor supervisor;
   private final Env env;
 
-  /** Held while the device is being created or removed. */
+  /** The lock that is held while the device is being created or removed. */
   private final ReentrantLock lifecycleLock = new ReentrantLock();
 
   private volatile boolean closed;
@@ -107,7 +107,7 @@ public final class BlockDeviceAttachment implements Closeable {
   private List<Path> reportedSwap = List.of();
   private Optional<Future<?>> deviceCheckTask = Optional.empty();
 
-  /** The device size that was requested the last time the kernel refused a resize. */
+  /** The target size of the most recent resize that the kernel refused. */
   private long refusedSize;
 
   private volatile AttachmentStateTracker.Snapshot state =
@@ -118,8 +118,8 @@ public final class BlockDeviceAttachment implements Closeable {
   private volatile boolean detachAnnounced;
 
   /**
-   * Whether programs that still use the device have delayed the detach for longer than {@link
-   * #DEVICE_BUSY_TIMEOUT}.
+   * Whether the detach has waited longer than {@link #DEVICE_BUSY_TIMEOUT} for programs to stop
+   * using the device.
    */
   private volatile boolean blockedByUsers;
 
@@ -301,7 +301,7 @@ public final class BlockDeviceAttachment implements Closeable {
 
   /**
    * Returns a new client ID. The first half of the ID stays the same until this host reboots. All
-   * attachments on this host get the same first half, because a new attachment process takes over
+   * attachments on this host share that half of the ID, because a new attachment process takes over
    * from the previous one.
    */
   private UUID newClientId() throws IOException {
@@ -413,8 +413,9 @@ public final class BlockDeviceAttachment implements Closeable {
   }
 
   /**
-   * Writes back cached data for a server that is about to stop. If the array is about to be
-   * detached, this method also waits for the detach, because unmounting writes to the array.
+   * Writes back the device's cached data at the request of a server that is about to stop. If the
+   * array is about to be detached, this method also waits for the detach, because unmounting writes
+   * to the array.
    */
   private void writeBack() {
     long deadline = env.millis() + DEVICE_BUSY_TIMEOUT.toMillis();
@@ -456,8 +457,8 @@ public final class BlockDeviceAttachment implements Closeable {
 
   /**
    * Extends the device to the array's new size. The device never shrinks, because that would
-   * silently truncate its file system. If the array has shrunk, the file system gets I/O errors
-   * beyond the new end instead.
+   * silently truncate its file system. If the array has shrunk, the device keeps its size, and
+   * requests beyond the array's new end fail with I/O errors.
    */
   private void grow(long newBytes) {
     if (!lifecycleLock.tryLock()) {
@@ -571,7 +572,7 @@ public final class BlockDeviceAttachment implements Closeable {
   }
 
   /**
-   * Deletes the attachment's files. When the files are gone, the {@code detach} command concludes
+   * Deletes the attachment's files. The {@code detach} command treats their absence as confirmation
    * that no data was lost. After this call, state changes are no longer written to the state file.
    */
   private synchronized void deleteFiles() throws IOException {
@@ -601,8 +602,8 @@ public final class BlockDeviceAttachment implements Closeable {
   }
 
   /**
-   * Unmounts and detaches the array. This method waits for as long as the device is in use. When it
-   * returns, all written data is durable.
+   * Unmounts and detaches the array. This method waits for as long as the device is in use. When
+   * this method returns, all written data is durable.
    */
   @Override
   public void close() throws IOException {

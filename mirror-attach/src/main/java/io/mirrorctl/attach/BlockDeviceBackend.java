@@ -285,7 +285,7 @@ public enum BlockDeviceBackend {
    */
   abstract void abort(Path directory, Optional<Path> device, Env env) throws IOException;
 
-  /** Returns whether this host meets the requirements of this mechanism. */
+  /** Returns whether the host meets the requirements of this backend. */
   abstract boolean isAvailable();
 
   abstract String requirements();
@@ -331,7 +331,7 @@ public enum BlockDeviceBackend {
     return Path.of("/sys/class/block", device.getFileName().toString(), attribute);
   }
 
-  /** Returns the first mechanism that is available on this host. */
+  /** Returns the first backend that is available on this host. */
   public static BlockDeviceBackend firstAvailable() throws CommandException {
     for (BlockDeviceBackend backend : values()) {
       if (backend.isAvailable()) {
@@ -344,7 +344,7 @@ public enum BlockDeviceBackend {
             .formatted(FUSE.requirements(), NBD.requirements()));
   }
 
-  /** Returns this mechanism, or throws an exception if it is not available on this host. */
+  /** Returns this backend, or throws an exception if it is not available on this host. */
   public BlockDeviceBackend requireAvailable() throws CommandException {
     if (!isAvailable()) {
       throw new CommandException(

@@ -57,9 +57,9 @@ record MountPoint(Path path, String device, String type, String source) {
   }
 
   /**
-   * Returns whether the mount's major and minor numbers identify a block device. All other mounts
-   * have anonymous device numbers. Some disk-based file systems, such as btrfs, are among those
-   * other mounts.
+   * Returns whether the mount's major and minor numbers identify a block device. If they do not,
+   * the mount has an anonymous device number. Even some disk-based file systems, such as btrfs,
+   * have anonymous device numbers.
    */
   private boolean hasBlockDeviceNumbers() {
     return !device.startsWith("0:");

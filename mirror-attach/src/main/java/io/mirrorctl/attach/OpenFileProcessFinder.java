@@ -29,8 +29,8 @@ final class OpenFileProcessFinder {
   private static final Duration POLL_INTERVAL = Duration.ofMillis(50);
 
   /**
-   * The name of the NBD client program. This program keeps its own device open, so it is not
-   * counted as a user of the device.
+   * The name of the NBD client program. The client is not counted as a user of a device, because it
+   * always keeps its own device open.
    */
   private static final String NBD_CLIENT = "nbd-client";
 
@@ -110,7 +110,7 @@ final class OpenFileProcessFinder {
 
   /**
    * Returns whether the given process has mounted the device in another mount namespace. A mount in
-   * another namespace may be invisible to the calling process.
+   * another namespace might be invisible to the calling process.
    */
   private static boolean hasMounted(long pid, String numbers) {
     Path process = Path.of("/proc", Long.toString(pid));

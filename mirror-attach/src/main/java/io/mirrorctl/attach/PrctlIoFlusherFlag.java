@@ -43,7 +43,7 @@ public final class PrctlIoFlusherFlag {
   /**
    * Marks all threads of this process as I/O flushers. Because the JVM's own threads have already
    * started, the process re-executes itself with the same command line. Does nothing if the process
-   * is already marked or the kernel refuses.
+   * is already marked or if the kernel refuses to set the flag.
    */
   public static void markProcess() {
     if (!isCurrentThreadMarked() && markCurrentThread()) {
@@ -85,8 +85,8 @@ public final class PrctlIoFlusherFlag {
 
   /**
    * Marks this process's sockets as close-on-exec, so that agents such as JMX can bind their ports
-   * again after the re-execution. The standard streams and a socket passed by socket activation
-   * stay open.
+   * again after the re-execution. The standard streams stay open, as does any socket that was
+   * passed by socket activation.
    */
   private static void closeSocketsOnExec() throws IOException {
     int first = System.getenv("LISTEN_FDS") == null ? 3 : 4;

@@ -9,16 +9,19 @@ import org.jspecify.annotations.Nullable;
 import org.slf4j.jdk.platform.logging.SLF4JSystemLoggerFinder;
 
 /**
- * A provider of Java platform loggers that initializes SLF4J and Logback lazily. They are
- * initialized when the first message arrives that might have to be logged. Most commands log
- * nothing, and the initialization would take a tenth of their run time. Even a command that logs
+ * A provider of Java platform loggers that initializes SLF4J and Logback lazily. Initialization is
+ * deferred until the first message that might have to be logged. Most commands log nothing, and
+ * initializing the two libraries would take a tenth of their run time. Even a command that logs
  * nothing creates a logger, because the JVM requests one whenever a process exits.
  *
  * <p>This program's jar is first on the class path, so Java's service loader finds this class
  * before the provider of SLF4J. This class forwards all messages to the SLF4J provider.
  */
 public final class LazyLoggerFinder extends System.LoggerFinder {
-  /** The values of {@link LogSetup#LEVEL_PROPERTY} at which nothing below a warning is logged. */
+  /**
+   * The values of {@link LogSetup#LEVEL_PROPERTY} that suppress all messages less severe than a
+   * warning.
+   */
   private static final Set<String> QUIET_LEVELS = Set.of("", "warn", "error", "off");
 
   private static final Supplier<System.LoggerFinder> SLF4J =

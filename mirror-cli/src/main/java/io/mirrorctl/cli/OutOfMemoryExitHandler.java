@@ -8,10 +8,10 @@ import java.lang.foreign.ValueLayout;
 
 /**
  * A signal handler that gives the process a distinct exit status when it runs out of memory. No
- * Java code is reliable after memory has run out. The JVM's own out-of-memory exit uses status 3,
- * which has another meaning in mirrorctl. The launcher script therefore makes the JVM send a signal
- * to itself when memory runs out. The signal handler is the C function {@code _exit}, which uses
- * the signal number as the exit status.
+ * Java code is reliable after memory has run out. The JVM itself can exit when memory runs out, but
+ * with status 3, which mirrorctl uses for a different condition. The launcher script therefore
+ * makes the JVM send a signal to itself when memory runs out. The signal handler is the C function
+ * {@code _exit}, which uses the signal number as the exit status.
  */
 final class OutOfMemoryExitHandler {
   /**

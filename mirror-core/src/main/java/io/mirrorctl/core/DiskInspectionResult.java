@@ -26,9 +26,8 @@ import java.util.List;
  */
 record DiskInspectionResult(List<Path> members, List<String> problems, boolean allBlank) {
   /**
-   * The number of leading bytes that must be zero on a blank disk. This range extends far enough to
-   * reach a member's bitmap, so a member with an erased superblock is not mistaken for a blank
-   * disk.
+   * The number of leading bytes that must be zero on a blank disk. These bytes reach as far as a
+   * member's bitmap, so a member with an erased superblock is not mistaken for a blank disk.
    */
   private static final int BLANK_BYTES = 1 << 20;
 

@@ -120,8 +120,8 @@ public final class LocalMirror implements Mirror {
 
   /**
    * Returns whether the path does not exist and is a suitable location for a new regular file.
-   * Paths in /dev do not qualify, unless they are in /dev/shm. A file that was created in /dev in
-   * place of a missing device would exist only in memory.
+   * Paths in /dev are not suitable, except for those in /dev/shm. A file that was created in /dev
+   * in place of a missing device would exist only in memory.
    */
   private static boolean isNewFile(Path disk) {
     Path path = disk.toAbsolutePath().normalize();
@@ -280,7 +280,7 @@ public final class LocalMirror implements Mirror {
 
   /**
    * Adds a blank file or block device. If the array lacks a member, the new disk takes the vacant
-   * role and is rebuilt in the background. Otherwise, the new disk becomes a spare.
+   * role and is rebuilt in the background. If no role is vacant, the new disk becomes a spare.
    *
    * @throws ArrayException if the disk holds other data or is too small
    */

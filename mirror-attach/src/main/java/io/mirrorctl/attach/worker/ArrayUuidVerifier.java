@@ -8,8 +8,8 @@ import org.jspecify.annotations.Nullable;
 
 /**
  * Checks by UUID that an NBD export is still the attached array. The check is needed because
- * another array may now have the same export name. Nodes that run early releases report no UUID, so
- * their exports are accepted without a check.
+ * another array might now have the same export name. Nodes that run early releases report no UUID,
+ * so their exports are accepted without a check.
  */
 final class ArrayUuidVerifier {
   private static final Pattern UUID_TEXT = Pattern.compile("UUID ([0-9a-f]{8}(:[0-9a-f]{8}){3})");

@@ -1,7 +1,7 @@
 package io.mirrorctl.attach.worker;
 
 /**
- * The properties of an array at the time when it is attached.
+ * The properties of an array at the time it was attached.
  *
  * @param discards whether a discard releases storage and leaves zeroes
  */

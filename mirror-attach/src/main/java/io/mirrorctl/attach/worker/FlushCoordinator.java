@@ -15,12 +15,12 @@ import org.jspecify.annotations.Nullable;
 /**
  * Flushes the array on request, and also in the background when the request log is half full.
  *
- * <p>If a node might have lost writes, it fails a single flush, and the next flush succeeds. With
- * two concurrent flushes, one could therefore succeed even though writes were lost. For this
- * reason, this class keeps at most one flush in flight. After every failed flush, the connection is
- * replaced and the unflushed writes are replayed. A failed flush is retried until the number of
- * failures exceeds the number of nodes. Failures that are caused by a lack of space do not count
- * towards this limit. The failure is reported only after the last retry.
+ * <p>A node that might have lost writes fails only one flush; the next flush succeeds. If two
+ * flushes ran concurrently, one could succeed even though writes were lost. This class therefore
+ * keeps at most one flush in flight. After every failed flush, the connection is replaced and the
+ * unflushed writes are replayed. A failed flush is retried until the number of failures exceeds the
+ * number of nodes. Failures that are caused by a lack of space do not count towards this limit. The
+ * failure is reported only after the last retry.
  */
 final class FlushCoordinator {
   private static final Duration MAX_TIMEOUT = Duration.ofHours(12);
@@ -35,8 +35,8 @@ final class FlushCoordinator {
   private final Env env;
 
   /**
-   * The flush requests that arrived after the current flush started. They must wait for the next
-   * flush.
+   * The flush requests that arrived after the current flush started. These requests must wait for
+   * the next flush.
    */
   private final List<Waiter> nextWaiters = new ArrayList<>();
 
@@ -135,7 +135,7 @@ final class FlushCoordinator {
     replayReason = null;
   }
 
-  /** Returns the request timeout. It grows when the disks are slow to flush. */
+  /** Returns the request timeout. The timeout increases when the disks are slow to flush. */
   Duration timeout() {
     return timeout;
   }

@@ -202,11 +202,11 @@ public final class FuseChannel implements KernelBlockRequestChannel {
   }
 
   /**
-   * Increases the size that the kernel has cached for the FUSE file, because a loop device fails
-   * reads beyond the cached size. Calling {@code stat} would not be reliable, because the kernel
-   * discards the reported size if a write completes during the call. This method instead stores a
-   * byte in the page cache at the file's new end, which always extends the file. The stored byte
-   * never reaches the array, and direct I/O does not read it.
+   * Increases the size that the kernel has cached for the FUSE file. This is needed because a loop
+   * device rejects reads beyond the cached size. Calling {@code stat} would not be reliable,
+   * because the kernel discards the reported size if a write completes during the call. Instead,
+   * this method stores a byte in the page cache at the file's new end. Doing so always extends the
+   * file. The stored byte never reaches the array, and direct I/O does not read it.
    */
   @Override
   public void growTo(long bytes) throws IOException {

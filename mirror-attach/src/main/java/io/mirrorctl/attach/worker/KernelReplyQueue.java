@@ -38,8 +38,8 @@ final class KernelReplyQueue {
   }
 
   /**
-   * Marks a request as finished, so that it is never executed again. If it has not been answered
-   * yet, this method also queues the reply.
+   * Marks a request as finished, so that it is never executed again. If the request has no reply
+   * yet, this method also queues one.
    */
   void finish(KernelRequest request, boolean success) {
     if (request.state == KernelRequest.State.PENDING) {

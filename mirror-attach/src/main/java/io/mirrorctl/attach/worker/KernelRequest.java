@@ -22,11 +22,11 @@ final class KernelRequest {
     /** The slot is unused. */
     FREE,
     /**
-     * The slot is receiving a message from the kernel. So far, the slot may contain all, part or
-     * none of the message.
+     * The slot is receiving a message from the kernel. The slot might still be empty, or might hold
+     * part or all of the message.
      */
     RECEIVING,
-    /** The request must be executed and answered. */
+    /** The request is waiting to be executed and to receive a reply. */
     PENDING,
     /** The write has succeeded but is not yet durable. Its reply might not have been sent yet. */
     ACKNOWLEDGING,
@@ -68,16 +68,16 @@ final class KernelRequest {
   final List<KernelRequest> waiters = new ArrayList<>();
 
   /**
-   * Whether this acknowledged write has been queued for replay. If so, the array might not have
-   * contained its data before the replay.
+   * Whether this acknowledged write has been queued for replay. The data of such a write might have
+   * been absent from the array before the replay.
    */
   boolean replayed;
 
   long firstRefusalMillis = NEVER;
 
   /**
-   * The number of times that a connection was lost after this request had been in flight on it for
-   * several seconds.
+   * The number of connections that were lost while this request was stalled, that is, had been in
+   * flight for several seconds.
    */
   int stalls;
 

@@ -14,9 +14,9 @@ import java.nio.ByteOrder;
  * return value of a system call is lost when the calling process dies. The system calls {@code
  * recvmmsg} and {@code sendmmsg} also store the byte count in their {@code mmsghdr} argument. This
  * class therefore keeps an {@code mmsghdr} in each slot of the request log, where it survives the
- * worker. The structure's padding holds the running total of bytes that earlier calls have
- * transferred. The latest byte count and the running total are adjacent, so that a single memory
- * write updates both.
+ * worker. The padding bytes of the {@code mmsghdr} hold the running total of bytes that earlier
+ * calls have transferred. The latest byte count and the running total are adjacent, so that a
+ * single memory write updates both.
  */
 final class NbdChannel implements KernelBlockRequestChannel {
   // Offsets in the slot's message area.

@@ -13,8 +13,8 @@ import org.jspecify.annotations.Nullable;
 /**
  * Probes all nodes concurrently, so that a dead host does not delay the search for a live node.
  *
- * <p>The probes run concurrently, but the attempts to attach the array do not. Concurrent attempts
- * to attach would compete for the array's attach lock.
+ * <p>The probes run concurrently, but the attempts to attach the array run one at a time.
+ * Concurrent attempts to attach would compete for the array's attach lock.
  *
  * <p>Threading: one thread.
  */

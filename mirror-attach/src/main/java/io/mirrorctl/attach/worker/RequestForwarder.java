@@ -23,10 +23,11 @@ import org.jspecify.annotations.Nullable;
  * and handles failed requests.
  *
  * <p>Requests wait until a connection is available. All unflushed writes, discards and zeroing
- * requests are replayed on each new connection. Replaying is safe because a node makes two checks
- * before it accepts the connection (see {@link io.mirrorctl.nbd.ExclusiveClientAttachLock}). First,
- * this client's earlier connections must have no requests in flight. Second, no other client may
- * have written to the array since this client was last connected.
+ * requests are replayed on each new connection. Replaying is safe because a node verifies two
+ * conditions before it accepts the connection (see {@link
+ * io.mirrorctl.nbd.ExclusiveClientAttachLock}). First, this client's earlier connections must have
+ * no requests in flight. Second, the array must not have been written by another client since this
+ * client was last connected.
  *
  * <p>Threading: one thread. No method blocks.
  */
@@ -46,14 +47,14 @@ final class RequestForwarder {
 
   /**
    * The time limit for retrying a failing request. This limit applies when the array refuses a
-   * write that is being replayed. It also applies to a request that hangs every time it is sent on
-   * a new connection.
+   * write that is being replayed. The limit also applies when a request hangs on each new
+   * connection.
    */
   private static final long RETRY_TIMEOUT_MILLIS = 60_000;
 
   /**
-   * The time after which a request in flight counts as stalled. If the connection then breaks, the
-   * stalled request is suspected of having broken it.
+   * The time after which a request in flight counts as stalled. If the connection is lost while a
+   * request is stalled, that request is the suspected cause.
    */
   private static final long STALL_MILLIS = 5_000;
 
@@ -324,8 +325,8 @@ final class RequestForwarder {
   }
 
   /**
-   * Handles a lost connection by queueing all requests to be sent again. The old connection must
-   * not complete any more requests.
+   * Handles a lost connection by queueing all requests to be sent again. The caller must ensure
+   * that no more requests complete on the old connection.
    */
   void onDisconnected(IOException cause) {
     node = null;
@@ -352,8 +353,8 @@ final class RequestForwarder {
 
   /**
    * Records that a connection was lost with this request in flight. Returns whether the request
-   * appears to be causing repeated connection failures. A read of a bad sector, for example, can
-   * have that effect.
+   * appears to be causing repeated connection failures. For example, a read of a bad sector can
+   * cause such failures.
    */
   private boolean recordStall(KernelRequest request) {
     long waited = env.millis() - request.sentMillis;

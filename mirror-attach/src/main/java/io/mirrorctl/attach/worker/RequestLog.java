@@ -45,7 +45,7 @@ public final class RequestLog {
   private static final int DATA_START = PAGE_BYTES + TOTAL_CAPACITY * SLOT_BYTES;
   static final int BYTES = DATA_START + TOTAL_CAPACITY * PAGE_BYTES;
 
-  /** The first eight bytes: "mctllog1" in little-endian order. */
+  /** The magic number in the first eight bytes of the log: "mctllog1" in little-endian order. */
   private static final long MAGIC = 0x31676f6c6c74636dL;
 
   // Offsets in the header.
@@ -70,7 +70,8 @@ public final class RequestLog {
   private long lastSequence;
 
   /**
-   * Creates a log on memory that already has a header.
+   * Creates a request log that is backed by the given memory, which must already contain a log
+   * header.
    *
    * @param afterTransition lets a simulation kill the worker after any change of a slot's state
    */
@@ -102,7 +103,8 @@ public final class RequestLog {
   }
 
   /**
-   * Maps a request log into memory without changing it. Another worker may still be using the log.
+   * Maps a request log into memory without changing it. Another worker might still be using the
+   * log.
    */
   static RequestLog open(Path path) throws IOException {
     try (var file = FileChannel.open(path, StandardOpenOption.READ, StandardOpenOption.WRITE)) {
@@ -115,9 +117,9 @@ public final class RequestLog {
   }
 
   /**
-   * Locks the log in memory and touches every page, to prevent later page faults. A page fault
-   * could otherwise occur while the kernel is copying a request into the log. If the process
-   * received SIGKILL during that page fault, the kernel would fail the request.
+   * Locks the log in memory and touches every page, to prevent later page faults. Without this
+   * step, a page fault could occur while the kernel is copying a request into the log. If the
+   * process received SIGKILL during that page fault, the kernel would fail the request.
    */
   private void populate() {
     if (LibcFunction.MLOCK.call(address, BYTES, 0) < 0) {
@@ -235,8 +237,8 @@ public final class RequestLog {
   }
 
   /**
-   * Applies {@code change} to the data of {@code target} where the two requests overlap. The change
-   * is a write, a discard or a zeroing request.
+   * Applies the request {@code change} to the data of {@code target}, in the range where the two
+   * requests overlap. The change is a write, a discard or a zeroing request.
    */
   void copyOverlap(KernelRequest change, KernelRequest target) {
     long from = Math.max(change.offset, target.offset);
@@ -257,8 +259,8 @@ public final class RequestLog {
   }
 
   /**
-   * Returns the offset of the message area in the request's slot. These 120 bytes are reserved for
-   * the {@link KernelBlockRequestChannel}.
+   * Returns the offset of the message area in the request's slot. The area is 120 bytes long and is
+   * reserved for the {@link KernelBlockRequestChannel}.
    */
   int messageStart(KernelRequest request) {
     return slotStart(request.slot) + MESSAGE;
@@ -283,7 +285,7 @@ public final class RequestLog {
 
   /**
    * Returns whether a node has refused this client permanently. The request log remembers a
-   * permanent refusal, because the nodes themselves may forget it.
+   * permanent refusal, because the nodes themselves might forget it.
    */
   boolean isRevoked() {
     return memory.getInt(REVOKED) != 0;

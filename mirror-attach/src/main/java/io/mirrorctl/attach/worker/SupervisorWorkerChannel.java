@@ -8,7 +8,7 @@ import java.nio.channels.Channels;
 import java.nio.channels.SocketChannel;
 
 /**
- * The connection between a supervisor and a worker. The two processes may run different versions,
+ * The connection between a supervisor and a worker. The two processes might run different versions,
  * so unknown messages are skipped.
  *
  * <p>Threading: one thread receives, and any thread may send.
@@ -31,11 +31,11 @@ public final class SupervisorWorkerChannel implements Closeable {
     /** Tells the worker to flush the array and release it. */
     DETACH,
     /**
-     * Reports that the worker can take over. The message text lists the files that the worker
-     * needs, one per line.
+     * Reports that the worker is ready to take over the device. The message text lists the files
+     * that the worker needs, one per line.
      */
     READY,
-    /** Reports that the worker cannot take over. The message text is the reason. */
+    /** Reports that the worker cannot take over the device. The message text is the reason. */
     UNABLE,
     /**
      * Reports that the worker is connected to a node and is serving requests. The message text is

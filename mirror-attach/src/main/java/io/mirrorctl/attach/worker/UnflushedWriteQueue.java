@@ -14,12 +14,13 @@ import java.util.function.Consumer;
  * is killed. Three rules make the replay safe:
  *
  * <ol>
- *   <li>Overlapping changes are applied one at a time, oldest first. When a flush makes a change
- *       durable, all older changes to the same bytes are therefore durable too.
+ *   <li>Overlapping changes are applied one at a time, oldest first. This order ensures that when a
+ *       flush makes a change durable, all older changes to the same bytes are durable too.
  *   <li>Changes are removed from the request log oldest first. However, a change may be removed
  *       early if a newer change in the log overwrites it completely.
  *   <li>If the array refuses a write, newer changes do not have to wait for that write. Instead,
- *       their data is copied into the overlapping part of the refused write's data in the log.
+ *       where a newer change overlaps the refused write, the newer data replaces the refused
+ *       write's data in the log.
  * </ol>
  */
 final class UnflushedWriteQueue {
@@ -120,7 +121,7 @@ final class UnflushedWriteQueue {
   }
 
   /**
-   * Marks a change as failed. An acknowledged write stays in the request log, because the log may
+   * Marks a change as failed. An acknowledged write stays in the request log, because the log might
    * hold the only copy of the write's data.
    */
   void onFailed(KernelRequest change) {
@@ -193,8 +194,8 @@ final class UnflushedWriteQueue {
 
   /**
    * Copies the data of overlapping acknowledged writes into a read's buffer, and returns those
-   * writes. The data from the disks might be stale, because the array can lose unflushed writes,
-   * and such a loss is not detected until the next flush.
+   * writes. The data that was read from the disks might be stale, because the array can lose
+   * unflushed writes. Such a loss is not detected until the next flush.
    */
   List<KernelRequest> overlay(KernelRequest read) {
     List<KernelRequest> writes = all.isEmpty() ? List.of() : index.overlapping(read);
@@ -207,8 +208,9 @@ final class UnflushedWriteQueue {
 
   /**
    * Returns a counter that increases whenever a replayed write is removed from the request log. If
-   * the counter changes during a read, the read must be repeated. The read may have reached the
-   * disks before the write was replayed, and the log can no longer supply the missing data.
+   * the counter changes during a read, the read must be repeated. The reason is that the read might
+   * have reached the disks before the write was replayed. In that case the read lacks the write's
+   * data, which the log can no longer supply.
    */
   long generation() {
     return generation;

@@ -82,9 +82,9 @@ record AttachNodeList(List<NbdUri> nodes, NbdClientTls tls) {
   }
 
   /**
-   * Returns the cluster topology that the node reports. Returns empty if the node runs an earlier
-   * release. For a non-clustered array, also returns empty if the node is currently out of its
-   * cluster.
+   * Returns the cluster topology that the node reports. The result is empty if the node runs an
+   * earlier release. It is also empty if the array is not clustered and the node is currently not a
+   * member of its cluster.
    */
   private static Optional<KnownServerAddresses> topology(NodeClient node, String array)
       throws IOException, InterruptedException {

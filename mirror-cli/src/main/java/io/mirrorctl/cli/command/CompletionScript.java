@@ -29,7 +29,7 @@ final class CompletionScript {
   private static final ImmutableSet<String> MEMBER_LABELS = ImmutableSet.of("DISK", "OLD", "NEW");
   private static final String NODE_LABEL = "NODE";
 
-  /** The commands whose disk arguments are not members of the array yet. */
+  /** The commands that take disks that are not yet members of the array. */
   private static final ImmutableSet<String> NEW_DISK_COMMANDS =
       ImmutableSet.of("add", "assemble", "confirm");
 

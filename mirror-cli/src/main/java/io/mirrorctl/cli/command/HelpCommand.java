@@ -40,7 +40,7 @@ final class HelpCommand extends Subcommand {
   }
 
   /**
-   * Prints the help for a word, which may be a topic, a command, or both.
+   * Prints the help for the given word, which can be the name of a topic, a command, or both.
    *
    * @param command the command of this name, or null if there is none
    */

@@ -71,10 +71,10 @@ public final class Mirrorctl implements Callable<Integer>, Subcommand.Root {
   /**
    * Returns a command line parser that loads only the commands needed for the given arguments.
    * Loading the options of every command would take longer than running most commands. If the first
-   * argument is a command other than {@code help}, the parser contains only that command.
-   * Otherwise, the parser fully loads every command that is named anywhere in the arguments, and
-   * knows only the names of the remaining commands. The names are enough for help and error
-   * messages. If an argument names an argument file, all commands are loaded.
+   * argument is a command other than {@code help}, the parser contains only that command. With any
+   * other first argument, the parser fully loads every command that the arguments mention. For the
+   * remaining commands, it knows only the names. The names are enough for help and error messages.
+   * If an argument names an argument file, all commands are loaded.
    */
   public static CommandLine commandLineFor(String... arguments) {
     List<String> words = List.of(arguments);

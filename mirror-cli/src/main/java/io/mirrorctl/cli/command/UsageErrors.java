@@ -18,7 +18,7 @@ import picocli.CommandLine.UnmatchedArgumentException;
  * it.
  */
 final class UsageErrors {
-  /** The names that other programs use for commands, mapped to the mirrorctl names. */
+  /** A map from the command names of other programs to the equivalent mirrorctl commands. */
   private static final ImmutableMap<String, String> FOREIGN_COMMAND_NAMES =
       ImmutableMap.of(
           "list", "status",
@@ -29,7 +29,10 @@ final class UsageErrors {
           "mount", "attach",
           "events", "monitor");
 
-  /** Commands that mdadm writes as an option after the array, as in {@code vol --fail DISK}. */
+  /**
+   * The commands that, in mdadm's syntax, are options that follow the array name, as in {@code vol
+   * --fail DISK}.
+   */
   private static final ImmutableSet<String> MEMBER_COMMANDS =
       ImmutableSet.of("add", "re-add", "fail", "remove");
 

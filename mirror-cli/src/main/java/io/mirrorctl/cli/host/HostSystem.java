@@ -38,7 +38,7 @@ public record HostSystem(Path root, ProgramRunner programs) {
     return new HostSystem(Path.of("/"), HostSystem::execute);
   }
 
-  /** Resolves an absolute path of the host against the root directory. */
+  /** Resolves an absolute path against the directory that serves as this host's root. */
   public Path path(String absolute) {
     return root.resolve(absolute.substring(1));
   }

@@ -18,7 +18,8 @@ public final class MdadmAutoAssemblyExclusion {
 
   /**
    * Adds an array to mdadm's ignore list if mirrorctl starts the array at boot and {@code setup}
-   * manages the host. Otherwise, this method changes nothing and returns advice.
+   * manages the host. If either condition is not met, this method changes nothing and returns
+   * advice.
    *
    * @return a note for the operator
    */

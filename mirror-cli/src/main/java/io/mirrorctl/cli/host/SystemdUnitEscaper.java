@@ -11,8 +11,8 @@ import java.util.List;
 /** An encoder that escapes text for systemd, so that no character has a special meaning. */
 public final class SystemdUnitEscaper {
   /**
-   * The maximum length of a unit name. The general limit is 255 characters, but four characters are
-   * reserved for the suffix ".new", which the unit file has while it is being written.
+   * The maximum length of a unit name. The general limit is 255 characters, but four are reserved
+   * for the suffix ".new". The unit file has this suffix while it is being written.
    */
   private static final int MAX_UNIT_NAME = 251;
 

@@ -25,9 +25,9 @@ import java.util.TreeSet;
 import java.util.function.Consumer;
 
 /**
- * The installer that brings the files and systemd units of a host to the desired state. It detects
- * all conflicts before making the first change. It records the setup state before starting any
- * service, so the operator can complete an interrupted run by repeating the command.
+ * An installer that updates a host's files and systemd units to match the desired configuration. It
+ * detects all conflicts before making the first change. It records the setup state before starting
+ * any service, so the operator can complete an interrupted run by repeating the command.
  */
 final class HostConfigInstaller {
   private static final String ENABLED_UNITS = "/etc/systemd/system/multi-user.target.wants";

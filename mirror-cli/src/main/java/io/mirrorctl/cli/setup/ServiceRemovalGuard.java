@@ -16,7 +16,7 @@ import java.util.TreeSet;
 import java.util.function.Predicate;
 import java.util.stream.Stream;
 
-/** A guard that refuses to remove services on which an array or a mount depends. */
+/** A guard that refuses to remove a service if an array or a mount depends on it. */
 record ServiceRemovalGuard(HostSystem host, HostNetwork network, NodeClient node) {
   void checkNoAttachments() throws IOException {
     Optional<String> attached =

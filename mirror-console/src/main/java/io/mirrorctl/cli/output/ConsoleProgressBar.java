@@ -7,8 +7,8 @@ import java.util.concurrent.TimeUnit;
 
 /**
  * A display of the progress of a long operation. On a terminal, the display redraws a bar on one
- * line; otherwise it prints a new line for every ten percent of progress. Nothing is shown for
- * operations that take less than 2 s.
+ * line. If the output is not a terminal, the display prints a new line for every ten percent of
+ * progress. Nothing is shown for operations that take less than 2 s.
  *
  * <p>Threading: one thread at a time.
  */

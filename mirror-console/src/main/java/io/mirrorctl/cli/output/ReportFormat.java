@@ -6,7 +6,7 @@ import java.util.List;
 public enum ReportFormat {
   /** Human-readable text. */
   TEXT,
-  /** JSON: one object, or an array if there is not exactly one report. */
+  /** JSON: an object for a single report, or an array for any other number of reports. */
   JSON,
   /** Shell variables: one {@code MD_KEY=value} per line, quoted for use with {@code eval}. */
   EXPORT;

@@ -17,9 +17,9 @@ import java.util.UUID;
  *
  * <p>Threading: {@link #halt}, {@link #expect}, {@link #diskWithOutstandingRequests} and {@link
  * #mayChange} may be called from any thread at any time. Unless documented otherwise, the other
- * methods are called one at a time, in the order in which the corresponding messages arrived. All
- * methods can block, but only {@link #adopt} is allowed to wait for anything other than this node's
- * own I/O.
+ * methods are called one at a time, in the order in which the corresponding messages arrived. Any
+ * method can block on this node's own I/O. Only {@link #adopt} is allowed to wait for anything
+ * else.
  */
 public interface ArrayControl {
 
@@ -56,8 +56,8 @@ public interface ArrayControl {
   boolean mayChange(UUID device);
 
   /**
-   * Prepares this node for another node's removal of a member. This node releases the member later,
-   * in {@link #settle}.
+   * Prepares for the removal of a member, which another node has started. This node releases the
+   * member later, in {@link #settle}.
    *
    * @throws IOException if the member is in use on this node
    */
@@ -65,8 +65,8 @@ public interface ArrayControl {
 
   /**
    * Prepares for a resize that another node has requested. A later call to {@link #settle} applies
-   * the resize. No write starts beyond the new end until the resize is applied or {@link #withdraw
-   * withdrawn}.
+   * the resize. Writes beyond the new end of the array do not start until the resize is applied or
+   * {@link #withdraw withdrawn}.
    *
    * @return the number of a member that is too small on this node, if there is one
    * @throws IOException if this node cannot apply the resize for another reason
@@ -112,8 +112,8 @@ public interface ArrayControl {
 
   /**
    * Returns the numbers of the members that have abandoned writes. A write is abandoned if it is
-   * still in flight but this node has stopped waiting for it. Only members that still receive
-   * writes are included, because other nodes might rely on the data on those members.
+   * still in flight but this node has stopped waiting for it. The result includes only members that
+   * still receive writes, because other nodes might rely on their data.
    */
   Set<Integer> withAbandonedWrites();
 
@@ -129,8 +129,8 @@ public interface ArrayControl {
   void quiesce();
 
   /**
-   * Makes the clients' writes durable on an in-sync member, if any member is able to flush. This
-   * method also works while member I/O is stopped.
+   * Makes the clients' writes durable on an in-sync member, provided that at least one member can
+   * be flushed. This method also works while member I/O is stopped.
    */
   void flush();
 
@@ -140,7 +140,7 @@ public interface ArrayControl {
    * ends the pause.
    *
    * <p>If a member has failed only on this node, this method is called twice. The first call does
-   * not wait for the requests in flight to the failed member. Between the two calls, the other node
+   * not wait for outstanding requests to the failed member. Between the two calls, the other node
    * decides whether the failed member stays in the array. If the member stays, the second call
    * waits for the requests to that member to complete.
    *
@@ -178,7 +178,7 @@ public interface ArrayControl {
 
   /**
    * Recovers after a node has died while changing the array's member disks. This method reads all
-   * superblocks and selects the most recent state. That state is then written durably to all
+   * superblocks and selects the most recent array state. It then writes that state durably to all
    * members, with a higher event count. Call this method only when I/O is paused on all nodes,
    * between {@link #hold} and {@link #resume}.
    *
@@ -196,9 +196,9 @@ public interface ArrayControl {
   Optional<ClusterPort.Committed> conclude() throws IOException;
 
   /**
-   * Suspends writes to the ranges that another node is about to copy. The copying node is
-   * identified by its slot. The new ranges replace the ranges that were previously suspended for
-   * that node. This method returns when no write to the new ranges is in flight.
+   * Suspends writes to the ranges that another node is about to copy. The node that is copying data
+   * is identified by its bitmap slot. The new ranges replace the ranges that were previously
+   * suspended for that node. This method returns when no write to the new ranges is in flight.
    */
   void suspend(int slot, List<SectorRange> windows);
 
@@ -206,7 +206,8 @@ public interface ArrayControl {
    * Takes over the bitmap slot of a dead node, which can no longer write. This method copies the
    * dead node's bits durably into this node's own slot, and then clears them in the dead node's
    * slot. The corresponding chunks are marked as needing a resync. This method may be called
-   * concurrently with the other methods. It waits for any change of member disks to finish.
+   * concurrently with the other methods. If the set of members is being changed, this method waits
+   * until the change has finished.
    */
   void adopt(int slot) throws IOException;
 
@@ -223,8 +224,8 @@ public interface ArrayControl {
 
   /**
    * Notifies the array that another node is about to start using it. The array then renews its
-   * ownership record more often, so that the joining node can quickly verify that both nodes use
-   * the same disks. This method returns immediately.
+   * ownership record more often. This lets the joining node quickly verify that both nodes use the
+   * same disks. This method returns immediately.
    */
   void expect();
 

@@ -166,8 +166,8 @@ public final class ArrayCreation {
     }
 
     /**
-     * Creates a request for an array that has a disk for every role and that adopts the logical
-     * block size of its disks.
+     * Creates a request for an array with no missing members. The array adopts the logical block
+     * size of its disks.
      */
     public Request(
         String setName,

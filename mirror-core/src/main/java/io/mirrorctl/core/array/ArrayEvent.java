@@ -5,8 +5,9 @@ import io.mirrorctl.core.block.SectorRange;
 /**
  * An event in an array, reported to the programs that monitor it.
  *
- * <p>Later releases may add cases and record components. Give every {@code switch} a {@code
- * default} branch, and use accessors instead of record patterns.
+ * <p>Later releases might add event types, or add components to the existing records. Code that
+ * handles events should therefore give every {@code switch} a {@code default} branch, and use
+ * accessors instead of record patterns.
  */
 public sealed interface ArrayEvent {
 
@@ -55,8 +56,8 @@ public sealed interface ArrayEvent {
   record WrongDataCorrected(String disk, SectorRange range) implements ArrayEvent {}
 
   /**
-   * The disks hold different data, and no copy matches its checksum. Clients receive an error for
-   * this range.
+   * The disks hold different data, and no copy matches its checksum. Clients receive an error when
+   * they read this range.
    */
   record WrongData(SectorRange range) implements ArrayEvent {}
 

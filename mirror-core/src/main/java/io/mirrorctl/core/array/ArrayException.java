@@ -22,7 +22,7 @@ public final class ArrayException extends IOException {
     PROTECTED
   }
 
-  /** The action that is needed to start an array whose assembly was refused. */
+  /** The action that the caller must take to start an array after its assembly has been refused. */
   public enum Remedy {
     /** No specific remedy is indicated; the exception's message explains what to do. */
     UNSPECIFIED,
@@ -83,8 +83,8 @@ public final class ArrayException extends IOException {
   }
 
   /**
-   * Returns the remedy that is attached to a failure. If the failure has no remedy, this method
-   * returns the first remedy in the chain of causes.
+   * Returns the remedy that is attached to a failure. If the failure itself has no remedy, this
+   * method returns the first remedy that it finds in the failure's chain of causes.
    */
   public static Remedy remedyOf(Throwable failure) {
     for (Throwable cause : Throwables.getCausalChain(failure)) {

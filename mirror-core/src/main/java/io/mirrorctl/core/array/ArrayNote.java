@@ -29,13 +29,13 @@ import java.util.UUID;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
- * A short text, such as a LUN label, that the code using the array stores on the member disks. The
+ * A short text, such as a LUN label, that a higher layer stores on an array's member disks. The
  * note moves with the disks, and is also copied to disks that are added later. Linux md and earlier
  * releases of mirrorctl do not modify the note.
  *
- * <p>The note can become obsolete if the array is used by a program that does not update notes. To
- * detect use by other programs, a clean stop records the array's event count in the note; this is
- * called sealing the note. If the event count differs at the next assembly, another program has
+ * <p>The note can become obsolete if the array is used by a program that does not update notes. A
+ * clean stop records the array's event count in the note, which is called sealing the note. If the
+ * array's event count differs from the recorded count at the next assembly, another program has
  * used the array without updating the note.
  *
  * <p>Threading: may be used from any thread. If several nodes use the array, they must agree on
@@ -93,8 +93,8 @@ public final class ArrayNote {
 
   /**
    * Removes the event count that the last clean stop stored in the note. Call this method after
-   * assembly. If the count stayed in the note, it would become outdated and make the note appear
-   * stale after a crash. A note that is already stale remains so until it is replaced.
+   * assembly. A count that was left in the note would become outdated, and the note would then
+   * appear stale after a crash. A note that is already stale remains so until it is replaced.
    */
   public void maintain() throws IOException {
     if (access.isReadOnly()) {
@@ -237,7 +237,7 @@ public final class ArrayNote {
         .runUntilAcknowledgeable();
   }
 
-  /** Copies the note to a disk when the disk starts to be rebuilt or becomes in sync. */
+  /** Copies the note to a disk when its rebuild starts or when it becomes an in-sync member. */
   void onEvent(ArrayEvent event) {
     boolean isNewDisk =
         event instanceof ArrayEvent.RecoveryStarted || event instanceof ArrayEvent.MemberInSync;

@@ -4,7 +4,8 @@ import com.google.common.collect.ImmutableList;
 
 /**
  * A condition that currently prevents an array from executing requests. The condition is reported
- * even if no request is waiting. Times are in milliseconds since the condition began.
+ * even if no request is waiting. Each time value is the number of milliseconds since the condition
+ * began.
  */
 public sealed interface ArrayWait {
 

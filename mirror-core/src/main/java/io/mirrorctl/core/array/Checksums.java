@@ -15,7 +15,7 @@ import java.util.Optional;
 public final class Checksums {
   /** The setting that determines which client reads are verified against their checksums. */
   public enum Verify {
-    /** Verifies reads of whole blocks whose checksums are in memory or cheap to load. */
+    /** Verifies a read of whole blocks if their checksums are in memory or are cheap to load. */
     CACHED,
     /** Verifies all reads, at the cost of additional disk reads. */
     ALL

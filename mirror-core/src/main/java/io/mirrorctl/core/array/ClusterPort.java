@@ -23,8 +23,8 @@ import java.util.UUID;
  * The interface through which an array coordinates with its cluster. A single-node array runs the
  * same code as a shared array, but uses the implementation from {@link #singleNode}.
  *
- * <p>Threading: any thread except the cluster's own threads may call these methods. Methods that
- * declare exceptions may block.
+ * <p>Threading: these methods may be called from any thread except the cluster layer's internal
+ * threads. Methods that declare exceptions may block.
  */
 public interface ClusterPort {
 
@@ -39,8 +39,8 @@ public interface ClusterPort {
 
   /**
    * Returns the slots of the other nodes that use the array; the set may be empty. No node can join
-   * during assembly or during {@link SetChange#commit}. A result that is obtained during either
-   * operation therefore stays valid until the operation ends.
+   * during assembly or during {@link SetChange#commit}. If this method is called during one of
+   * those operations, the result therefore stays valid until that operation ends.
    */
   Set<Integer> otherSlots();
 
@@ -64,8 +64,8 @@ public interface ClusterPort {
 
   /**
    * Reports that a client request failed on every in-sync member. The array does not mark any of
-   * those members as faulty. This node might simply have lost its paths to the disks. This method
-   * returns immediately.
+   * those members as faulty, because this node might simply have lost its paths to the disks. This
+   * method returns immediately.
    */
   default void allFailed() {}
 
@@ -84,9 +84,9 @@ public interface ClusterPort {
   }
 
   /**
-   * Decides whether all nodes should treat the member as unreachable and, if so, runs {@code
-   * confirmed} on an I/O thread. This method does not block. The array repeats the call for as long
-   * as requests wait.
+   * Decides whether all nodes should treat the member as unreachable. If they should, the callback
+   * {@code confirmed} runs on an I/O thread. This method does not block. The array repeats the call
+   * for as long as requests wait.
    */
   default void confirmUnreachable(int number, Runnable confirmed) {}
 
@@ -104,8 +104,8 @@ public interface ClusterPort {
   void transact(SetChange change) throws IOException;
 
   /**
-   * Refuses to start the array if all available disks are known to be stale. The check applies to
-   * the first node that starts the array. This method is called before anything is written to the
+   * Refuses to start the array if all available disks are known to be stale. Only the first node to
+   * start the array makes this check. This method is called before anything is written to the
    * disks.
    *
    * @throws ArrayException if the cluster knows that none of the disks is current
@@ -116,9 +116,9 @@ public interface ClusterPort {
   default void recordStart(InSyncMembers members) throws IOException {}
 
   /**
-   * Ensures that the cluster has recorded a change of members that another node made. Nodes that
-   * run earlier releases do not record their own changes. At the time of the call, I/O is still
-   * paused on all nodes.
+   * Ensures that a change to the array's members is recorded in the cluster after another node has
+   * made the change. Nodes that run earlier releases do not record their own changes. At the time
+   * of the call, I/O is still paused on all nodes.
    */
   default void recordPeerChange(InSyncMembers members) throws IOException {}
 
@@ -166,7 +166,7 @@ public interface ClusterPort {
    * Changes the checksum settings by running {@code work}. Before {@code work} runs, every node
    * prepares for the change (see {@linkplain PeerChecksumRequestHandler#prepareChange
    * prepareChange}). During the change, other nodes cannot join, leave or change the member disks.
-   * However, {@code work} itself may change the member disks.
+   * However, {@code work} itself is allowed to change the member disks.
    *
    * @throws IOException if a node refuses, in which case {@code work} has not run
    */
@@ -175,7 +175,7 @@ public interface ClusterPort {
   }
 
   /**
-   * Asks the node in the given slot which blocks have been written; see {@link
+   * Asks the node in the given slot which blocks it has written; see {@link
    * PeerChecksumRequestHandler#writtenBlocks}. This method must be called within {@link
    * #exclusively}.
    *
@@ -187,7 +187,7 @@ public interface ClusterPort {
 
   /**
    * Declares to the cluster whether the array has checksums. After this call, another node can
-   * start the array only if that node declares the same setting.
+   * start the array only if its own checksum setting is the same.
    *
    * @throws ArrayException if other nodes are using the array with a different setting
    */
@@ -213,9 +213,9 @@ public interface ClusterPort {
   }
 
   /**
-   * Acquires the exclusive right to copy data, for a short repair on behalf of a waiting client
-   * request. This method works like {@link #beginResync}. For as long as the repair waits, {@link
-   * Permit#isWanted} returns true on the node that holds the permit.
+   * Acquires the exclusive right to copy data, in order to make a short repair that a client
+   * request is waiting for. This method works like {@link #beginResync}. While the repair is
+   * waiting for the permit, {@link Permit#isWanted} returns true on the node that holds it.
    */
   Permit beginRepair() throws IOException, InterruptedException;
 
@@ -237,9 +237,9 @@ public interface ClusterPort {
   }
 
   /**
-   * Returns the damage that this node's late writes might have caused. These are writes that the
-   * node issued before it rejoined the cluster, and that might have reached a disk after the node
-   * was declared dead. This method is called during assembly.
+   * Returns the damage that this node's late writes might have caused. A late write was issued
+   * before the node rejoined the cluster, and might have reached a disk after the node was declared
+   * dead. This method is called during assembly.
    */
   default Optional<LateWriteImpact> late() {
     return Optional.empty();
@@ -253,12 +253,12 @@ public interface ClusterPort {
     /** Returns the owner, which does not change while the array is in use. */
     ArrayOwnerIdentity owner();
 
-    /** Returns the current epoch of the cluster view, as the owner sees it. */
+    /** Returns the epoch of the owner's current cluster view. */
     long epoch();
 
     /**
      * Returns the most recent known lease renewal of another cluster node. The result is empty if
-     * the other node is gone or can no longer renew its lease.
+     * the other node is no longer in the cluster or can no longer renew its lease.
      */
     default Optional<Renewal> renewal(long incarnation) throws IOException {
       return Optional.empty();
@@ -297,8 +297,8 @@ public interface ClusterPort {
     /**
      * Returns the numbers of the suspect members, which failed on this node but might still work on
      * other nodes. Suspect members exist only if {@link ClusterPort#checksPaths path checking} is
-     * enabled. Before the change, the cluster decides whether each fault is in the disk itself or
-     * only in this node's path.
+     * enabled. Before the change, the cluster determines for each failure whether the disk itself
+     * has failed, or only this node's path to it.
      */
     Set<Integer> suspects();
 
@@ -310,15 +310,15 @@ public interface ClusterPort {
     void confirm(Set<Integer> numbers);
 
     /**
-     * Returns the disks that join the array or start to receive writes with this change. Before I/O
-     * is paused, every node is asked whether it can reach these disks. If the change turns out to
-     * be impossible, the list is empty and {@link #isDone} returns true.
+     * Returns the disks that this change adds to the array or causes to start receiving writes.
+     * Before I/O is paused, every node is asked whether it can reach these disks. If the change
+     * turns out to be impossible, the list is empty and {@link #isDone} returns true.
      */
     List<Incoming> incoming();
 
     /**
-     * Returns the numbers of the members that leave the array with this change. Any node is allowed
-     * to refuse the removal of these members.
+     * Returns the numbers of the members that this change removes from the array. Any node is
+     * allowed to refuse the removal of these members.
      */
     Set<Integer> leaving();
 
@@ -359,15 +359,16 @@ public interface ClusterPort {
      * Reports that another node has had a write error on a member disk since the last change of
      * members. The other node might be marking the affected member as faulty, or might have
      * returned the error to its client. After this call, the change in progress must not mark any
-     * member as in sync, because that member might lack the failed write. This method is called
-     * between {@link #hold} and {@link #commit}.
+     * member as in sync, because the failed write might not have reached that member. This method
+     * is called between {@link #hold} and {@link #commit}.
      */
     void missed();
 
     /**
      * Writes the change durably to the members and applies it on this node. If the change is
-     * impossible, this method writes the previous set of members again, with a higher event count.
-     * If the change is rejected, the reason is saved so that the caller can report it.
+     * impossible, this method rewrites the superblocks with the previous set of members and a
+     * higher event count. If the change is rejected, the reason is saved so that the caller can
+     * report it.
      *
      * @throws IOException if the superblocks of the members cannot be made consistent
      */
@@ -376,8 +377,8 @@ public interface ClusterPort {
     /**
      * Records in the superblocks which members are excluded. This method is called after all nodes
      * have adopted the change and before they resume I/O. Until this method has run, the
-     * superblocks indicate that the excluded members might have newer data. In that state, starting
-     * the array without the excluded members would produce a warning about missing data.
+     * superblocks indicate that the excluded members might have newer data. Starting the array
+     * without those members during that time would produce a warning about missing data.
      *
      * @return empty on success. If a member failed in the meantime, the result is a new state. All
      *     nodes must adopt the new state before this method is called again
@@ -399,7 +400,7 @@ public interface ClusterPort {
   record Incoming(int number, UUID device, String disk) {}
 
   /**
-   * The members that hold all data of an array at a given event count.
+   * The members that were in sync at a given event count of the array.
    *
    * @param disks the members' names, by device UUID. Each node can have its own name for a disk
    */
@@ -483,9 +484,9 @@ public interface ClusterPort {
     long windowSectors();
 
     /**
-     * Returns whether a repair on any node is waiting for this permit, which is the right to copy
-     * data between members. A running resync soon yields to a waiting repair by releasing the
-     * permit and then requesting the permit again.
+     * Returns whether a repair on any node is waiting for this resync permit (the exclusive right
+     * to copy data between members). A running resync soon yields to a waiting repair by releasing
+     * the permit and then requesting it again.
      */
     boolean isWanted();
 

@@ -48,7 +48,7 @@ public final class DryRun {
     NEW,
     /** The disk rejoins as a former member, and receives a copy of only the changed chunks. */
     KNOWN_TO_BITMAP,
-    /** The disk joins as a former member that needs a full rebuild. */
+    /** The disk is a former member, and needs a full rebuild when it rejoins. */
     FILLED_ANEW
   }
 

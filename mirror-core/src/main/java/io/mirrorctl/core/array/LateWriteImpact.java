@@ -6,7 +6,7 @@ import java.util.UUID;
 
 /**
  * The possible effects of late writes on an array's data or metadata. A late write is a write that
- * may have reached a disk after the writing node was declared dead.
+ * might have reached a disk after the writing node was declared dead.
  *
  * @param data the array sectors in which the members may differ. Each key is the UUID of a member
  *     that received a late write

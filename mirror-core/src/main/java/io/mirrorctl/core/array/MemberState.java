@@ -31,12 +31,11 @@ public sealed interface MemberState {
    * @param cause a human-readable reason
    */
   record Faulty(String cause) implements MemberState {
-    /** The state of a replaced member once its replacement disk has been rebuilt. */
+    /** The state that a member enters when the disk that replaces it has been fully rebuilt. */
     public static final Faulty REPLACED = new Faulty("replaced");
 
     /**
-     * The text that appears in a member's failure cause when the member's disk server was stopped
-     * cleanly.
+     * The text in a member's failure cause that indicates that its disk server was stopped cleanly.
      */
     static final String ANNOUNCED_SHUTDOWN = "its disk server announced a shutdown";
 

@@ -50,8 +50,8 @@ import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.atomic.AtomicReference;
 
 /**
- * The operations that add, fail, remove, re-add and replace the disks of one array, and that grow
- * the array. Disks are identified by {@link BlockDevice#name}. Each call returns when the change is
+ * The operations that change the disks or the size of one array: add, fail, remove, re-add, replace
+ * and grow. Disks are identified by {@link BlockDevice#name}. Each call returns when the change is
  * durable; any rebuild continues in the background.
  *
  * <p>Threading: thread-safe; calls execute one at a time. Failure: after an {@link ArrayException},
@@ -149,7 +149,7 @@ public final class Members {
   }
 
   /**
-   * Records that an operator does not want a disk to be re-added automatically.
+   * Records that an operator has disabled automatic re-add for a disk.
    *
    * @return false if the disk is in use, for example because a re-add was already in progress
    */
@@ -196,9 +196,9 @@ public final class Members {
   }
 
   /**
-   * Checks that at least one other in-sync member is responding. This check precedes failing the
-   * given member. Without it, the array could lose its only working disk and be left with a hung
-   * disk.
+   * Checks that at least one other in-sync member is responding. This check runs before the given
+   * member is marked as faulty. Without the check, the array could lose its only working disk and
+   * be left with a hung disk.
    */
   private void checkOthersRespond(Member failing) throws IOException {
     List<Member> others =
@@ -368,8 +368,8 @@ public final class Members {
 
   /**
    * Re-adds a former member and passes ownership of the device to the array. If the bitmap still
-   * records which chunks have changed, the array copies only those chunks; otherwise the array
-   * copies everything.
+   * records which chunks have changed, only those chunks are copied. Otherwise, the member is
+   * rebuilt in full.
    */
   public void reAdd(BlockDevice device) throws IOException {
     reAdd(device, SearchTime.limited(env));
@@ -425,7 +425,7 @@ public final class Members {
                 set.plus(new MirrorLeg(member, -1, new MemberState.Spare())), old, member));
   }
 
-  /** A function that returns the member set with a new member added. */
+  /** A function that adds a member to a member set and returns the resulting set. */
   private interface Placement {
     MemberSet of(MemberSet set, Member member) throws IOException;
   }
@@ -503,8 +503,8 @@ public final class Members {
   }
 
   /**
-   * Applies a change that adds a disk. While another node refuses the change because it cannot find
-   * that disk, this method retries according to {@code retryPolicy}.
+   * Applies a change that adds a disk. If another node refuses the change because it cannot find
+   * the disk, this method retries according to {@code retryPolicy}.
    */
   private void retryUntilFound(SearchTime retryPolicy, IoTask change) throws IOException {
     boolean applied = false;

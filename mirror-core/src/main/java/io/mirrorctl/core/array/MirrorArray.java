@@ -529,8 +529,8 @@ public final class MirrorArray implements Closeable {
 
   /**
    * Returns the block device through which clients access the array. The device's minimum block
-   * size is the array's {@linkplain #sectorBytes sector size}. As an exception, an array with
-   * 512-byte sectors needs no alignment and reports a minimum block size of 1. Closing the device
+   * size is the array's {@linkplain #sectorBytes sector size}. However, an array with 512-byte
+   * sectors accepts unaligned requests and reports a minimum block size of 1. Closing the device
    * does nothing.
    */
   public BlockDevice device() {
@@ -581,8 +581,8 @@ public final class MirrorArray implements Closeable {
   }
 
   /**
-   * Returns the interface for accessing the array's note. The note is a small record that the code
-   * using the array stores on the disks.
+   * Returns the interface for accessing the array's note. The note is a small record that a higher
+   * layer stores on the member disks.
    */
   public ArrayNote note() {
     return note;

@@ -115,12 +115,12 @@ public record NewArray(
     return new NewArray(name, disks, spares, sizeBytes, value, assumeClean, force, checksums);
   }
 
-  /** Returns a copy that assumes that the disks are already identical. */
+  /** Returns a copy that treats the disks as already identical. */
   public NewArray withAssumeClean() {
     return new NewArray(name, disks, spares, sizeBytes, nodes, true, force, checksums);
   }
 
-  /** Returns a copy that overwrites any data on the disks. */
+  /** Returns a copy that allows existing data on the disks to be overwritten. */
   public NewArray withForce() {
     return new NewArray(name, disks, spares, sizeBytes, nodes, assumeClean, true, checksums);
   }

@@ -5,15 +5,14 @@ package io.mirrorctl.core.array;
  * other member is available.
  *
  * <p>Every policy guarantees that a read never returns older data than an earlier read did
- * (invariant I10 in docs/reference/invariants.md). The policies differ in the information that they
- * need for this guarantee. A block is <em>settled</em> when it is identical on all in-sync members.
+ * (invariant I10 in docs/reference/invariants.md). Each policy relies on different information to
+ * provide this guarantee. A block is <em>settled</em> when it is identical on all in-sync members.
  * A block cannot be settled while it is being written, or while any of its chunks needs a resync.
  *
  * <p>Each policy has its own rule for choosing the source member of a resync. Changing the policy
  * of a dirty array can therefore make a resync roll back data that clients have already read. Such
- * a rollback can happen if a cluster leaves an array dirty, and a single node or Linux then
- * assembles the array by force. A rollback can also happen if a cluster starts an array that Linux
- * left dirty.
+ * a rollback can happen if a standalone node or Linux force-assembles an array that a cluster has
+ * left dirty. A rollback can also happen if a cluster starts an array that Linux left dirty.
  */
 public enum ReadPolicy {
   /**
@@ -39,8 +38,8 @@ public enum ReadPolicy {
    *
    * <p>A read waits for the chosen member even if that member is slow. Reading from another member
    * would be unsafe, because a write from another node might still be in flight and might have
-   * reached only that other member. The read would then return the new data, and a later read from
-   * the chosen member could return the old data again.
+   * reached only that other member. A read from that member would return the new data, and a later
+   * read from the chosen member could still return the old data.
    */
   CLUSTERED
 }

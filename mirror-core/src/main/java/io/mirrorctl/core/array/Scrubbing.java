@@ -88,8 +88,8 @@ public final class Scrubbing {
     record Mend() implements Correction {}
 
     /**
-     * Repairs a block like {@link Mend} if the checksums identify the correct copy. Otherwise, the
-     * block is repaired from the member that serves reads of that block, so that readers see no
+     * Repairs a block like {@link Mend} if the checksums identify the correct copy. If they do not,
+     * the block is repaired from the member from which clients read it, so that readers see no
      * change.
      */
     record FromReader() implements Correction {}
@@ -110,8 +110,8 @@ public final class Scrubbing {
 
   /**
    * Returns the next range to check, starting at the given sector. The range ends at the next 1 MiB
-   * boundary or at the end of the array, rounded up to a whole member sector. The range is empty if
-   * the given sector is at the end of the array.
+   * boundary or at the end of the array. Its end is rounded up to a whole sector of the members.
+   * The range is empty if the given sector is at the end of the array.
    */
   public SectorRange next(long from) {
     long size = sizeSectors();
@@ -129,8 +129,8 @@ public final class Scrubbing {
   }
 
   /**
-   * Returns a range that will be checked soon, which starts at {@code from}. The range can be
-   * longer than {@code sectors}, because its end is rounded up as in {@link #next}.
+   * Returns a range that starts at {@code from} and will be checked soon. The range can be longer
+   * than {@code sectors}, because its end is rounded up as in {@link #next}.
    */
   public Optional<SectorRange> ahead(long from, long sectors) {
     long size = sizeSectors();

@@ -9,8 +9,8 @@ import java.time.Duration;
 @FunctionalInterface
 public interface SearchTime {
   /**
-   * The default time that other nodes have to find a newly announced disk. This time is long enough
-   * for a script, or an operator who expects the announcement, to react.
+   * The default time that other nodes have to find a newly announced disk. The time is long enough
+   * for a script to react to the announcement, or for an operator who is expecting it.
    */
   Duration LIMIT = Duration.ofSeconds(30);
 

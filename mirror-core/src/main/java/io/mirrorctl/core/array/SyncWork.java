@@ -132,9 +132,9 @@ public final class SyncWork {
   }
 
   /**
-   * Collects the bits of all bitmap slots. A rebuild must copy every chunk that any node might have
-   * written while the member being rebuilt was absent. The rebuild must also copy every chunk that
-   * a node might have left partly written.
+   * Collects the dirty bits from all bitmap slots. A rebuild must copy every chunk that any node
+   * might have written while the target member was absent. The rebuild must also copy every chunk
+   * that a node might have left partly written.
    */
   private void collectAllSlots() throws IOException {
     if (!cluster.isShared()) {

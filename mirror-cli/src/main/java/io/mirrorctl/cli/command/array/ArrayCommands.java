@@ -79,7 +79,8 @@ public final class ArrayCommands {
     private SyncOptions options;
 
     /**
-     * The options that control background copying and checking. At least one of them is required.
+     * The options that control background copying and checking. At least one of these options is
+     * required.
      */
     private static final class SyncOptions {
       @Option(

@@ -83,7 +83,7 @@ final class ArrayStatusFormatter {
     }
   }
 
-  /** Returns a human-readable description of an array's checksum coverage. */
+  /** Returns a human-readable description of how much of an array is covered by checksums. */
   static String checksums(ArrayDetail array) {
     return array
         .checksums()

@@ -149,7 +149,7 @@ final class DataDamageReportFormatter {
 
   /**
    * Returns whether the report contains a fault, which makes the command exit with status 1. An
-   * entry is not a fault if it only records uncertainty about which copy of a sector is correct.
+   * entry does not count as a fault if it only states that the correct copy of a sector is unknown.
    */
   static boolean hasFaults(DamageReport recorded) {
     return recorded.entries().stream().anyMatch(entry -> entry.kind() != Kind.UNCERTAIN);

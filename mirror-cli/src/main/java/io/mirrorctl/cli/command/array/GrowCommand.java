@@ -32,8 +32,8 @@ public final class GrowCommand extends ArraySubcommand {
   private static final int MIN_ARRAY_BYTES = 4096;
 
   /**
-   * The largest factor by which {@code --force} allows the array to shrink when {@code --size} has
-   * no unit. Shrinking by a larger factor is refused.
+   * The maximum factor by which the array can be shrunk if {@code --size} has no unit. Shrinking by
+   * a larger factor is refused even with {@code --force}.
    */
   private static final int IMPLAUSIBLE_SHRINK_FACTOR = 64;
 

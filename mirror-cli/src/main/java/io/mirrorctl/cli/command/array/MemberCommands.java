@@ -36,8 +36,8 @@ public final class MemberCommands {
 
     /**
      * Returns the disk given on the command line. As in mdadm, the keywords {@code failed} and
-     * {@code faulty} select all faulty members instead, unless a member has the keyword as its
-     * name.
+     * {@code faulty} select all faulty members. If a member is itself named {@code failed} or
+     * {@code faulty}, that word selects only that member.
      */
     final List<String> diskOrFaulty(Console console) throws IOException, InterruptedException {
       String named = disk(console);

@@ -16,8 +16,8 @@ import java.util.concurrent.TimeoutException;
  */
 final class ScrubInterruptHandler implements AutoCloseable {
   /**
-   * How long to wait for the findings after the cancellation. A healthy node responds within this
-   * time.
+   * The time to wait for the node to report its findings after the check or repair has been
+   * cancelled. A healthy node responds within this time.
    */
   private static final long TIMEOUT_SECONDS = 10;
 

@@ -92,8 +92,8 @@ public final class StatusCommand extends NodeSubcommand {
   }
 
   /**
-   * Returns whether a problem makes {@code --test} fail. A problem on another node counts only if
-   * it is critical and concerns an array that the affected node shares with the queried node.
+   * Returns whether a problem makes {@code --test} fail. A problem on another node fails the test
+   * only if the problem is critical and concerns an array that the queried node also uses.
    */
   private static boolean failsTest(Problem problem, String node, List<ArraySummary> arrays) {
     boolean critical = problem.severity() == Severity.CRITICAL;

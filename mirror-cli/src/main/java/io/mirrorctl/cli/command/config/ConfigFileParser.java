@@ -88,8 +88,8 @@ final class ConfigFileParser {
   }
 
   /**
-   * Returns the number of the line that caused the parse error. This is not always the line that
-   * the parser has reached.
+   * Returns the number of the line that caused the parse error. That line can differ from the line
+   * at which the parser stopped.
    */
   private static int line(JacksonException e) {
     Matcher location = ERROR_LOCATION.matcher(e.getOriginalMessage());
@@ -100,8 +100,8 @@ final class ConfigFileParser {
   }
 
   /**
-   * Returns the last unindented line of the parser's message. The earlier lines describe the
-   * context, and the indented lines give the location.
+   * Returns the last unindented line of the parser's message. The unindented lines before it
+   * describe the context of the error, and the indented lines give its location.
    */
   private static String problem(JacksonException e) {
     return e.getOriginalMessage()

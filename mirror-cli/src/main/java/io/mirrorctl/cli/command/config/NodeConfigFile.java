@@ -52,8 +52,8 @@ public record NodeConfigFile(
       ImmutableSet.of("config", "assemble", "run", "readonly", "force", "coherent", "check");
 
   /**
-   * The options that locate ZooKeeper. If the command line has any of these options, the
-   * configuration file's values for all of them are ignored.
+   * The options that locate ZooKeeper. If any one of these options is on the command line, all of
+   * them are ignored in the configuration file.
    */
   private static final ImmutableSet<String> ZOOKEEPER_LOCATION_OPTIONS =
       ImmutableSet.of("zookeeper", "embedded-zookeeper", "zookeeper-listen");
@@ -212,7 +212,7 @@ public record NodeConfigFile(
         .toList();
   }
 
-  /** Appends to an error message the file and line of each setting that the message mentions. */
+  /** Extends an error message with the file and line of each setting that it mentions. */
   public String withLocations(String message) {
     String locations =
         settings.stream()

@@ -17,8 +17,8 @@ import picocli.CommandLine.ParameterException;
 /**
  * The parser for the {@code targets} key of a node's configuration file. A target's keys are the
  * options of {@code target create}, a LUN's keys are the options of {@code target map}, and an
- * initiator's keys are the options of {@code target allow}. Each value is parsed by the
- * corresponding command.
+ * initiator's keys are the options of {@code target allow}. Each value is parsed by the command
+ * that defines the corresponding option.
  */
 public final class TargetConfigParser {
   private static final String TARGETS = "targets";

@@ -58,8 +58,8 @@ record ComparisonReport(
   }
 
   /**
-   * Returns the end of the summary line, which states whether the bitmap or an unclean shutdown
-   * explains the differences.
+   * Returns the last part of the summary line. This text states whether the bitmap or an unclean
+   * shutdown explains the differences.
    */
   private String explanation() {
     boolean noBitmap = members.stream().allMatch(m -> m.metadata().bitmapKind() == BitmapKind.NONE);

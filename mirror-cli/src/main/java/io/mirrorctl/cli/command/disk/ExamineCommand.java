@@ -91,8 +91,8 @@ public final class ExamineCommand extends ExamineSubcommand {
   }
 
   /**
-   * Adds to the report the state that this member records for the array's data checksums. mdadm
-   * does not show checksums.
+   * Reports the state of the array's data checksums, as recorded on this member. mdadm does not
+   * show checksums.
    */
   private static void addChecksums(
       BlockDevice device,

@@ -4,7 +4,8 @@ import com.google.common.collect.ImmutableList;
 
 /**
  * The value of {@code --assemble}, in the form {@code NAME=DISK,DISK}. In a disk name, a backslash
- * escapes a following comma or backslash. Only the first equals sign is special.
+ * escapes a following comma or backslash. The first equals sign ends the array name; any later
+ * equals sign is part of a disk name.
  *
  * @param disks the disk names as given, with the escapes removed
  */

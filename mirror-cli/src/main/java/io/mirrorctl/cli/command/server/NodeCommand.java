@@ -265,8 +265,8 @@ public final class NodeCommand extends DiskSubcommand {
   }
 
   /**
-   * Returns the file that records the node's disks. Nodes with the same name share the file and
-   * overwrite each other's contents. The file's contents are verified before use.
+   * Returns the file that records the node's disks. Nodes with the same name share the file, so
+   * each can overwrite what another has written. The file's contents are verified before use.
    */
   private static Path lastDisksFile(String node) throws CommandException {
     Path file = nodeStatePath("nodes", node);

@@ -21,9 +21,9 @@ import java.util.concurrent.TimeoutException;
 
 /**
  * Starts the node in this process, and stops it when a signal terminates the process. If a signal
- * arrives during startup, the node finishes assembling the current array and then stops. The wait
- * for that array has a time limit, because its assembly can depend on other nodes and might never
- * finish.
+ * arrives during startup, the node finishes assembling the current array and then stops. The
+ * shutdown waits only for a limited time, because an assembly can depend on other nodes and might
+ * never finish.
  */
 final class NodeLifecycle {
   private static final System.Logger LOG = System.getLogger(NodeLifecycle.class.getName());

@@ -161,8 +161,9 @@ public final class ServeDiskCommand extends Subcommand {
   }
 
   /**
-   * Returns the state file of a block device. The file is named after the path that the operator
-   * typed. Such a path can stay valid across a reboot even if the kernel's device name changes.
+   * Returns the state file of a block device. The file's name is derived from the device path as
+   * the operator typed it. Such a path can stay valid across a reboot even if the kernel's device
+   * name changes.
    */
   static Path stateFile(Path diskPath, Path fences) throws CommandException {
     Path path = realPath(diskPath);

@@ -29,10 +29,10 @@ import picocli.CommandLine.Parameters;
     })
 public final class ZooKeeperCommand extends Subcommand {
   /**
-   * The maximum time that the command waits for its ZooKeeper server to join a quorum before it
-   * reports that it is ready. Because each server waits for the quorum, a rolling restart takes
-   * down only one server at a time. Without a time limit, the first host to boot would hang while
-   * waiting for the other hosts.
+   * The maximum time to wait for the ZooKeeper server to join a quorum. After this time, the
+   * command reports readiness even without a quorum. Because each server waits for the quorum, a
+   * rolling restart takes down only one server at a time. Without a time limit, the first host to
+   * boot would hang while waiting for the other hosts.
    */
   private static final Duration JOIN_TIMEOUT = Duration.ofSeconds(10);
 

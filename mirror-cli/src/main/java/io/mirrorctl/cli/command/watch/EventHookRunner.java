@@ -99,8 +99,8 @@ final class EventHookRunner implements AutoCloseable {
   }
 
   /**
-   * Returns the next event, or null if there is none. After a null result, the calling thread must
-   * stop running commands.
+   * Returns the next event, or null if there is none. If this method returns null, the calling
+   * thread must stop running commands.
    */
   private @Nullable NodeEvent next() {
     lock.lock();

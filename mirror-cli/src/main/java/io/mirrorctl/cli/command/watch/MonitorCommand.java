@@ -231,8 +231,8 @@ public final class MonitorCommand extends NodeSubcommand {
   }
 
   /**
-   * A record of the problems that have already been shown. It prevents them from being reported
-   * again after a reconnect.
+   * A record of the problems that have already been shown. The record prevents a problem from being
+   * reported again after a reconnect.
    *
    * <p>Threading: not thread-safe.
    */
@@ -257,8 +257,8 @@ public final class MonitorCommand extends NodeSubcommand {
     }
 
     /**
-     * Returns whether an event has not been shown yet. Only events that describe a current state
-     * are suppressed as duplicates; an event that reports a change is always shown.
+     * Returns whether an event has not been shown yet. A repeated event is suppressed only if it
+     * describes a current state. An event that reports a change is always shown.
      */
     boolean isNew(NodeEvent event) {
       if (RESET_EVENTS.contains(event.event())) {

@@ -94,7 +94,7 @@ final class NodeWatchdog implements AutoCloseable {
   }
 
   /**
-   * Handles the end of the event stream. If the node still responds, it is alive and has only
+   * Handles the end of the event stream. A node that still responds has not failed; it has only
    * disconnected this client.
    */
   void onDisconnected() {

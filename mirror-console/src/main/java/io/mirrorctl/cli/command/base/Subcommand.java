@@ -29,7 +29,7 @@ public abstract class Subcommand implements Callable<Integer> {
 
   private @Nullable DiskAliases aliases;
 
-  /** The top-level {@code mirrorctl} command, as seen by its subcommands. */
+  /** The interface that the top-level {@code mirrorctl} command provides to its subcommands. */
   public interface Root {
     /** Returns the console on which a command prints, in the format that the user has chosen. */
     Console console(CommandLine command);
@@ -116,8 +116,8 @@ public abstract class Subcommand implements Callable<Integer> {
   }
 
   /**
-   * Returns the canonical names of the given disks. All commands and nodes identify the disks by
-   * these names.
+   * Returns the canonical names of the given disks. All commands and nodes identify a disk by its
+   * canonical name.
    */
   protected final List<String> disks(List<String> input) {
     return input.stream().map(this::disk).toList();
@@ -148,7 +148,7 @@ public abstract class Subcommand implements Callable<Integer> {
     }
   }
 
-  /** The option of commands that support a dry run. */
+  /** The command-line option that requests a dry run. */
   public static final class DryRunOption {
     @Option(
         names = "--dry-run",

@@ -10,7 +10,7 @@ import picocli.CommandLine.Option;
 /**
  * The {@code --test} option of commands that check a state. Without {@code --test}, exit status 1
  * means either that the check found a problem or that the check could not be performed. This
- * default matches the behavior of the first release of mirrorctl.
+ * ambiguous exit status matches the behavior of the first release of mirrorctl.
  */
 public final class TestExitStatusOption {
   @Option(

@@ -65,7 +65,7 @@ public final class WaitReasonPrinter implements AutoCloseable {
 
   /**
    * Returns the reason why the most recent command is blocked. If the node does not respond to the
-   * query, the returned reason is that the command is waiting for the node to respond.
+   * query, this method reports the unresponsive node as the reason for the wait.
    */
   private Optional<BlockedOperation> queryReason() throws InterruptedException {
     var query = new WaitReasonQuery();

@@ -38,8 +38,8 @@ import java.util.function.IntPredicate;
 /**
  * The state that is read from the disks when an array is assembled: which disks are members, and
  * the state of the bitmap. The bitmap is read from all in-sync members, and only from those
- * members. A bit that is set unnecessarily only causes an extra copy, whereas a bit that is wrongly
- * clear can cause data loss.
+ * members. A bit that is set unnecessarily causes only an extra copy of its chunk, whereas a bit
+ * that is wrongly clear can cause data loss.
  */
 public final class AssembledArrayState {
   private static final long DEFAULT_CHUNK_BYTES = 64L << 20;
@@ -302,7 +302,8 @@ public final class AssembledArrayState {
   /**
    * Returns the bitmap header of slot 0 from an in-sync member, or null. The header's
    * events_cleared field is replaced with the highest value in any slot of any in-sync member. Each
-   * node clears bits in its own slot, so only the highest value shows when a bit was last cleared.
+   * node clears bits in its own slot, so the most recent clearing of any bit is recorded only in
+   * the slot with the highest value.
    */
   private static BitmapHeader headerOnDisk(AssemblyPlan plan) {
     BitmapHeader first = null;
@@ -340,8 +341,8 @@ public final class AssembledArrayState {
 
   /**
    * Returns whether a member's copy of a bitmap slot can be trusted. If the bitmap's event count is
-   * lower than the superblock's, the bitmap has missed updates. Clustered slots are exempt from
-   * this rule, because their event counts lag by design.
+   * lower than the superblock's, the bitmap has missed updates. The event counts are not compared
+   * for a clustered bitmap, whose slots lag behind the superblock by design.
    */
   private static boolean isSlotUsable(CandidateDisk candidate, int slot, BitmapKind kind) {
     List<BitmapHeaderReadResult> headers = candidate.metadata().bitmapHeaders();
@@ -373,8 +374,8 @@ public final class AssembledArrayState {
   }
 
   /**
-   * Returns a chunk size that makes a new bitmap fit into the space of the old one. A bitmap that
-   * exists only in memory uses this chunk size too.
+   * Returns a chunk size that makes a new bitmap fit into the space of the old one. The same chunk
+   * size is used for a bitmap that exists only in memory.
    */
   private static long chunkThatFits(AssemblyPlan plan) {
     Superblock freshest = plan.freshest();
@@ -542,8 +543,8 @@ public final class AssembledArrayState {
   }
 
   /**
-   * Clears the bitmap slots that this node has taken over. The caller must first copy their bits
-   * into this node's own slot and make them durable.
+   * Clears the bitmap slots that this node has taken over. The caller must first copy the bits of
+   * those slots into this node's own slot, and make that slot durable.
    */
   public void clearAdoptedSlots(MemberWriteDispatcher writes, int ownSlot, long minTrace)
       throws IOException {

@@ -60,8 +60,8 @@ public record AssemblyPlan(
    * Returns whether the superblocks still record that {@linkplain Superblock#keepsChecksums
    * checksums are maintained}. Unlike {@link #keepsRedo}, this method returns true only if all
    * in-sync members have the flag. The flag on a single member is not enough, because that member
-   * might have been rolled back to an older state. At worst, this stricter rule causes the
-   * checksums to be recomputed unnecessarily, which does no harm.
+   * might have been rolled back to an older state. At worst, requiring the flag on all members
+   * causes the checksums to be recomputed unnecessarily, which does no harm.
    */
   public boolean keepsChecksums() {
     return placements.stream()
@@ -200,11 +200,11 @@ public record AssemblyPlan(
 
   /**
    * Determines the state of a disk whose own superblock records no role. When a disk is removed,
-   * the other superblocks record its device number as faulty. However, Linux erases that faulty
-   * entry and can reuse the device number for another disk. If the number is no longer recorded as
-   * faulty, the event counts determine the disk's state. Linux does not keep the event counts of
-   * spares up to date. In a non-clustered array, a disk without a role therefore remains a spare
-   * even if its event count is old.
+   * the other superblocks record its device number as faulty. However, Linux erases this entry from
+   * the superblocks and can reuse the device number for another disk. If the number is no longer
+   * recorded as faulty, the event counts determine the disk's state. Linux does not keep the event
+   * counts of spares up to date. In a non-clustered array, a disk without a role therefore remains
+   * a spare even if its event count is old.
    */
   private static Placement placeWithoutRole(CandidateDisk candidate, Superblock freshest) {
     Superblock superblock = candidate.superblock();
@@ -234,8 +234,8 @@ public record AssemblyPlan(
   }
 
   /**
-   * Returns the state of a spare that has just been given a role, but whose own superblock does not
-   * record that role yet. The spare holds no data yet.
+   * Returns the state of a spare that has just been given a role. The spare's own superblock does
+   * not record the role yet. The spare holds no data yet.
    */
   public static MemberState activatedSpareState(int role, Superblock freshest) {
     return new MemberState.Recovering(0, false, freshest.holders(role).count() > 1);

@@ -106,9 +106,9 @@ final class CandidateDisks {
   }
 
   /**
-   * Excludes the disks that do not belong to the named array, provided that exactly one array on
-   * the disks has that name. If the name is ambiguous, {@link AssemblyPlan} later refuses the mix
-   * of disks.
+   * If exactly one of the arrays on the disks has the given name, excludes the disks that do not
+   * belong to that array. If the name is ambiguous, {@link AssemblyPlan} later refuses the disks
+   * because they belong to different arrays.
    */
   private void excludeOtherArrays(String name) {
     Set<UUID> matchingUuids =
@@ -130,9 +130,9 @@ final class CandidateDisks {
   }
 
   /**
-   * Schedules a rebuild of each disk that has a partition with data that no other member has. Only
-   * a forced assembly accepts such a disk. Nothing is scheduled if no in-sync member would remain
-   * as the source for the rebuild. No node may write to the array during this call.
+   * Schedules a rebuild of each disk that contains a partition whose data is on no other member.
+   * Only a forced assembly accepts such a disk. Nothing is scheduled if no in-sync member would
+   * remain as the source for the rebuild. No node may write to the array during this call.
    */
   static AssemblyPlan rebuildReusedDisks(AssemblyPlan plan) throws IOException {
     List<CandidateDisk> all =

@@ -15,15 +15,16 @@ import java.util.Set;
 import java.util.UUID;
 
 /**
- * An analyzer that finds the data and metadata of an array that late writes might have overwritten.
- * A late write is a write that completed after its node's lease had expired.
+ * An analyzer that determines which parts of an array's data and metadata might have been
+ * overwritten by late writes. A late write is a write that completed after its node's lease had
+ * expired.
  */
 public final class LateWriteAnalyzer {
   private LateWriteAnalyzer() {}
 
   /**
-   * Reads the disks before they are assembled, and returns the data and metadata that the late
-   * writes might have damaged.
+   * Reads the disks before they are assembled, and reports which data and metadata the late writes
+   * might have damaged.
    */
   public static LateWriteImpact analyze(
       List<LateWriteRange> lateWrites, List<? extends BlockDevice> devices, boolean takenOver)

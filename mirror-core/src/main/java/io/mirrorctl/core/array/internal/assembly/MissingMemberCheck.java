@@ -16,8 +16,8 @@ import java.util.Set;
 import java.util.TreeSet;
 
 /**
- * The members that are listed in the newest superblock but are unavailable or unusable. This class
- * decides whether the array is allowed to start without these members.
+ * A check that decides whether an array is allowed to start without its missing members. A member
+ * is missing if the newest superblock lists it but its disk is unavailable or unusable.
  *
  * @param placements the available disks
  * @param numbers the numbers of the missing members, as in {@link Superblock#devNumber}

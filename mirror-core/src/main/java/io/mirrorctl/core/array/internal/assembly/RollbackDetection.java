@@ -20,9 +20,9 @@ import java.util.stream.IntStream;
  * array is written ({@link RollbackDetectionCounter}).
  *
  * <p>A rollback goes undetected if the snapshot was taken between the last trace update and a
- * crash. That interval lasts at most 5 s. The chunks that were written in that interval are dirty
- * and are resynced, but data that was written to them after the snapshot might be lost. An array
- * without a bitmap has no traces.
+ * crash. That interval lasts at most 5 s. The chunks that were written in that interval are marked
+ * dirty and are resynced. However, data that was written after the snapshot was taken might be lost
+ * from these chunks. An array without a bitmap has no traces.
  */
 public final class RollbackDetection {
   private final Map<CandidateDisk, List<RollbackDetectionCounter>> tracesByDisk = new HashMap<>();
@@ -61,8 +61,8 @@ public final class RollbackDetection {
   }
 
   /**
-   * Returns the highest rollback detection counter (trace) that any disk stores for a slot.
-   * Counting resumes from this value, so that no value is ever used twice.
+   * Returns the highest rollback detection counter (trace) that any disk stores for a slot. The
+   * counter continues from the returned value, so that no value is ever used twice.
    */
   RollbackDetectionCounter highestTrace(int slot) {
     return tracesByDisk.values().stream()
@@ -76,8 +76,8 @@ public final class RollbackDetection {
   }
 
   /**
-   * Returns a plan in which disks that were rolled back to an older state are rebuilt from the
-   * up-to-date members. No node may write to the array during this call.
+   * Returns a plan that rebuilds each rolled-back disk from the up-to-date members. No node may
+   * write to the array during this call.
    */
   AssemblyPlan excludeRolledBack(AssemblyPlan plan) {
     List<AssemblyPlan.Placement> placements = new ArrayList<>();
@@ -141,9 +141,9 @@ public final class RollbackDetection {
   }
 
   /**
-   * Returns whether a bitmap-based rebuild is enough to bring the older disk up to date. Such a
-   * rebuild is enough only if the up-to-date member's bitmap still marks every chunk in which the
-   * two disks differ.
+   * Returns whether a bitmap-based rebuild is enough to bring the older disk up to date. This is
+   * the case only if the up-to-date member's bitmap still marks every chunk in which the two disks
+   * differ.
    */
   private boolean isCoveredByBitmap(CandidateDisk older, CandidateDisk current) {
     List<RollbackDetectionCounter> own = tracesByDisk.get(older);

@@ -69,11 +69,11 @@ public final class SplitBrainDetection {
 
   /**
    * Returns the disks that have not diverged from the array. The result always includes the members
-   * in use. A former member's superblock lists the other members that the array had when this disk
-   * was last in use. Only those peers can have recorded the former member's removal. The former
-   * member is therefore included in the result if one of its peers is included. It is also included
-   * if one of its peers is unavailable, because that peer might have recorded the removal. Any
-   * other former member must have been used separately.
+   * in use. A former member's superblock lists the other members that the array had when the former
+   * member was last in use. Only those peers can have recorded the former member's removal. The
+   * former member is therefore included in the result if one of its peers is included. It is also
+   * included if one of its peers is unavailable, because that peer might have recorded the removal.
+   * A former member that meets neither condition is considered to have been used separately.
    */
   private static Set<CandidateDisk> connected(List<AssemblyPlan.Placement> placements) {
     Set<CandidateDisk> connected = new HashSet<>();
@@ -98,11 +98,12 @@ public final class SplitBrainDetection {
   }
 
   /**
-   * Returns whether a disk and the most up-to-date disk each record the other as removed from the
-   * array. Two conditions must hold. First, the superblock {@code freshest} shows that the removal
-   * of the disk began but did not finish. Second, the disk's own superblock, {@code own}, assigns
-   * no role to the most up-to-date disk. A lower event count in {@code own} does not rule out a
-   * mutual removal, because a member change can take several attempts.
+   * Returns whether a disk and the most up-to-date disk have removed each other from the array,
+   * according to their superblocks. Two conditions must hold. First, the superblock {@code
+   * freshest} shows that the removal of the disk began but did not finish. Second, the disk's own
+   * superblock, {@code own}, assigns no role to the most up-to-date disk. The disks can have
+   * removed each other even if {@code own} has the lower event count, because a member change can
+   * take several attempts.
    */
   private static boolean removedEachOther(Superblock own, Superblock freshest) {
     return freshest.isLeaving(own.devNumber())

@@ -20,7 +20,8 @@ import java.util.Optional;
  * array starts and no other node is using the array. Since the crash, the array might have been
  * used by a program that does not support atomic writes. Such a program might have overwritten the
  * interrupted writes with newer data, or stored ordinary data in the redo area. If such a program
- * has used the array, this class replays nothing and only reports any partly applied write.
+ * has used the array, this class does not replay any writes; it only reports those that were partly
+ * applied.
  */
 public final class AtomicWriteCrashRecovery {
   private final RedoAreaReservation redo;
@@ -148,8 +149,8 @@ public final class AtomicWriteCrashRecovery {
 
   /**
    * Clears the redo area and returns whether it can be used. If the area cannot be used, this node
-   * stops hiding the area's sectors from clients. Nodes that join later do not hide an unusable
-   * redo area either.
+   * exposes the area's sectors to clients again. Nodes that join later do not hide an unusable redo
+   * area either.
    */
   private boolean tryPrepareArea(RedoArea area) throws IOException {
     boolean ready = tryClearSlots(area) && isLargeEnough(area);
@@ -172,8 +173,9 @@ public final class AtomicWriteCrashRecovery {
   }
 
   /**
-   * Clears all redo slots, because a member that was not read might still hold a record. Returns
-   * false if clearing fails, in which case the area must be treated as invalid.
+   * Clears all redo slots. Even a slot that appeared empty is cleared, because a member that was
+   * not read might still hold a record. Returns false if clearing fails, in which case the area
+   * must be treated as invalid.
    */
   private boolean tryClearSlots(RedoArea area) throws IOException {
     try {
@@ -189,8 +191,8 @@ public final class AtomicWriteCrashRecovery {
 
   /**
    * Reclaims the redo area after another program has used the array and treated the area as
-   * ordinary data. If the redo area is empty, it is reserved again. If it contains data, it becomes
-   * visible to clients as part of the array.
+   * ordinary data. If the redo area is empty, it is reserved again. If the area contains data, it
+   * becomes visible to clients as part of the array.
    */
   private void reclaimArea() throws IOException {
     Optional<RedoArea> empty;
@@ -272,8 +274,8 @@ public final class AtomicWriteCrashRecovery {
     }
 
     /**
-     * Copies this write's data over the overlapping part of the data that was read from the
-     * members.
+     * Copies this write's data into a buffer that was read from the members, in the range where the
+     * two overlap.
      *
      * @param read the data that was read at this array offset, from the buffer's position to its
      *     limit

@@ -36,8 +36,8 @@ public final class AtomicWrites implements AtomicWriteExecutor {
   private static final System.Logger LOG = System.getLogger(AtomicWrites.class.getName());
 
   /**
-   * A client liveness check that always passes. It lets an atomic write that has started run to
-   * completion even if its client disconnects.
+   * A client liveness check that always passes. With this check, an atomic write that has started
+   * completes even if its client disconnects.
    */
   private static final ClientLivenessCheck ALWAYS_LIVE = new ClientLivenessCheck(() -> true);
 

@@ -16,9 +16,9 @@ import java.util.Set;
 
 /**
  * The takeover step that completes the atomic writes of dead nodes while other nodes keep using the
- * array. All I/O to the range of an interrupted write is blocked until that write is completed, so
- * this class must never wait for another node. An operation that would have to wait fails instead,
- * and the caller retries it.
+ * array. All I/O to the range of an interrupted write is blocked until the write has been replayed.
+ * This class must therefore never wait for another node. An operation that would have to wait fails
+ * instead, and the caller retries it.
  */
 public final class DeadNodeAtomicWriteReplayer {
   private final RangeLock rangeLock;

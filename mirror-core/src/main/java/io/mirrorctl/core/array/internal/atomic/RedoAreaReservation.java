@@ -161,8 +161,8 @@ public final class RedoAreaReservation {
   }
 
   /**
-   * Stops using the redo area. The content of the area remains valid for the next start, and
-   * nothing is written to the area before that start.
+   * Stops using the redo area. Nothing more is written to the area, and its content remains valid
+   * for the next time that the array starts.
    */
   void suspendUse() {
     usable = false;
@@ -171,8 +171,8 @@ public final class RedoAreaReservation {
   /**
    * Fills the redo area with zeroes if this is the last node that uses the array. Must be called
    * after clients have stopped writing. Another program might use the array next and treat the redo
-   * area as ordinary space. If the area is still all zeroes afterwards, it is known to hold no
-   * client data.
+   * area as ordinary space. If the area still contains only zeroes after such use, mirrorctl can
+   * conclude that it holds no client data.
    */
   public void zeroIfLastUser() {
     boolean isLast = cluster.otherSlots().isEmpty() && cluster.deaths() >= 0;

@@ -68,8 +68,7 @@ final class RedoSlot {
   }
 
   /**
-   * A handler for a write that is stored in the redo area and might not have reached its
-   * destination.
+   * A handler for a write that is stored in the redo area but might not have been written in place.
    */
   @FunctionalInterface
   interface WriteHandler {
@@ -86,8 +85,8 @@ final class RedoSlot {
 
   /**
    * Copies the redo record to all members, and then passes the stored write to the handler, as
-   * {@link #read} does. If the record were on only one member, it would be lost if that member
-   * failed during the replay.
+   * {@link #read} does. The copies ensure that the record is not lost if a member fails during the
+   * replay.
    */
   void readAndReplicate(WriteHandler handler) throws IOException {
     read(handler, true);

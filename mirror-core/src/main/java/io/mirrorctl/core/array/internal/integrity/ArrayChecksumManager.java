@@ -624,9 +624,10 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
 
   /**
    * Recovers from an interrupted move of the checksum area. A node might have died while a {@link
-   * ChecksumAreaRelocator} was moving the area. The move might have overwritten checksum pages and
-   * the lists of outdated pages in unused slots. This method transfers any entries in those lists
-   * to this node's slot, and then recounts the blocks that have checksums.
+   * ChecksumAreaRelocator} was moving the area. The move might have overwritten checksum pages. It
+   * might also have overwritten the lists of outdated pages that are stored in unused slots. This
+   * method transfers any entries in those lists to this node's slot, and then recounts the blocks
+   * that have checksums.
    */
   private void recoverFromMove(ChecksumSubsystem active) throws IOException {
     Set<Integer> inUse = cluster.otherSlots();
@@ -641,7 +642,8 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
 
   /**
    * Copies the next checksum pages to the members that are being rebuilt, as {@link
-   * ChecksumWriter#copyToRebuildingMembers} does, and writes the label last.
+   * ChecksumWriter#copyToRebuildingMembers} does. The checksum label is written after the last
+   * page.
    */
   public int copyToRebuildingMembers(int page) throws IOException {
     ChecksumSubsystem active = subsystem.orElse(null);

@@ -16,16 +16,16 @@ import java.util.function.IntPredicate;
 /**
  * The component that maintains checksums in the background. Checksums that exist only in memory are
  * called <em>notes</em>, and this class writes them to their checksum pages. This class also
- * computes missing checksums from the data, which is called <em>filling</em>. A checksum counts as
- * missing if it is stale or if its whole page has no valid checksums. The resync package decides
+ * computes missing checksums from the data; this work is called <em>filling</em>. A checksum counts
+ * as missing if it is stale or if its whole page has no valid checksums. The resync package decides
  * when and how fast missing checksums are computed.
  *
  * <p>On a shared array, each node recomputes the checksum pages that it has marked as outdated. A
  * <em>turn</em> is the period in which a node holds the resync permit (the exclusive right to copy
  * data). A node does not release the resync permit between computing a checksum page and storing
- * it. Checksum pages are therefore stored in the order in which their data was read. If a node
- * overwrites a block after the block was read to compute a checksum page, the writing node keeps
- * that page marked as outdated.
+ * it. Checksum pages are therefore stored in the order in which their data was read. A block can be
+ * overwritten after it has been read to compute a checksum page. In that case, the node that wrote
+ * the block keeps the page marked as outdated.
  *
  * <p>Threading: one thread does the work that needs the resync permit, and another calls {@link
  * #tick}. The other methods may be called from any thread.
@@ -35,8 +35,8 @@ public final class BackgroundChecksumUpdater {
       System.getLogger(BackgroundChecksumUpdater.class.getName());
 
   /**
-   * Limits the share of time spent on storing checksum pages while clients are active. A value of
-   * 20 lets each periodic run use one twentieth of the interval between runs.
+   * Limits the share of time spent on storing checksum pages while clients are active. With a value
+   * of 20, each periodic run is limited to one twentieth of the interval between runs.
    */
   private static final int BUSY_TIME_DIVISOR = 20;
 
@@ -47,9 +47,10 @@ public final class BackgroundChecksumUpdater {
   private static final long STOP_TIMEOUT_NANOS = TimeUnit.SECONDS.toNanos(10);
 
   /**
-   * The number of timer ticks for which recomputing an outdated checksum page is postponed while
-   * clients keep writing to its blocks. The actual delay is between one and two times this value.
-   * After the delay, the page is recomputed even if the writes continue.
+   * The number of timer ticks to wait before recomputing an outdated checksum page if clients keep
+   * writing to the blocks that the page covers. The actual delay is at least this number of ticks,
+   * and at most twice this number. After the delay, the page is recomputed even if the writes
+   * continue.
    */
   private static final int AGING_TICKS = 12;
 
@@ -58,8 +59,8 @@ public final class BackgroundChecksumUpdater {
   private final ArrayChecksumManager checksums;
 
   /**
-   * The pages with newly computed checksums that have not been stored yet. The set includes only
-   * the pages that were computed since this node acquired the resync permit (the exclusive right to
+   * The pages whose newly computed checksums have not been stored yet. The set includes only the
+   * pages that were computed since this node acquired the resync permit (the exclusive right to
    * copy data). Guarded by the set's own monitor.
    */
   private final Set<Integer> computedPages = new HashSet<>();
@@ -85,8 +86,8 @@ public final class BackgroundChecksumUpdater {
 
   /**
    * Returns the next range whose checksums should be computed now, searching from sector {@code
-   * from}. A range that this node is writing is postponed, because the next write would invalidate
-   * its checksums.
+   * from}. A range that this node is currently writing to is left for later, because the next write
+   * would invalidate the new checksums.
    *
    * @param sectors the approximate maximum length
    */
@@ -143,10 +144,7 @@ public final class BackgroundChecksumUpdater {
     return checksums.subsystem().filter(subsystem -> subsystem.coverage().isComplete()).isPresent();
   }
 
-  /**
-   * Finds the checksum page that covers {@code sector}, and returns the first sector that this page
-   * covers.
-   */
+  /** Rounds {@code sector} down to the start of the range that its checksum page covers. */
   public long startOfPage(long sector) {
     return checksums
         .subsystem()
@@ -223,8 +221,8 @@ public final class BackgroundChecksumUpdater {
   }
 
   /**
-   * Performs the periodic maintenance, and must be called after each sweep of the bitmap. While a
-   * chunk is dirty in the write-intent bitmap, a crash would invalidate its stored checksums. This
+   * Performs the periodic maintenance, and must be called after each sweep of the bitmap. A crash
+   * invalidates the stored checksums of every chunk that is dirty in the write-intent bitmap. This
    * method therefore stores the checksums of dirty chunks only when it needs to free memory.
    *
    * @param clientsActive whether clients have issued requests since the previous call
