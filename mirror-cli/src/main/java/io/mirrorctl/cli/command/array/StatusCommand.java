@@ -93,7 +93,8 @@ public final class StatusCommand extends NodeSubcommand {
 
   /**
    * Returns whether a problem makes {@code --test} fail. A problem on another node fails the test
-   * only if the problem is critical and concerns an array that the queried node also uses.
+   * only if the problem is critical and concerns an array that both the affected node and the
+   * queried node use.
    */
   private static boolean failsTest(Problem problem, String node, List<ArraySummary> arrays) {
     boolean critical = problem.severity() == Severity.CRITICAL;
