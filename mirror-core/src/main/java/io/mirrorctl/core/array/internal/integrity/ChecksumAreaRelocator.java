@@ -54,9 +54,9 @@ final class ChecksumAreaRelocator implements SuperblockWriter.ResizeListener {
   private final ChecksumArea to;
 
   /**
-   * The flags that mark checksum pages as outdated, keyed by slot and by the block that stores
-   * them. The flags are read only once, because writing them to the new checksum area can overwrite
-   * the originals.
+   * The flags that mark checksum pages as outdated, keyed by slot and by the block in which the
+   * flags are stored. The flags are read only once, because writing them to the new checksum area
+   * can overwrite the originals.
    */
   private final Map<List<Integer>, BitSet> marks = new HashMap<>();
 

@@ -57,7 +57,7 @@ final class ChecksumCoverageTracker {
 
   /**
    * Polls for checksum pages that other nodes have marked as outdated. Each node stores its marks
-   * in a bitmap, and each call reads the next block of those bitmaps.
+   * in a bitmap. Each call to this method reads the next block of those bitmaps.
    */
   void pollMarks() throws IOException {
     nextMarkBlock %= table.area().markBlocks();

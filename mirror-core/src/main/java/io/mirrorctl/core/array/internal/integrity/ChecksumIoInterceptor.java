@@ -122,7 +122,7 @@ public final class ChecksumIoInterceptor implements DataIntegrityHook {
             : !subsystem.table().isCached(range) && shouldReadPages(subsystem, range));
   }
 
-  /** Returns whether the read covers only part of a block that must be verified. */
+  /** Returns whether all reads must be verified and the given read covers only part of a block. */
   private boolean coversPartialBlock(long offset, int length) {
     return checksums.verifiesAll() && ((offset | length) & (BLOCK_BYTES - 1)) != 0;
   }
@@ -231,8 +231,8 @@ public final class ChecksumIoInterceptor implements DataIntegrityHook {
   }
 
   /**
-   * Rereads blocks whose copies appear to differ, and repairs the incorrect copies. In the
-   * meantime, writes to those blocks are suspended on all nodes.
+   * Rereads blocks whose copies appear to differ, and repairs the incorrect copies. While this
+   * method runs, writes to those blocks are suspended on all nodes.
    */
   private void resolveDisputed(
       ChecksumSubsystem subsystem, SectorRange disputed, long offset, ByteBuffer data)

@@ -23,8 +23,8 @@ import java.util.concurrent.locks.Lock;
 import java.util.stream.LongStream;
 
 /**
- * A lookup for the checksums of blocks. The {@linkplain #expected expected} method returns a
- * checksum cheaply, but a block that does not match it is not necessarily corrupt. The {@linkplain
+ * Looks up the checksums of blocks. The {@linkplain #expected expected} method returns a checksum
+ * cheaply, but a block that does not match it is not necessarily corrupt. The {@linkplain
  * #authoritative authoritative} method rereads the checksum from all members, so its result may be
  * used to repair data.
  *
@@ -100,8 +100,8 @@ public final class ChecksumLookup {
 
   /**
    * Returns the checksums of a range, like {@link #expected(SectorRange)}. This method does not
-   * wait for checksum pages that are being written. A page that is being written enters the cache
-   * after the write.
+   * wait for checksum pages that are being written. Each of those pages enters the cache when its
+   * write has completed.
    *
    * @param forClient whether to skip slow members
    */
@@ -181,8 +181,8 @@ public final class ChecksumLookup {
    * Removes from {@code values} the checksums that might no longer match their data. A block's
    * checksum is removed if the block's chunk needs a resync. After a failed flush, all checksums
    * are removed. Call this method only after the checksums have been read. A resync discards a
-   * chunk's checksums first, and only then records the chunk as in sync. Checking the chunk before
-   * obtaining its checksums could therefore give a wrong result.
+   * chunk's checksums first, and only then records the chunk as in sync. Checking whether the chunk
+   * needs a resync before reading its checksums could therefore give a wrong result.
    */
   BlockChecksums retainValid(SectorRange range, BlockChecksums values) {
     SectorRange inside = clampToArray(range);

@@ -10,12 +10,15 @@ import java.util.concurrent.TimeUnit;
  * <p>Threading: any thread.
  */
 final class ChecksumPageReadThrottle {
-  /** The number of checksum pages to read at once when the caller will need consecutive pages. */
+  /**
+   * The number of checksum pages to read in one request when the caller will need consecutive
+   * pages.
+   */
   static final int READ_AHEAD_PAGES = 16;
 
   /**
-   * Limits the share of time spent on reading checksum pages. A value of 20 allows one twentieth of
-   * the time.
+   * The divisor that limits the share of time spent reading checksum pages. With a value of 20,
+   * these reads can take at most 5% of the time.
    */
   private static final int TIME_DIVISOR = 20;
 

@@ -218,7 +218,7 @@ final class ChecksumStorage {
   }
 
   /**
-   * Reads all of a slot's marks for outdated checksum pages. The result has one bit for each page.
+   * Reads a slot's entire bitmap of outdated checksum pages. The result has one bit for each page.
    */
   BitSet readMarks(int slot) throws IOException {
     var all = new BitSet();

@@ -47,8 +47,8 @@ import org.jspecify.annotations.Nullable;
  */
 final class ChecksumWriter {
   /**
-   * The merge threshold, in pages. If two changed pages are closer than this distance, one request
-   * writes both of them and the pages in between.
+   * The merge threshold, in pages. If two changed checksum pages are closer together than this
+   * distance, they and the pages between them are written in one request.
    */
   private static final int MERGE_DISTANCE_PAGES = 32;
 
@@ -75,8 +75,8 @@ final class ChecksumWriter {
   private volatile boolean frozen;
 
   /**
-   * The lock that is held while the bitmap of outdated checksum pages is written. It keeps an older
-   * version of that bitmap from overwriting a newer one.
+   * The lock that is held while the bitmap of outdated checksum pages is written. The lock prevents
+   * an older version of that bitmap from overwriting a newer one.
    */
   private final ReentrantLock marksLock = new ReentrantLock();
 
@@ -136,8 +136,9 @@ final class ChecksumWriter {
   }
 
   /**
-   * Returns whether writing checksum pages is currently allowed. The conditions for clearing bitmap
-   * bits also apply to writing these pages. For example, the array must not be degraded.
+   * Returns whether writing checksum pages is currently allowed. Checksum pages can be written only
+   * under the conditions that allow bits of the write-intent bitmap to be cleared. For example, the
+   * array must not be degraded.
    */
   boolean mayStore() {
     return !frozen && !access.isReadOnly() && slotStorage.clearableAtEvents().isPresent();
@@ -156,8 +157,8 @@ final class ChecksumWriter {
   }
 
   /**
-   * Records on the members which checksum pages are outdated, unless all members are known to have
-   * that information. The information becomes durable with the next flush.
+   * Writes the marks that flag outdated checksum pages, unless all members are known to have the
+   * current marks. The marks become durable with the next flush.
    */
   void writeMarks() throws IOException {
     writeMarks(false);
@@ -190,8 +191,8 @@ final class ChecksumWriter {
   }
 
   /**
-   * Clears the flags for outdated checksum pages in the given slots. The flags in this node's own
-   * slot replace the cleared flags, so this method makes this node's flags durable first.
+   * Clears the flags for outdated checksum pages in the given slots. This node has adopted those
+   * flags into its own slot, so this method first makes the flags in its own slot durable.
    */
   void clearAdoptedMarks(List<Integer> slots) throws IOException {
     writeMarks(true);
@@ -309,9 +310,9 @@ final class ChecksumWriter {
 
   /**
    * Copies the next batch of checksum pages to the members that are being rebuilt. Once all pages
-   * are copied, this method copies each slot's bitmap of outdated pages. The copy is needed because
+   * are copied, this method copies each slot's bitmap of outdated pages. Copying is needed because
    * a member that is being rebuilt might have outdated checksums, even if it was re-added using the
-   * bitmap.
+   * write-intent bitmap.
    *
    * @return the page at which to continue, or -1 if the copy is complete
    */

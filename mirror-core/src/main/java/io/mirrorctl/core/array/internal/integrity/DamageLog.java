@@ -43,8 +43,8 @@ public final class DamageLog {
   private final Env env;
 
   /**
-   * The sectors for which findings are reported. The range is the whole array, or is empty if the
-   * array has no checksums.
+   * The range of sectors in which damage is reported. It covers the whole array if the array has
+   * checksums, and is empty otherwise.
    */
   private final Supplier<SectorRange> scope;
 

@@ -22,15 +22,15 @@ import java.util.stream.IntStream;
 /**
  * A reconciler that resolves differences between the in-sync members before a range is copied.
  * {@link RepairSourceSelector} selects the data to keep. The reconciler writes the selected data to
- * the source member, from which the range is then copied. Unless a valid checksum confirms the
- * selected data, the reconciler first archives the other copies and lists the sectors as uncertain
- * in the {@link DamageLog}.
+ * the source member, from which the range is then copied. If no valid checksum confirms the
+ * selected data, the reconciler first archives the other copies and lists the affected sectors as
+ * uncertain in the {@link DamageLog}.
  *
  * <p>Threading: any thread. The caller must hold the range lock and, if the array is shared, a
  * resync window.
  */
 public final class MemberCopyReconciler {
-  /** Identifies the member that serves reads of a range. */
+  /** A function that returns the member from which a range is read. */
   public interface ReadMemberLocator {
     Optional<MirrorLeg> of(SectorRange range) throws IOException;
   }
@@ -45,9 +45,9 @@ public final class MemberCopyReconciler {
   private final boolean isShared;
 
   /**
-   * The checksum pages that have never been written to disk. Only pages for chunks that await a
-   * resync are included. Remembering these pages avoids repeated page reads on a new array. Guarded
-   * by this object's monitor.
+   * The checksum pages that have never been written to disk. A page is included only if it belongs
+   * to a chunk that awaits a resync. Remembering these pages avoids repeated page reads on a new
+   * array. Guarded by this object's monitor.
    */
   private final BitSet blankPages = new BitSet();
 
@@ -183,10 +183,11 @@ public final class MemberCopyReconciler {
   }
 
   /**
-   * Archives a rebuilding member's copy of a block if no other copy matches the block's checksum.
-   * The block is then listed as uncertain in the damage log. The matching copy must not be used for
-   * a repair, because the in-sync members may have newer data rather than corrupt data. Data that
-   * was written just before a restart can be correct and still not match its stored checksum.
+   * Archives a rebuilding member's copy of a block if that copy matches the block's checksum and no
+   * in-sync member's copy does. The block is then listed as uncertain in the damage log. The
+   * archived copy must not be used for a repair, because the data on the in-sync members might be
+   * newer rather than corrupt. Data that was written just before a restart can be correct and still
+   * not match its stored checksum.
    */
   private void recordRebuildingCopies(
       ChecksumVerifier verifier, MemberRangeBuffers copies, BlockChecksums unmarked)

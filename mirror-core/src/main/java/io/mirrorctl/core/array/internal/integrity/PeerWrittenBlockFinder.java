@@ -15,8 +15,8 @@ import java.util.List;
 
 /**
  * Finds the blocks of a shared array that another node may have written since their checksums were
- * stored. The stored checksum of a rewritten block may still match the old data, so it cannot
- * identify the correct copy.
+ * stored. The stored checksum of a rewritten block might still describe the old data, so that
+ * checksum cannot identify the correct copy.
  *
  * <p>A node's on-disk bitmap slot shows only roughly where the node has written: it lists dirty
  * chunks and outdated checksum pages. To learn the exact blocks, this class queries that node. A
@@ -40,8 +40,8 @@ final class PeerWrittenBlockFinder {
    * Returns the parts of the given range that other nodes may have written. The result may include
    * extra blocks but never omits a written block. The caller must hold a resync window for the
    * range. This method reads each slot's list of outdated checksum pages, and blocks takeovers
-   * while it does so. A takeover moves entries between slots, so the scan could otherwise miss
-   * some.
+   * while it does so. A concurrent takeover would move entries between slots, and the scan could
+   * miss those entries.
    */
   List<SectorRange> findWrittenRanges(SectorRange range) throws IOException {
     List<SectorRange> written = new ArrayList<>();

@@ -13,7 +13,7 @@ import java.util.List;
  * other node's damage reports arrive several seconds after its check. A damage report is obsolete
  * if this node has overwritten the sector since the check. A node checks a range only while it
  * holds a resync window for that range. The window suspends other nodes' writes to the range. Any
- * write after the end of that window is therefore newer than the check.
+ * write that is made after the window has been released is therefore newer than the check.
  *
  * <p>Threading: any thread; no method blocks.
  */
@@ -27,15 +27,15 @@ final class PostScrubWriteTracker {
 
   /**
    * The maximum number of written ranges that are tracked between two bitmap sweeps (the periodic
-   * passes that clear idle bits). Further writes are not tracked, so at worst a sector stays listed
-   * as damaged after it has been overwritten.
+   * passes that clear idle bits). Writes beyond this limit are not tracked. The worst consequence
+   * is that a sector stays listed as damaged after it has been overwritten.
    */
   private static final int MAX_RANGES = 4096;
 
   /**
    * The activity between two consecutive bitmap sweeps. The record holds the ranges that other
-   * nodes finished checking in this interval. It also holds the parts of those ranges that this
-   * node has written since.
+   * nodes finished checking in this interval, and the parts of those ranges that this node wrote
+   * after the check.
    */
   private record Interval(RangeSet<Long> examined, RangeSet<Long> written) {
     Interval() {
@@ -44,8 +44,8 @@ final class PostScrubWriteTracker {
   }
 
   /**
-   * The ranges that were checked and written in each of the last few intervals between bitmap
-   * sweeps, newest first.
+   * The most recent intervals between bitmap sweeps, newest first. Each entry holds the ranges that
+   * were checked and the ranges that were written.
    */
   private final Deque<Interval> intervals = new ArrayDeque<>(List.of(new Interval()));
 
@@ -87,7 +87,10 @@ final class PostScrubWriteTracker {
     }
   }
 
-  /** Returns the parts of the given ranges that this node has rewritten. */
+  /**
+   * Returns the ranges that this node has overwritten since another node checked them. Only ranges
+   * that overlap {@code listed} are included.
+   */
   synchronized List<SectorRange> rewrittenAmong(RangeSet<Long> listed) {
     return intervals.stream()
         .flatMap(interval -> interval.written.asRanges().stream())

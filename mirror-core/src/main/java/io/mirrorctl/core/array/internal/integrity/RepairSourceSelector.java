@@ -24,8 +24,8 @@ import java.util.Optional;
  *       supplies the copy.
  * </ol>
  *
- * <p>Only a match with a valid checksum proves that the chosen copy is correct. The other rules are
- * safe only among in-sync members, because each in-sync member holds every flushed write. Those
+ * <p>Only a match with a valid checksum proves that the chosen copy is correct. Rules 2 and 3 are
+ * safe only among in-sync members, because each in-sync member holds every flushed write. These two
  * rules must therefore never be applied to a member that is being rebuilt.
  */
 final class RepairSourceSelector {

@@ -27,7 +27,7 @@ public record TransientCorruptionDetector(
     ChecksumIoInterceptor interceptor,
     ChecksumVerifier.CorruptionReporter corruptionReporter)
     implements ReadDataVerifier {
-  /** Records a completed write. The write must still hold its range lock. */
+  /** Records a completed write. The caller must still hold the write's range lock. */
   public void recordWrite(SectorRange range) {
     if (checksums.get().isPresent()) {
       corruptionReporter.changeCounters().recordChange(range);

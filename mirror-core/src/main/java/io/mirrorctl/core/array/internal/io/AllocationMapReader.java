@@ -4,7 +4,10 @@ import io.mirrorctl.core.block.BlockDevice;
 import java.io.IOException;
 import java.util.List;
 
-/** A source of extents, which show the parts of an array that are holes. */
+/**
+ * A reader of an array's allocation map. The extents in the map show which parts of the array are
+ * holes.
+ */
 public interface AllocationMapReader {
   /** Returns one or more extents, beginning at the start of the given range. */
   List<BlockDevice.Extent> readExtents(ReadMemberSelector.Part part) throws IOException;

@@ -31,8 +31,8 @@ import java.util.concurrent.atomic.LongAdder;
  * acknowledged once any member failures have been recorded. A read goes to the member that {@link
  * ReadMemberSelector} selects.
  *
- * <p>Offsets and lengths are in bytes of the array. {@link SectorAlignmentAdapter} ensures that
- * reads and writes cover whole sectors of the members.
+ * <p>Offsets and lengths are in bytes, and offsets are relative to the start of the array. {@link
+ * SectorAlignmentAdapter} ensures that reads and writes cover whole sectors of the members.
  */
 public final class ArrayIoPath {
   private static final int MAX_EXTENTS = 1024;
@@ -103,8 +103,8 @@ public final class ArrayIoPath {
   }
 
   /**
-   * Limits clients to the given size. While the limit is set, client reads also lock their ranges,
-   * so that they never see a partial atomic write.
+   * Limits clients to the given size. While the limit is set, client reads lock their ranges as
+   * writes do, so that they never see a partial atomic write.
    */
   public void limitClientSize(long bytes) {
     clientSizeLimit = bytes;
@@ -327,9 +327,9 @@ public final class ArrayIoPath {
   }
 
   /**
-   * Returns whether a part of a read must be repeated because a write started or failed during the
-   * read. The part need not be repeated if it came from the member that would be the source of a
-   * resync, because a resync would preserve that member's data.
+   * Returns whether the given part of a read must be repeated because a write started or failed
+   * during the read. Data that came from the member that a resync would use as its source need not
+   * be read again, because the resync would preserve that data.
    */
   boolean racedWithWrite(MemberSet set, ReadMemberSelector.Part part, long failedBefore)
       throws IOException {
@@ -494,7 +494,7 @@ public final class ArrayIoPath {
         });
   }
 
-  /** Applies a modifying operation to the members. The caller must hold the range lock. */
+  /** Executes a data-modifying operation on the members. The caller must hold the range lock. */
   private void applyWrite(
       long offset,
       long length,

@@ -29,14 +29,14 @@ import org.jspecify.annotations.Nullable;
  * else, this class declines to start it. A failed request is handed over to {@link ArrayIoPath},
  * and keeps its range lock and its bitmap bits.
  *
- * <p>Units: offsets and lengths are in bytes of the array, and are aligned to whole sectors of the
- * members.
+ * <p>Offsets and lengths are in bytes, and are aligned to whole sectors of the members. Offsets are
+ * relative to the start of the array.
  */
 public final class AsyncArrayIoPath {
   /**
    * The maximum number of I/O threads. When the limit is reached, this class starts no more
-   * asynchronous requests. Further requests run on the threads of the NBD or iSCSI server, which
-   * has its own thread limit.
+   * asynchronous requests. Additional requests then run on the threads of the NBD or iSCSI server,
+   * which has its own thread limit.
    */
   static final int MAX_THREADS = 256;
 
@@ -339,8 +339,8 @@ public final class AsyncArrayIoPath {
 
     /**
      * Returns whether the data that was just read could still revert to an older version. The order
-     * of the checks matters, because a failed write marks its range for resync before it stops
-     * counting as in flight.
+     * of the checks matters, because a failed write first marks its range for resync and only then
+     * ceases to be in flight.
      */
     private boolean mayBeRolledBack() {
       try {

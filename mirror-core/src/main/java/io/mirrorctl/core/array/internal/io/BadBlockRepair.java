@@ -21,14 +21,14 @@ import java.util.Optional;
  * A procedure that repairs the sectors listed in a member's bad-block log. The sectors are
  * overwritten with data from other members. The repaired sectors are then removed from the log. The
  * log update is committed as a membership change, like the addition or removal of a member. On a
- * clustered array, no further write reaches a repaired sector until the sector has been removed
- * from the log. If no member has valid data for a sector, the operator can name a member to copy it
- * from. If the operator names no member, a sector without valid data remains bad.
+ * clustered array, further writes to a repaired sector are blocked until the sector has been
+ * removed from the log. If no member has valid data for a sector, the operator can name a member to
+ * copy it from. If the operator names no member, a sector without valid data remains bad.
  */
 public final class BadBlockRepair {
   /**
-   * The maximum number of failed rewrites per member. A failing disk takes seconds for each
-   * failure, and client writes to the range wait in the meantime.
+   * The maximum number of failed rewrites per member. On a failing disk, each failed rewrite takes
+   * seconds, and client writes to the range wait in the meantime.
    */
   private static final int MAX_FAILURES = 8;
 

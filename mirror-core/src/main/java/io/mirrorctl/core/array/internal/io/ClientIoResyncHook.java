@@ -7,14 +7,14 @@ import java.util.List;
 import java.util.function.BooleanSupplier;
 
 /**
- * A hook that keeps client requests consistent with a resync. The hook is needed when any in-sync
- * member can be the source of a resync, which is the case when checksums are enabled. If the
- * feature that uses the hook is off, the hook does not affect requests.
+ * A hook that keeps client requests consistent with a resync. The hook is needed when checksums are
+ * enabled, because any in-sync member can then be the source of a resync. While checksums are off,
+ * the hook does not affect requests.
  */
 public interface ClientIoResyncHook {
   /**
-   * Returns whether a read must lock its range and call {@link #reconcile}. This is needed only
-   * while the range is waiting for a resync.
+   * Returns whether a read must lock its range and call {@link #reconcile}. Both steps are needed
+   * only while the range is waiting for a resync.
    */
   boolean awaitsResync(SectorRange range);
 
@@ -33,7 +33,8 @@ public interface ClientIoResyncHook {
   List<SectorRange> partialBlocks(long offset, long length);
 
   /**
-   * Verifies the blocks that a write covers only in part. The caller must not hold a range lock.
+   * Verifies the blocks that a write is about to overwrite partially. The caller must not hold a
+   * range lock.
    */
   void verifyBeforeWrite(long offset, long length) throws IOException;
 }

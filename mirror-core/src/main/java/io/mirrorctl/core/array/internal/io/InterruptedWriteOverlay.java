@@ -3,9 +3,9 @@ package io.mirrorctl.core.array.internal.io;
 import java.nio.ByteBuffer;
 
 /**
- * An overlay that makes reads return data that has not reached the members. A read-only array
- * cannot complete an interrupted write, so it overlays the write's data on the results of reads
- * instead.
+ * An overlay that makes reads return the data of an interrupted atomic write, although that data
+ * has not reached the members. A read-only array cannot complete an interrupted write, so it
+ * overlays the write's data on the results of reads instead.
  */
 public interface InterruptedWriteOverlay {
   /**

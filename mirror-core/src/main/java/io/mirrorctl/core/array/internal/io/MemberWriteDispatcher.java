@@ -42,12 +42,16 @@ public final class MemberWriteDispatcher {
 
   private volatile String lastLossReason = "";
 
-  /** The number of {@code losses} that have already been reported to clients by failing a flush. */
+  /**
+   * The number of write losses (see {@code losses}) that a failed flush has already reported to
+   * clients.
+   */
   private volatile long reportedLosses;
 
   /**
-   * The number of storage restarts in which writes were lost. The {@code restartsAtLastFlush} field
-   * holds the value that this counter had at the start of the last successful flush.
+   * The number of times that the underlying storage has restarted and lost writes. The {@code
+   * restartsAtLastFlush} field holds the value that this counter had at the start of the last
+   * successful flush.
    */
   private final AtomicLong restarts = new AtomicLong();
 
@@ -76,8 +80,8 @@ public final class MemberWriteDispatcher {
   /**
    * Executes a client's flush. This method blocks until all previously acknowledged writes are
    * durable on every member that receives writes. The flush fails if the last in-sync member has
-   * lost unflushed writes. A loss that was reported before this flush began does not fail the
-   * flush.
+   * lost unflushed writes. A loss that was reported to a client before this flush began does not
+   * cause it to fail.
    */
   void flush() throws IOException {
     long restarted = restarts.get();
@@ -113,9 +117,10 @@ public final class MemberWriteDispatcher {
   }
 
   /**
-   * Returns whether the storage has lost writes and no flush has succeeded since the loss. A client
-   * might be unaware of lost writes until a flush succeeds; merely issuing a flush is not enough. A
-   * flush that fails before it reaches the disks is not treated as a loss of writes.
+   * Returns whether the storage has lost writes and no flush has succeeded since the loss. Merely
+   * issuing a flush does not reset this state, because a client might be unaware of the lost writes
+   * until a flush succeeds. A flush that fails before it reaches the disks is not treated as a loss
+   * of writes.
    */
   public boolean hasLostWrites() {
     return restarts.get() > restartsAtLastFlush;
@@ -215,7 +220,7 @@ public final class MemberWriteDispatcher {
   }
 
   /**
-   * Stops using a member that has failed, unless it is the last one in sync. If the last in-sync
+   * Stops using a member that has failed, unless it is the last in-sync member. If the last in-sync
    * member has lost cached writes, this method calls {@code acknowledgeLoss} on the member's
    * device.
    *

@@ -68,8 +68,8 @@ public final class MirroredWriteOperation {
   }
 
   /**
-   * A callback that is called exactly once with the result of an operation. At the time of the
-   * call, the operation either has failed or is ready to be acknowledged.
+   * A callback that is called exactly once with the result of an operation. When the callback runs,
+   * the operation either has failed or is ready to be acknowledged.
    */
   interface CompletionCallback {
     void onSuccess();
@@ -325,8 +325,8 @@ public final class MirroredWriteOperation {
 
   /**
    * Returns the outcome of a write attempt in which no member failed. The caller must be inside the
-   * {@link MemberIoQuiesceGate}, so that a pending membership change cannot complete. After such a
-   * change, this method could no longer detect that the write skipped a failing member.
+   * {@link MemberIoQuiesceGate}, so that a pending membership change cannot complete. If that
+   * change completed first, this method could not detect that the write skipped a failing member.
    */
   private Outcome successOutcome() {
     return members.hasPendingFailures() ? Outcome.FAILURE_UNRECORDED : Outcome.DONE;

@@ -42,8 +42,8 @@ public final class RangeLock {
     private final SectorRange range;
 
     /**
-     * A second range that is acquired and released together with the first; empty if there is only
-     * one range.
+     * A second range that is acquired and released together with the first range. It is empty if
+     * the request has only one range.
      */
     private final SectorRange second;
 

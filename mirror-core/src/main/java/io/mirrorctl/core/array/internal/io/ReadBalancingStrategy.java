@@ -72,8 +72,9 @@ public enum ReadBalancingStrategy {
       MemberSet set, long unit, boolean identical, Predicate<MirrorLeg> usable);
 
   /**
-   * Returns whether this policy needs to know if the members hold the same data. If this method
-   * returns false, the caller need not compute the {@code identical} argument of {@code choose}.
+   * Returns whether this policy needs to know whether the members hold the same data. If this
+   * method returns false, the caller need not compute the {@code identical} argument of {@code
+   * choose}.
    */
   boolean needsIdenticalCheck() {
     return true;

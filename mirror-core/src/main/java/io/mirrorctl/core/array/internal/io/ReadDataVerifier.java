@@ -6,8 +6,8 @@ import java.nio.ByteBuffer;
 import java.util.List;
 
 /**
- * A verifier for the data of reads. The verifier is given the members that served each read, so
- * that a higher layer can attribute wrong data to a disk.
+ * A verifier for the data that reads return. The verifier is given the members that served each
+ * read, so that a higher layer can attribute wrong data to a disk.
  */
 public interface ReadDataVerifier {
   /**

@@ -40,7 +40,7 @@ public final class ReadMemberSelector {
   public record Part(MirrorLeg leg, long offset, long length) {}
 
   /**
-   * Splits a range into at most the given number of parts, starting at the offset.
+   * Splits the range that starts at the given offset into at most the given number of parts.
    *
    * @param mayDiffer true to assume that the members may differ in the range; false to let this
    *     method check
@@ -140,9 +140,9 @@ public final class ReadMemberSelector {
   }
 
   /**
-   * Returns whether this part of a read may contain new data that a failed member lacks. Until the
-   * member's failure is recorded on disk, a restart of the array could bring back the member's old
-   * data.
+   * Returns whether the given part of a read might contain new data that a failed member lacks.
+   * Until the member's failure is recorded on disk, a restart of the array could bring back the
+   * member's old data.
    */
   boolean mayBeRolledBack(MemberSet set, Part part) {
     return set.inSync().size() > 1

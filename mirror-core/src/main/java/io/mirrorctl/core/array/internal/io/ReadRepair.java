@@ -184,8 +184,8 @@ public final class ReadRepair {
   }
 
   /**
-   * Returns whether a read at another location on the disk succeeds. If the disk fails at both
-   * locations, the original error may be unrelated to the requested sectors.
+   * Tests whether the disk is readable at all, by reading its superblock. If this read fails too,
+   * the original read error might be unrelated to the requested sectors.
    */
   private boolean isResponsive(Member member) throws IOException {
     ByteBuffer superblock = ByteBuffer.allocate(BadBlocks.PIECE_BYTES);
@@ -226,7 +226,7 @@ public final class ReadRepair {
   private static final class ReadErrors {
     private final Set<Member> counted = new HashSet<>();
 
-    /** Whether an error occurred that was not a medium error. */
+    /** Whether an error other than a medium error has occurred. */
     private boolean hasNonMediumError;
 
     void add(ParallelMemberIo.Failure failure) {
@@ -237,7 +237,7 @@ public final class ReadRepair {
     }
   }
 
-  /** Signals that no member is left from which the data could be read. */
+  /** Signals that none of the remaining members can supply the data. */
   private static final class UnreadableException extends IOException {
     private static final long serialVersionUID = 1L;
 

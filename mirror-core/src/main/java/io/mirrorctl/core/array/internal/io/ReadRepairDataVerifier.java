@@ -12,7 +12,7 @@ import java.util.Set;
 public interface ReadRepairDataVerifier {
   /**
    * Verifies the replacement data for members that failed a read, and corrects it if necessary.
-   * Returns whether the data may be written to those members.
+   * Returns whether it is safe to write the data to those members.
    */
   boolean verifyReplacement(long offset, ByteBuffer data, Set<Member> unreadable)
       throws IOException;

@@ -20,8 +20,9 @@ import java.util.function.BiConsumer;
  * A list of resync windows, which are the ranges that other nodes are copying. This node must not
  * write inside another node's resync window (invariant I3). The list also tracks this node's writes
  * in flight, because any write inside a new window must finish before the copy starts. A write
- * checks for resync windows and registers itself in one atomic step. With two separate steps,
- * another node could announce a window after the check but before the write is registered.
+ * checks for resync windows and registers itself in one atomic step. If the check and the
+ * registration were separate steps, another node could announce a window after the check but before
+ * the write is registered.
  *
  * <p>Contract: after {@link #suspend} returns, no registered write overlaps the resync windows of
  * the given slot. The guarantee lasts until {@code suspend} is called again for the same slot. A
@@ -64,8 +65,8 @@ public final class SuspendedWriteRanges {
   }
 
   /**
-   * Sets the listener to call when the ranges that another node is copying change. The listener
-   * receives the old and the new ranges. The listener must not block.
+   * Sets the listener to call whenever another node's resync window changes. The listener receives
+   * the old and the new ranges. The listener must not block.
    */
   public void onChange(BiConsumer<List<SectorRange>, List<SectorRange>> receiver) {
     listener = receiver;
@@ -112,7 +113,7 @@ public final class SuspendedWriteRanges {
   }
 
   /**
-   * Waits until no resync window overlaps the range. A new resync window may cover the range as
+   * Waits until no resync window overlaps the range. A new resync window might cover the range as
    * soon as this method returns.
    */
   void awaitFree(SectorRange range) throws DeviceException, InterruptedIOException {

@@ -162,8 +162,9 @@ public final class ArrayLifecycle {
   }
 
   /**
-   * Stops all I/O, like {@link #overruled}, because another cluster or node has changed the array's
-   * members. The ownership records on the disks identify the cluster or node that made the change.
+   * Stops all I/O because another cluster or node has changed the array's members. The effect on
+   * I/O is the same as that of {@link #overruled}. The ownership records on the disks identify the
+   * cluster or node that made the change.
    */
   public void onChangedByOtherOwner(String reason) {
     claims.ifPresent(OwnershipClaimManager::checkNow);
@@ -268,10 +269,10 @@ public final class ArrayLifecycle {
 
   /**
    * Records in the cluster that the array has started. The first node to start the array stores the
-   * member list in the cluster. Only then does that node raise the event count in the superblocks.
-   * In the opposite order, a crash between the two steps would leave an outdated member list in the
-   * cluster. The outdated list could allow the array to start from a disk that the superblocks no
-   * longer list as a member.
+   * member list in the cluster. That node raises the event count in the superblocks only after it
+   * has stored the list. If the order were reversed, a crash between the two steps would leave an
+   * outdated member list in the cluster. The outdated list could allow the array to start from a
+   * disk that the superblocks no longer list as a member.
    */
   private void recordStart() throws IOException {
     MemberSet set = members.current();
@@ -319,15 +320,15 @@ public final class ArrayLifecycle {
   }
 
   /**
-   * Notifies the array that another node is joining. The joining node checks whether both nodes use
-   * the same disks.
+   * Notifies the array that another node is joining. This node then renews its ownership records
+   * more often, so that the joining node can check whether both nodes use the same disks.
    */
   public void onPeerJoining() {
     claims.ifPresent(OwnershipClaimManager::renewFrequently);
   }
 
   /**
-   * Performs the last metadata updates and closes the disks. Only the first call has an effect. A
+   * Performs the final metadata updates and closes the disks. Only the first call has an effect. A
    * pending interrupt is deferred until the disks are closed.
    */
   public void stop() throws IOException {

@@ -25,7 +25,7 @@ import java.util.Optional;
 import java.util.OptionalLong;
 
 /**
- * Performs this node's last metadata updates when it stops an array. These updates clear bitmap
+ * Performs this node's final metadata updates when it stops an array. These updates clear bitmap
  * bits and record in the superblocks whether the members are identical. They also apply any
  * requested change of the bitmap or the logical block size.
  */
@@ -86,8 +86,8 @@ public final class ArrayShutdownMetadataWriter {
   }
 
   /**
-   * Schedules a change of the logical block size. The new size is written to the superblocks when
-   * the array stops. A value of 0 removes the recorded size.
+   * Schedules a change of the logical block size. The new block size is written to the superblocks
+   * when the array stops. A value of 0 removes the recorded size.
    */
   public void changeLogicalBlockSize(int bytes) throws IOException {
     checkLogicalBlockSize(bytes);

@@ -23,9 +23,9 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * Performs this node's first metadata updates when it starts an array. Afterwards, the superblocks
- * mark the array as dirty. This node's bitmap slot then also holds the dirty bits of any slots that
- * it has taken over.
+ * Performs this node's initial metadata updates when it starts an array. After these updates, the
+ * superblocks mark the array as dirty, and this node's bitmap slot includes the dirty bits of any
+ * slots that the node has taken over.
  */
 public final class ArrayStartupMetadataWriter {
   private final BitmapKind kind;
@@ -103,8 +103,8 @@ public final class ArrayStartupMetadataWriter {
    * Records in the superblocks which members are being rebuilt. This method must run before the
    * bitmap slots are written, because writing the slots destroys the evidence that a member is
    * outdated. On a degraded clustered array, this method also raises the event count. Without the
-   * increment, the superblock of an absent member could have the same event count but record a
-   * different array state.
+   * increment, the superblock of an absent member could have the same event count as the other
+   * superblocks but record a different array state.
    */
   private void recordRebuildingMembers() throws IOException {
     MemberSet set = members.current();
@@ -122,9 +122,10 @@ public final class ArrayStartupMetadataWriter {
   }
 
   /**
-   * Schedules a resync wherever a write completed after this node's lease had expired. The members'
-   * data may differ after such a late write. A late write may also have modified a bitmap slot that
-   * now belongs to another node. In that case, the whole array is resynced.
+   * Schedules a resync of every range in which a write completed after this node's lease had
+   * expired. The members' data may differ after such a late write. A late write may also have
+   * modified a bitmap slot that now belongs to another node. In that case, the whole array is
+   * resynced.
    */
   private void markLateWritesForResync(LateWriteImpact lateWrites) throws IOException {
     List<SectorRange> needed =
@@ -138,9 +139,9 @@ public final class ArrayStartupMetadataWriter {
 
   /**
    * Increments the event count a second time if the array has no bitmap. Stale members are normally
-   * detected by a counter in the bitmap (the trace). An array without a bitmap instead increments
-   * its event count twice at each start and each stop. A crash can leave a member at most one
-   * increment behind, so a member that is two behind must be stale.
+   * detected by means of the rollback detection counter (trace) in the bitmap. An array without a
+   * bitmap instead increments its event count twice at each start and each stop. A crash can leave
+   * a member at most one increment behind, so a member that is two increments behind must be stale.
    */
   static void bumpEventsIfNoBitmap(BitmapKind kind, MemberSetManager members) throws IOException {
     if (kind == BitmapKind.NONE) {

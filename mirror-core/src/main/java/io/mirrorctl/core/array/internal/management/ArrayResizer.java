@@ -29,8 +29,8 @@ import java.lang.System.Logger.Level;
 /**
  * Changes the size of an array. This node's bitmap always covers at least the size that the
  * superblocks record. The bitmap therefore grows before the superblocks are updated, and shrinks
- * only afterwards. After a crash, the array has either its old or its new size, and the bitmap
- * covers all of it. No node copies data during a resize.
+ * only afterwards. After a crash, the array has either its old or its new size, and in either case
+ * the bitmap covers the whole array. No node copies data during a resize.
  */
 public final class ArrayResizer {
   private static final System.Logger LOG = System.getLogger(ArrayResizer.class.getName());
@@ -249,7 +249,8 @@ public final class ArrayResizer {
 
   /**
    * Waits until no write is in flight beyond the new end of the array, and then shrinks the array.
-   * Writes that are still queued cannot reach the removed range after the shrink.
+   * After the shrink, writes that were still queued can no longer modify the range beyond the new
+   * end.
    */
   private void shrink(MemberSet set, BitmapGeometry next) throws IOException {
     try (var _ = rangeLock.acquire(new SectorRange(next.syncSizeSectors(), Long.MAX_VALUE))) {

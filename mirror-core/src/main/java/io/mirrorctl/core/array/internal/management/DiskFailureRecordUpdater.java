@@ -21,8 +21,8 @@ import java.util.UUID;
 
 /**
  * Keeps the {@link DiskFailureRecord} consistent with the state of the array. This class records
- * disk events that cause no I/O error: a member is missing at startup, returns, or is replaced. It
- * also records read errors on the last in-sync member.
+ * the disk events that cause no I/O error: the absence of a member at startup, its return, and its
+ * replacement. It also records read errors on the last in-sync member.
  *
  * <p>Threading: one thread at a time.
  */
@@ -110,7 +110,8 @@ public final class DiskFailureRecordUpdater {
   }
 
   /**
-   * Samples the read error counters. Read errors are harmless as long as the array has redundancy.
+   * Samples the read error counters if the array has redundancy. Read errors that occur while it
+   * has redundancy are harmless.
    */
   void sampleReadErrors(MemberSet set) {
     if (set.inSync().size() > 1) {
@@ -122,8 +123,8 @@ public final class DiskFailureRecordUpdater {
   }
 
   /**
-   * Returns whether the only in-sync member has unreadable data. A failed disk may still hold a
-   * good copy of the unreadable data.
+   * Returns whether the only in-sync member has unreadable data. In that case, a failed disk might
+   * still hold a good copy of the unreadable data.
    */
   boolean hasUncorrectedErrors(MemberSet set) {
     return set.inSync().size() == 1 && hasUncorrectedErrors(set.inSync().getFirst().member());

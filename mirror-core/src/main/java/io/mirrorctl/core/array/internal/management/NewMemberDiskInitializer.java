@@ -241,8 +241,8 @@ public final class NewMemberDiskInitializer {
   }
 
   /**
-   * Verifies that all members can be written in sectors of the given size. The given size is the
-   * one that the array will use once the new disk has been added.
+   * Verifies that all members can be written in sectors of the given size. The array will use this
+   * sector size once the new disk has been added.
    */
   private void checkSectorsFit(BlockDevice device, int sector) throws ArrayException {
     long step = sector / SectorRange.SECTOR_BYTES;
@@ -391,7 +391,7 @@ public final class NewMemberDiskInitializer {
             candidate, CandidateDisk.read(members.current().inSync().getFirst().member().device()));
   }
 
-  /** Returns the event count that the array had when a bitmap bit was last cleared on any node. */
+  /** Returns the array's event count at the last time that any node cleared a bitmap bit. */
   private long eventsCleared() throws IOException {
     long own = bitmap.header().eventsCleared();
     return cluster.isShared() ? Math.max(own, storage.maxEventsCleared()) : own;
@@ -399,9 +399,9 @@ public final class NewMemberDiskInitializer {
 
   /**
    * Records in the disk's superblock that the disk needs a full rebuild. Call this method before
-   * overwriting the disk's bitmap slots. The old slots are the evidence that the disk was restored
-   * from a snapshot, if it was. If the re-add is interrupted after the slots are overwritten, only
-   * the superblock shows that the disk needs a full rebuild.
+   * overwriting the disk's bitmap slots. If the disk was restored from a snapshot, the old slots
+   * contain the evidence. If the re-add is interrupted after the slots are overwritten, only the
+   * superblock shows that the disk needs a full rebuild.
    */
   static void markForFullRebuild(CandidateDisk candidate) throws IOException {
     Superblock.Builder own =

@@ -4,8 +4,8 @@ import io.mirrorctl.core.array.internal.member.CandidateDisk;
 import java.io.IOException;
 
 /**
- * Additional checks for a re-add that no operator has requested. A check rejects the re-add by
- * throwing an exception.
+ * Additional checks for a re-add that is automatic rather than requested by an operator. A check
+ * rejects the re-add by throwing an exception.
  */
 public interface ReAddPreconditionCheck {
   ReAddPreconditionCheck NONE = new ReAddPreconditionCheck() {};

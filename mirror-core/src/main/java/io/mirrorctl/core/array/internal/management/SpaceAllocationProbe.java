@@ -9,8 +9,8 @@ import java.nio.ByteBuffer;
 import java.util.OptionalLong;
 
 /**
- * A test write for a disk that ran out of space. The write shows whether the disk can allocate
- * storage again, but leaves the disk's contents unchanged.
+ * A probe that performs a test write on a disk that has run out of space. The write shows whether
+ * the disk can allocate storage again, but leaves the disk's contents unchanged.
  */
 final class SpaceAllocationProbe {
   private static final int BYTES = 1 << 20;

@@ -364,7 +364,7 @@ public final class AbandonableDevice extends DelegatingBlockDevice {
 
   /**
    * Records that the array is about to stop using this disk. After this call, the disk is abandoned
-   * as soon as it delays a request.
+   * if it stays unresponsive for the shorter {@code REMOVAL_TIMEOUT_NANOS} timeout.
    *
    * @param cause the human-readable reason, or null if the disk stays in use after all
    */
@@ -449,8 +449,8 @@ public final class AbandonableDevice extends DelegatingBlockDevice {
   }
 
   /**
-   * Returns an error if an earlier write may still modify the disk. Such a disk cannot be put back
-   * into use.
+   * Returns an error if an earlier write may still modify the disk. The disk cannot be put back
+   * into use while that is possible.
    */
   public Optional<ArrayException> pendingWritesError() {
     return detector.mutationsInFlight() > 0 || hasWritesInDoubt()

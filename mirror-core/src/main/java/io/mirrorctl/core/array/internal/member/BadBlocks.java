@@ -39,7 +39,7 @@ public final class BadBlocks {
 
   /**
    * The newest version of the bad-block log that was small enough to store on disk. Every sector
-   * that {@link #log} lists as bad is also listed here.
+   * that {@link #log} lists as bad is also listed in this version.
    */
   private volatile BadBlockLog lastStorable;
 
@@ -68,8 +68,8 @@ public final class BadBlocks {
   }
 
   /**
-   * Returns whether the range overlaps an entry in the on-disk bad-block log. The on-disk log is
-   * the one that applies after a restart.
+   * Returns whether the range overlaps an entry in the on-disk bad-block log. After a restart, the
+   * array would use that version of the log.
    */
   boolean overlapsStored(SectorRange range) {
     return onDisk.overlaps(range);
@@ -105,10 +105,10 @@ public final class BadBlocks {
   }
 
   /**
-   * Resets the bad-block log when a change to the array's members starts or restarts. The new log
-   * contains the bad sectors that all nodes have agreed on, minus the sectors that have since been
-   * repaired. Removing repaired sectors can split one entry into two. If the entries would no
-   * longer fit in the log, the repaired sectors stay listed.
+   * Resets the bad-block log when a membership change starts or restarts. The new log contains the
+   * bad sectors that all nodes have agreed on, minus the sectors that have since been repaired.
+   * Removing repaired sectors can split one entry into two. If the entries would no longer fit in
+   * the log, the repaired sectors stay listed.
    *
    * @param superblock the member's superblock, which gives the log's capacity
    */
@@ -161,8 +161,7 @@ public final class BadBlocks {
 
   /**
    * Accepts the current bad-block log as the version that all nodes agree on. Called at the end of
-   * a change to the set of members. Returns whether the log differs from the previously agreed
-   * version.
+   * a membership change. Returns whether the log differs from the previously agreed version.
    */
   public boolean commit() {
     BadBlockLog before = agreed;
@@ -180,8 +179,8 @@ public final class BadBlocks {
   }
 
   /**
-   * Forgets that the sectors were repaired. Writes to the sectors are about to resume, and a failed
-   * write would make them bad again.
+   * Removes the given sectors from the set of repaired sectors. This is necessary because writes to
+   * these sectors are about to resume, and a failed write would make the sectors bad again.
    */
   public void forgetRepaired(BadBlockLog good) {
     repaired.updateAndGet(current -> current.without(good));

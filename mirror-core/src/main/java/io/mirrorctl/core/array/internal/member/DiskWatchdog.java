@@ -88,8 +88,8 @@ public final class DiskWatchdog {
   }
 
   /**
-   * Returns a counter of the asynchronous requests that occupy a thread. A request needs a thread
-   * if its disk cannot start the request without blocking.
+   * Returns the counter that tracks how many asynchronous requests currently occupy a thread. A
+   * request needs a thread if its disk cannot start the request without blocking.
    */
   public AtomicInteger busyThreads() {
     return busyThreads;
@@ -147,8 +147,8 @@ public final class DiskWatchdog {
   }
 
   /**
-   * Shortens the disk timeout until {@link #restoreTimeout} is called. The timeout is capped at the
-   * time that a sleeping disk needs to wake up.
+   * Shortens the disk timeout until {@link #restoreTimeout} is called. The shortened timeout is at
+   * most {@link #SHORT_TIMEOUT_NANOS}, the time that a sleeping disk needs to wake up.
    */
   public void shortenTimeout() {
     urgentWaiters.incrementAndGet();
@@ -223,7 +223,7 @@ public final class DiskWatchdog {
 
   /**
    * An estimate of the usual read latency of an array's members. A read is late when it takes
-   * several times as long as the 99th percentile.
+   * several times as long as the 99th percentile of read latency.
    *
    * <p>Threading: any thread. Concurrent updates may overwrite each other, which is harmless.
    */
@@ -239,15 +239,15 @@ public final class DiskWatchdog {
     private static final long CEILING_NANOS = TimeUnit.SECONDS.toNanos(2);
 
     /**
-     * The additional time allowed per byte, which assumes that a usable disk reads at least 4 MB
-     * per second.
+     * The additional time allowed per byte. The value assumes that a usable disk reads at least 4
+     * MB per second.
      */
     private static final long NANOS_PER_BYTE = 250;
 
     /**
      * The estimated 99th percentile of the read latency. A read that is slower than the estimate
-     * raises it, and a faster read lowers it. One slow read raises the estimate as much as 99 fast
-     * reads lower it.
+     * raises it, and a faster read lowers it. The increase for one slow read equals the total
+     * decrease for 99 fast reads.
      */
     private volatile long p99Nanos = FLOOR_NANOS / LATENCY_FACTOR;
 

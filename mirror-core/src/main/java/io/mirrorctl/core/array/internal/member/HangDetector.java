@@ -17,10 +17,11 @@ import java.util.function.Predicate;
  * depend on how requests are executed.
  *
  * <p>A slow disk keeps completing requests during a burst, but a hung disk completes none. The
- * detector therefore measures the time since the disk last completed a request. That time advances
- * only while a caller is waiting. Reads and writes are tracked separately, because a disk may serve
- * reads but not writes. If the disk keeps completing other requests, a single request is allowed to
- * take up to {@link #OVERTAKEN_TIMEOUT_FACTOR} times the timeout.
+ * detector therefore measures the time since the disk last completed a request. Only the periods in
+ * which a caller is waiting for a request count towards that time. Reads and writes are tracked
+ * separately, because a disk may serve reads but not writes. If the disk keeps completing other
+ * requests, a single request is allowed to take up to {@link #OVERTAKEN_TIMEOUT_FACTOR} times the
+ * timeout.
  *
  * <p>The detector reads no clock; time advances only through {@link #advanceTime}. A pause of this
  * process therefore does not count towards a timeout. A timeout that has been reset, for example by

@@ -5,14 +5,17 @@ import static com.google.common.base.Preconditions.checkArgument;
 import io.mirrorctl.core.block.SectorRange;
 
 /**
- * The largest sector size, in bytes, among an array's members. Every write to the members is a
- * multiple of this size. The size increases when a disk with larger sectors is added.
+ * The largest sector size, in bytes, among an array's members. The length of every write to the
+ * members is a multiple of this size. The size increases when a disk with larger sectors is added.
  *
  * <p>Threading: any thread. The size does not change while a thread holds a range lock. A thread
  * that aligned a request before acquiring the range lock must check the alignment again.
  */
 public final class MaxMemberSectorSize {
-  /** The maximum sector size of a member. Linux md writes its metadata in blocks of this size. */
+  /**
+   * The largest supported sector size of a member. Linux md writes its metadata in blocks of this
+   * size.
+   */
   public static final int MAX_BYTES = 4096;
 
   private volatile int bytes;

@@ -131,7 +131,7 @@ public final class Member {
   /**
    * Returns the sector that an interrupted rebuild had reached before the member was re-added.
    * Below the returned sector, only dirty chunks need copying. This position is not stored in the
-   * superblock, because Linux md would then skip the dirty chunks below that position.
+   * superblock, because Linux md would then skip the dirty chunks below it.
    */
   public long resumeOffset() {
     return resumeOffset;
@@ -166,8 +166,8 @@ public final class Member {
   }
 
   /**
-   * Returns the state to give this member when another node has marked it as failed. The state
-   * includes the cause of the failure, if known to this node.
+   * Returns the faulty state to assign to this member when another node has marked it as failed.
+   * The state includes the cause of the failure if this node knows the cause.
    */
   public MemberState peerFailureState() {
     return new MemberState.Faulty(
@@ -177,8 +177,8 @@ public final class Member {
   }
 
   /**
-   * Closes the device once no bitmap page is being written. Does not wait for a device that has
-   * been abandoned.
+   * Waits until no bitmap page is being written, and then closes the device. Does not wait for a
+   * device that has been abandoned.
    */
   public void close() throws IOException {
     bitmapWriteLock.lock();
@@ -231,7 +231,8 @@ public final class Member {
   }
 
   /**
-   * Returns whether write errors are recorded in the bad-block log instead of failing the member.
+   * Returns whether the array records a write error in this member's bad-block log instead of
+   * failing the member.
    */
   public boolean logsBadBlocks() {
     return BadBlockLogLayout.hasClusteredLog(superblock);
@@ -381,7 +382,10 @@ public final class Member {
         part -> device.discard(deviceOffset(part.startBytes()), part.lengthBytes(), options));
   }
 
-  /** Applies a modification to a range. Bad blocks are skipped only if the member logs them. */
+  /**
+   * Performs a write operation on a range. The write skips bad blocks only if {@link
+   * #logsBadBlocks} is true for this member.
+   */
   private void applyWrite(long offset, long length, BadBlockAwareWrite.RangeWriter writer)
       throws IOException {
     SectorRange range = SectorRange.coveringBytes(offset, length);
@@ -398,8 +402,8 @@ public final class Member {
   }
 
   /**
-   * Returns the bad sectors in the given set that a write will try to overwrite. After a successful
-   * write, these sectors hold valid data again.
+   * Returns the subset of the given sectors that are bad and that a write will try to overwrite
+   * rather than skip. After a successful write, these sectors hold valid data again.
    */
   public BadBlockLog rewritableBadSectorsIn(BadBlockLog sectors) {
     return writeErrorSeen ? BadBlockLog.EMPTY : badSectorsIn(sectors);

@@ -94,8 +94,8 @@ public final class ParallelMemberIo {
   /** The failure of an operation on one member. */
   public record Failure(MirrorLeg leg, IOException cause) {
     /**
-     * Creates a failure from any exception. Even a bug or a lack of memory counts as an error of
-     * the member.
+     * Creates a failure from any exception. Even an exception that is caused by a bug or a lack of
+     * memory is treated as an error on the member.
      */
     public static Failure of(MirrorLeg leg, Throwable thrown) {
       return new Failure(
@@ -122,9 +122,9 @@ public final class ParallelMemberIo {
 
   /**
    * Submits the operation to all members and waits for it to complete. A member needs its own
-   * thread if the operation takes several sequential requests on that member. The calling thread
-   * handles one such member, and the executor handles the rest. Once started, the operation runs to
-   * completion on every member.
+   * thread if the operation takes several sequential requests on that member. One of the members
+   * that need a thread is handled on the calling thread, and the rest are handled on the executor.
+   * Once started, the operation runs to completion on every member.
    */
   public static List<Failure> run(List<MirrorLeg> legs, LegOperation operation, Executor io) {
     if (legs.isEmpty()) {
@@ -170,7 +170,7 @@ public final class ParallelMemberIo {
 
   /**
    * Submits the operation to every member that can perform it with a single disk request. Returns
-   * the other members, on which the operation has not been started.
+   * the remaining members, on which the operation has not been started.
    */
   private static List<MirrorLeg> submit(
       List<MirrorLeg> legs,

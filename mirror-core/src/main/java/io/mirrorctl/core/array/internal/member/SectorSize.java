@@ -25,7 +25,7 @@ public record SectorSize(int bytes, Source source) {
     /** The size is stored in the {@link SuperblockExtension}, which Linux ignores. */
     EXTENSION,
     /**
-     * The sector size is stored in the superblock extension, but may be wrong. The value is a
+     * The sector size is stored in the superblock extension, but might be wrong. The value is a
      * guess, because there was no clear evidence of the size that clients had used before.
      */
     UNCERTAIN
@@ -58,8 +58,8 @@ public record SectorSize(int bytes, Source source) {
 
   /**
    * Returns a warning if a member's sectors are larger than the array's recorded sector size. A
-   * warning is returned only if clients see the larger sectors now or may have seen them in the
-   * past.
+   * warning is returned only if the array currently presents the larger sector size to clients, or
+   * might have done so in the past.
    */
   public Optional<String> warning(String array, int memberBytes, boolean shared) {
     if (memberBytes <= bytes) {

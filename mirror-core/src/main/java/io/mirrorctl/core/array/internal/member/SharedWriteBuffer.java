@@ -84,8 +84,8 @@ public final class SharedWriteBuffer {
   }
 
   /**
-   * Releases one request's reference, after the disk has finished reading the copy for that
-   * request.
+   * Releases one request's reference to the shared copy. The disk must have finished using the copy
+   * for that request.
    */
   synchronized void release() {
     checkState(refCount > 0, "the write buffer was released more often than it was acquired");

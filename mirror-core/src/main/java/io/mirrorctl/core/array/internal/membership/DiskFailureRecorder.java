@@ -68,9 +68,9 @@ public final class DiskFailureRecorder {
 
   /**
    * Queues a failure report for a member. The array's event count went from {@code before} to
-   * {@code after} when the member was marked as failed. The event count on the member itself can be
-   * far lower than the array's after a takeover from a dead node. The takeover raises the event
-   * count, but does not update the disks that are about to be failed.
+   * {@code after} when the member was marked as failed. After a takeover from a dead node, the
+   * event count in the member's own superblock can be far lower than the array's event count. The
+   * takeover raises the event count, but does not update the disks that are about to be failed.
    */
   public void reportFailure(Member member, long before, long after) {
     long lastWritten = Math.min(before, member.superblock().events());

@@ -20,13 +20,13 @@ import java.util.function.BooleanSupplier;
 import java.util.function.Supplier;
 
 /**
- * A handler that fails a member when the member's disk server announces a shutdown. See "Planned
- * shutdown" in docs/protocols/fencing.md.
+ * A handler that marks a member as failed when the member's disk server announces a shutdown. See
+ * "Planned shutdown" in docs/protocols/fencing.md.
  *
  * <p>The server keeps serving while the array fails the member, so no request times out or is
  * abandoned. The handler fails the member only if another disk with a complete copy of the data is
- * responding. The array must also be able to re-add the member automatically later, using the
- * bitmap. If the member cannot be marked as failed, the array waits for the server to restart.
+ * responding. A second condition is that the array can later re-add the member automatically, using
+ * the bitmap. If the member cannot be marked as failed, the array waits for the server to restart.
  *
  * <p>Threading: any thread. Members are failed one at a time.
  */
@@ -122,7 +122,7 @@ public final class DiskServerShutdownHandler {
   }
 
   /**
-   * Returns whether the member's role would stay vacant if the member were marked as failed. A
+   * Returns whether the member's role would remain vacant if the member were marked as failed. A
    * failed member can return only if no spare or replacement has taken over its role.
    */
   private static boolean keepsRole(MemberSet set, MirrorLeg leg) {

@@ -14,8 +14,8 @@ import java.util.concurrent.locks.ReentrantLock;
 
 /**
  * A barrier that suspends member I/O, so that no I/O is in flight when the set of members changes
- * (docs/protocols/array.md, A change of members). Each request enters this gate before it accesses
- * the members, and exits afterwards.
+ * (see "A change of members" in docs/protocols/array.md). Each request enters this gate before it
+ * accesses the members, and exits afterwards.
  *
  * <p>Between {@link #pause} and {@link #resume}, no request is inside the gate. A request inside
  * the gate is allowed to wait only for its own disk I/O. The request must exit the gate before it
@@ -38,7 +38,10 @@ public final class MemberIoQuiesceGate {
   /** The number of threads that are waiting for I/O to resume. */
   private int waiting;
 
-  /** The reason why member I/O is permanently refused, or null if it is not. */
+  /**
+   * The reason why member I/O is permanently refused, or null if I/O has not been permanently
+   * refused.
+   */
   private volatile String closeReason;
 
   public MemberIoQuiesceGate(Ticker ticker) {

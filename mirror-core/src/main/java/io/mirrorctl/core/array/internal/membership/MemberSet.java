@@ -189,8 +189,9 @@ public final class MemberSet {
   }
 
   /**
-   * Splits the sectors at the boundaries of bad blocks. No returned range mixes valid and invalid
-   * sectors on the same member. Each returned range can therefore be read from a single member.
+   * Splits the sectors at the boundaries of bad blocks. On each member, the sectors of a returned
+   * range are either all valid or all invalid. Each returned range can therefore be read from a
+   * single member.
    */
   public List<SectorRange> splitAtBadBlocks(BadBlockLog sectors) {
     return sectors.splitBy(inSync.stream().map(leg -> leg.member().badPieces(sectors)).toList());

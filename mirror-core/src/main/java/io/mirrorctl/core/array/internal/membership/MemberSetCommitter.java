@@ -42,8 +42,8 @@ public final class MemberSetCommitter {
     void prepare(long events) throws IOException;
 
     /**
-     * Writes whatever must reach the members before any superblock receives the new event count.
-     * Returns the members that could not be written.
+     * Performs the writes that must reach the members before the new event count is written to any
+     * superblock. Returns the members that could not be written.
      *
      * @param incomplete the members that remain in use although they have missed a write
      */
@@ -84,7 +84,7 @@ public final class MemberSetCommitter {
    */
   private volatile long newestEvents;
 
-  /** Whether a failed change of members may have been written to some of the disks. */
+  /** Whether a failed membership change might have been written to some of the disks. */
   private volatile boolean partlyWritten;
 
   /**
@@ -326,8 +326,8 @@ public final class MemberSetCommitter {
   }
 
   /**
-   * Reserves and returns an event count that no superblock has had. Later superblock updates use
-   * higher event counts.
+   * Reserves and returns an event count that has never been used in a superblock. Later superblock
+   * updates use higher event counts.
    */
   public long reserveEventCount() {
     long next = newestEvents + 1;
@@ -380,11 +380,11 @@ public final class MemberSetCommitter {
   }
 
   /**
-   * Makes the superblocks record which members are excluded. Called after all nodes have adopted
-   * the new set of members, while I/O is still suspended everywhere.
+   * Records in the superblocks which members are excluded from the array. Called after all nodes
+   * have adopted the new set of members, while I/O is still suspended everywhere.
    *
-   * @return empty on success. If a member failed meanwhile, it was excluded by another change, and
-   *     all nodes must adopt the returned state before this method is called again
+   * @return empty on success. If a member failed during this call, a further membership change has
+   *     excluded it, and all nodes must adopt the returned state before this method is called again
    */
   public Optional<ClusterPort.Committed> conclude() throws IOException {
     List<ParallelMemberIo.Failure> failures = runUrgent(() -> applier.conclude(members.current()));
@@ -465,8 +465,8 @@ public final class MemberSetCommitter {
   }
 
   /**
-   * Makes the current set of members durable again, with a higher event count. I/O must be
-   * suspended on all nodes.
+   * Writes the current member set to the superblocks again, durably and with a higher event count.
+   * I/O must be suspended on all nodes.
    */
   public ClusterPort.Committed rewrite() throws IOException {
     Commit commit = new Commit(set -> set, () -> false);

@@ -58,8 +58,8 @@ public final class MemberSetManager {
   record Proposal(MemberSet set, FailureBatch failures) {}
 
   /**
-   * A change to the member set. The change receives a set in which the pending member failures have
-   * already been applied.
+   * A step that changes the member set. The step is given a member set in which the pending member
+   * failures have already been applied.
    */
   @FunctionalInterface
   public interface Step {
@@ -90,14 +90,17 @@ public final class MemberSetManager {
 
   private volatile MemberSet current;
 
-  /** The set whose superblocks are being written, or null. Guarded by the lock. */
+  /**
+   * The proposed member set that is being written to the superblocks, or null if there is none.
+   * Guarded by the lock.
+   */
   private MemberSet proposed;
 
   private final AtomicLong losses = new AtomicLong();
 
   /**
-   * Whether any write has failed to reach a member since the set of members last changed. Set only
-   * by requests that have entered the {@link MemberIoQuiesceGate}.
+   * Whether any write has failed to reach a member since the set of members last changed. This flag
+   * is set only by requests that have entered the {@link MemberIoQuiesceGate}.
    */
   private volatile boolean writeMissed;
 
@@ -145,7 +148,7 @@ public final class MemberSetManager {
     return current;
   }
 
-  /** Returns whether there is a member failure that some node has not applied yet. */
+  /** Returns whether a member has failed and at least one node has not applied that failure yet. */
   public boolean hasPendingFailures() {
     return recorder.hasPendingFailures();
   }
@@ -194,7 +197,7 @@ public final class MemberSetManager {
   }
 
   /**
-   * Stops using a member. A result of true means that a membership change has been requested to
+   * Stops using a member. If this method returns true, a membership change has been requested to
    * record the failure.
    *
    * @param next the member's next state: faulty, or recovering if its unflushed writes were lost
@@ -227,8 +230,8 @@ public final class MemberSetManager {
 
   /**
    * Determines why a member failed. For a local disk, the error code alone can suggest the wrong
-   * cause. An unplugged device reports the same error as a bad sector. A truncated file returns the
-   * error for an unreachable disk, although it has actually lost data.
+   * cause. An unplugged device reports the same error as a bad sector. A truncated file reports the
+   * same error as an unreachable disk, although the file has actually lost data.
    */
   private static DiskFailureCause causeOf(ParallelMemberIo.Failure failure) {
     Member member = failure.leg().member();
@@ -331,17 +334,17 @@ public final class MemberSetManager {
 
   /**
    * Records that a write did not reach every member to which it was sent. A missed write matters
-   * for a member that is being rebuilt, because the rebuild may already have passed that range. The
-   * caller must have entered the {@link MemberIoQuiesceGate}, so that no change of members can
-   * intervene.
+   * for a member that is being rebuilt, because the rebuild may already have copied the range of
+   * that write. The caller must have entered the {@link MemberIoQuiesceGate}, so that no membership
+   * change can intervene.
    */
   public void recordMissedWrite() {
     writeMissed = true;
   }
 
   /**
-   * Returns whether any write since the last change of members has missed at least one member. I/O
-   * must be suspended.
+   * Returns whether any write since the last membership change has failed to reach at least one
+   * member. I/O must be suspended.
    */
   public boolean hasMissedWrite() {
     return writeMissed;
@@ -358,7 +361,7 @@ public final class MemberSetManager {
 
   /**
    * Waits until all repaired sectors have been removed from the bad-block logs on disk. Until then,
-   * a power failure would leave the sectors listed as bad, and the data that was written to them
+   * a power failure would leave the sectors listed as bad, so the data that was written to them
    * would be lost.
    */
   public void recordRepairedSectors() throws IOException {
@@ -391,8 +394,8 @@ public final class MemberSetManager {
   }
 
   /**
-   * Makes one change of members, and returns when the change is durable and active. The caller must
-   * not have entered the {@link MemberIoQuiesceGate}.
+   * Performs one membership change, and returns when the change is durable and active. The caller
+   * must not have entered the {@link MemberIoQuiesceGate}.
    */
   public MemberSet change(Step step) throws IOException {
     return change(step, () -> false);
@@ -409,7 +412,7 @@ public final class MemberSetManager {
   }
 
   /**
-   * Waits for the changes of members that are in progress on any node, and returns the resulting
+   * Waits for the membership changes that are in progress on any node, and returns the resulting
    * member set.
    */
   public MemberSet awaitChanges() throws IOException {
@@ -437,7 +440,10 @@ public final class MemberSetManager {
     }
   }
 
-  /** Makes one change of members. Must be called on the thread that runs the changes. */
+  /**
+   * Performs one membership change. This method must be called on the thread that runs membership
+   * changes.
+   */
   MemberSet transact(Step step, BooleanSupplier isDone) throws IOException {
     MemberSet committed = committer.commitOrRollBack(step, isDone);
     spareAssigner.requestActivation();
@@ -455,9 +461,9 @@ public final class MemberSetManager {
   }
 
   /**
-   * Resumes I/O after a change of members has completed on all nodes. Resuming earlier would
-   * acknowledge writes that skip a removed member. Acknowledging such writes is unsafe, because
-   * other nodes could still decide to keep using the member.
+   * Resumes I/O after a membership change has completed on all nodes. If I/O resumed earlier, this
+   * node would acknowledge writes that were not sent to a member that the change removes. That is
+   * unsafe, because other nodes could still decide to keep using the member.
    */
   public void resume() {
     // Update the in-memory superblocks to match those written by the node that made the change.
@@ -592,7 +598,7 @@ public final class MemberSetManager {
     });
   }
 
-  /** Returns the member failures that the next change of members has to record. */
+  /** Returns the member failures that the next membership change has to record. */
   FailureBatch pendingFailureBatch() {
     return withLock(pendingFailures::snapshot);
   }
@@ -624,7 +630,7 @@ public final class MemberSetManager {
   }
 
   /**
-   * Starts a change of members on this node to record any failures that another node left
+   * Starts a membership change on this node to record any failures that another node left
    * unrecorded.
    */
   public void recordRemainingFailures() {
@@ -633,9 +639,9 @@ public final class MemberSetManager {
   }
 
   /**
-   * Stops using a member, as {@link #markFailing} does. A member that already has an unrecorded
-   * failure is marked as faulty, even if the earlier failure alone would have left the member in
-   * the array.
+   * Stops using a member, as {@link #markFailing} does. If the member already has an unrecorded
+   * failure, it is marked as faulty. This applies even if the earlier failure alone would have left
+   * the member in the array.
    */
   boolean escalateFailure(ParallelMemberIo.Failure failure) {
     Member member = failure.leg().member();

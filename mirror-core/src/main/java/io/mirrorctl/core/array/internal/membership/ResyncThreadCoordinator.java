@@ -10,9 +10,9 @@ import java.util.concurrent.locks.Condition;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
- * The coordination point between the sync thread and the rest of the array. This class wakes the
- * sync thread when there may be data to copy. This class also suspends copying during changes that
- * must not overlap with a copy.
+ * Coordinates the sync thread with the rest of the array. This class wakes the sync thread when
+ * there may be data to copy. This class also suspends copying during changes that must not overlap
+ * with a copy.
  *
  * <p>Threading: safe to call from any thread.
  */
@@ -95,7 +95,10 @@ public final class ResyncThreadCoordinator {
     };
   }
 
-  /** Runs a change while no node is copying. A running resync pauses for the change. */
+  /**
+   * Runs the given change while no node is copying data between members. A running resync is paused
+   * until the change has finished.
+   */
   public void runWhileNotCopying(IoTask change) throws IOException {
     try (var _ = suspend();
         ClusterPort.Permit _ = cluster.beginRepair()) {

@@ -48,7 +48,7 @@ public final class SpareAssigner {
     }
   }
 
-  /** Returns whether a spare may be about to replace a missing member. */
+  /** Returns whether an attempt to replace a missing member with a spare is pending. */
   public boolean isActivationPending() {
     return attempts.get() > 0;
   }
@@ -76,10 +76,10 @@ public final class SpareAssigner {
   }
 
   /**
-   * Returns the given set with spares assigned to its vacant roles. This method lets spares be
-   * activated while the members are being changed for another reason. A clustered array instead
-   * activates spares in a separate change, because a node that cannot reach the spare would reject
-   * the whole of a combined change.
+   * Returns the given set with spares assigned to its vacant roles. This method allows spares to be
+   * activated as part of a membership change that has another purpose. A clustered array activates
+   * spares in a separate change instead, because a node that cannot reach the spare would reject
+   * the entire combined change.
    */
   MemberSet withSparesAssigned(MemberSet set) {
     return enabled && !shared ? set.withSparesAssigned() : set;

@@ -29,7 +29,7 @@ final class SuperblockFailureRecorder {
   private final Ticker ticker;
   private volatile boolean failuresPending;
 
-  /** The start time of the current period with unrecorded member failures. */
+  /** The ticker time at which the current wait for member failures to be recorded began. */
   private long pendingSince;
 
   private boolean running;
@@ -42,7 +42,7 @@ final class SuperblockFailureRecorder {
    * Creates the recorder.
    *
    * @param changeExecutor the executor that runs changes of members sequentially
-   * @param recordTask performs the change of members that records all failures, on a thread of that
+   * @param recordTask performs the membership change that records all failures, on a thread of that
    *     executor
    * @param onRecorded called without the lock after a successful attempt
    */
@@ -81,8 +81,8 @@ final class SuperblockFailureRecorder {
   }
 
   /**
-   * Records that all nodes have applied a change to the set of members. The argument says whether
-   * any failed members still have to be recorded in the superblocks.
+   * Records that all nodes have applied a change to the set of members. The {@code stillPending}
+   * argument specifies whether any failed members still have to be recorded in the superblocks.
    */
   void onChangeEnded(boolean stillPending) {
     failuresPending = stillPending;

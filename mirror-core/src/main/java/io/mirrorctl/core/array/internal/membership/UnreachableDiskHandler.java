@@ -17,9 +17,9 @@ import java.util.stream.Stream;
  * is connected but slow.
  *
  * <p>The policy applies only while this node holds a lease and can reach another copy of the data.
- * When this node regains its lease or its access to a copy, no disk is failed for a short grace
- * period. Without a grace period, the first disk to reconnect after a network outage would cause
- * the array to fail all other disks.
+ * After this node regains its lease or its access to another copy, it waits for a short grace
+ * period before it fails any disk. Without a grace period, the first disk to reconnect after a
+ * network outage would cause the array to fail all other disks.
  *
  * <p>Threading: any thread.
  */

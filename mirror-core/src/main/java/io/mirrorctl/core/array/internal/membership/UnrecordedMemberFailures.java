@@ -50,8 +50,8 @@ final class UnrecordedMemberFailures {
   }
 
   /**
-   * Adds a member's failure to the pending list, together with what should happen to the member.
-   * The bad sectors of successive failures accumulate.
+   * Adds a member's failure to the pending list, together with what should happen to the member. If
+   * the same member fails repeatedly, the bad sectors of those failures are merged.
    */
   void add(Member member, Verdict verdict) {
     verdicts.merge(
@@ -137,7 +137,7 @@ final class UnrecordedMemberFailures {
 
   /**
    * Removes failures from the pending list after they have been written to the superblocks. A
-   * member's entry stays if the member has failed again in the meantime.
+   * member stays in the list if the member has failed again in the meantime.
    */
   void remove(FailureBatch recorded) {
     recorded.verdicts().forEach(verdicts::remove);
@@ -185,7 +185,7 @@ final class UnrecordedMemberFailures {
       boolean recordedElsewhere,
       PathSuspicion suspicion) {
 
-    /** Whether other nodes may be able to reach a member that has failed on this node. */
+    /** Whether other nodes might be able to reach a member that has failed on this node. */
     enum PathSuspicion {
       NONE,
       /** No other node has checked the member yet. */
@@ -290,9 +290,9 @@ final class UnrecordedMemberFailures {
     }
 
     /**
-     * Adds the bad sectors to the members' bad-block logs. A sector is not logged if no member of
-     * the new member set has a good copy of it. A client that writes to such a sector receives the
-     * disk's error instead.
+     * Adds the bad sectors to the members' bad-block logs. On an in-sync member, a sector is logged
+     * only if another member of the new member set has a good copy of it. If there is no such copy,
+     * a client that writes to the sector receives the disk's error.
      */
     void logBadBlocks(MemberSet next) {
       for (MirrorLeg leg : next.legs()) {

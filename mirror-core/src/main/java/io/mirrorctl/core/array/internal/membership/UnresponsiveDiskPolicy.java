@@ -125,7 +125,10 @@ public final class UnresponsiveDiskPolicy {
     return members.current().findFirst(member -> member.device() == device);
   }
 
-  /** Returns whether the member is in sync and in use, and is not the last such member. */
+  /**
+   * Returns whether the member is in sync and in use, and at least one other usable member is in
+   * sync too.
+   */
   private boolean isRedundant(MirrorLeg leg) {
     return leg.isInSync()
         && !members.isFailing(leg.member())
@@ -164,8 +167,9 @@ public final class UnresponsiveDiskPolicy {
    * to record the failure. If all disk servers of an idle array go down together, no member is
    * failed.
    *
-   * <p>This method does not read from a disconnected disk. Such a read would fail the member only
-   * after a long timeout. By then, the other members might be offline too.
+   * <p>This method does not read from a disconnected disk. Such a read would have to wait for a
+   * long timeout before the member could be failed. By then, the other members might be offline
+   * too.
    */
   public void poll() {
     Map<Member, Long> before = disconnectedSince;

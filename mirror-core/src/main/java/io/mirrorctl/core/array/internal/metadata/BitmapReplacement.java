@@ -19,9 +19,9 @@ import java.io.IOException;
 /**
  * The procedure that replaces the bitmap on the members when an array stops. To replace an existing
  * bitmap, the array must stop twice, because the old and the new bitmap would occupy the same
- * location. The first stop removes the old bitmap, and the second stop creates the new one. The
- * bitmap slots are written before the superblocks. The superblocks determine which bitmap is in
- * effect.
+ * location. The old bitmap is removed the first time that the array stops, and the new one is
+ * created the second time. The bitmap slots are written before the superblocks. The superblocks
+ * determine which bitmap is in effect.
  */
 public final class BitmapReplacement {
   private final NextBitmap next;
@@ -95,8 +95,8 @@ public final class BitmapReplacement {
   }
 
   /**
-   * Writes the bitmap slots of a member. The member's superblock refers to the new slots from the
-   * next superblock write onward.
+   * Writes the bitmap slots of a member. The next superblock write makes the member's superblock
+   * refer to the new slots.
    *
    * @param clean whether all members are identical; if false, every bit of the first slot is set
    */

@@ -147,8 +147,8 @@ public final class BitmapSlotStorage implements BitmapStorage {
 
   /**
    * Clears the other nodes' bitmap slots on members that are being rebuilt. Does nothing unless
-   * this node is responsible for those slots. The slots are cleared because their contents from
-   * before the disk joined the array are meaningless.
+   * this node is responsible for those slots. The slots are cleared because whatever they held
+   * before the disk joined the array is meaningless.
    */
   public void writeVacantSlots(BitmapHeader ownHeader) throws IOException {
     if (inMemory || !ownsAllSlots || ownHeader.slots() == 1) {
@@ -163,8 +163,8 @@ public final class BitmapSlotStorage implements BitmapStorage {
   }
 
   /**
-   * Writes this node's slot, and optionally all other slots, to a member that starts receiving
-   * writes. I/O must be paused.
+   * Writes this node's slot, and optionally all other slots, to a member that is starting to
+   * receive writes. I/O must be paused.
    *
    * @param inUse the slots of other nodes, which those nodes write again later; empty to write only
    *     this node's slot
@@ -280,9 +280,9 @@ public final class BitmapSlotStorage implements BitmapStorage {
   }
 
   /**
-   * Merges the bits of another node's slot from every in-sync member into the bitmap. A member
-   * whose bits cannot be read is marked faulty, because that member may have a bit that the other
-   * members lack.
+   * Reads another node's slot from every in-sync member, and merges its bits into the in-memory
+   * bitmap. A member whose bits cannot be read is marked faulty, because a bit might be set on that
+   * member and on no other.
    */
   public void load(int otherSlot, WriteIntentBitmap bitmap) throws IOException {
     load(otherSlot, bitmap, false);
@@ -334,8 +334,8 @@ public final class BitmapSlotStorage implements BitmapStorage {
 
   /**
    * Raises {@code events_cleared} in this node's slot to the highest value in any slot. That field
-   * holds the event count at which a bit was last cleared. Copying the highest value preserves it
-   * when another node's slot is cleared.
+   * holds the event count at which a bit was last cleared. The copy ensures that the highest value
+   * is not lost when another node's slot is cleared.
    */
   public void raiseEventsCleared(WriteIntentBitmap bitmap) throws IOException {
     long cleared = maxEventsCleared();

@@ -58,8 +58,8 @@ public final class DiskIdentityMonitor {
      */
     BRIEF,
     /**
-     * Checks that the disk contains the writes of other nodes as well as this node's writes. If the
-     * disk lacks another node's writes, the check reports this only after a grace period.
+     * Checks that the disk contains the writes of other nodes as well as this node's writes. A disk
+     * that lacks another node's writes is reported only after a grace period.
      */
     FULL_WITH_GRACE,
     /**
@@ -152,9 +152,9 @@ public final class DiskIdentityMonitor {
   }
 
   /**
-   * Briefly checks the disk's identity before a metadata write; see {@link #check(MirrorLeg,
-   * CheckLevel)}. The check is needed because the metadata write may be the first write after an
-   * idle period.
+   * Performs a quick check of the disk's identity before a metadata write; see {@link
+   * #check(MirrorLeg, CheckLevel)}. The check is needed because the metadata write may be the first
+   * write after an idle period.
    */
   public void check(MirrorLeg leg) throws DeviceException {
     check(leg, CheckLevel.BRIEF);
@@ -190,8 +190,8 @@ public final class DiskIdentityMonitor {
   }
 
   /**
-   * Returns the members whose address now leads to the wrong disk. A member stays listed until its
-   * server has the correct disk again.
+   * Returns the members whose address now refers to the wrong disk. A member remains in the result
+   * until its server exports the correct disk again.
    */
   public List<ArrayWait> waits() {
     MemberSet set = members.current();

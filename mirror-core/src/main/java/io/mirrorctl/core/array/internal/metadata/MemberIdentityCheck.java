@@ -12,7 +12,7 @@ import io.mirrorctl.core.format.SuperblockReadResult;
 import io.mirrorctl.core.format.content.ExistingDataDetector;
 import java.io.IOException;
 
-/** A read-only check that a member's device still leads to the same disk. */
+/** A read-only check that a member's device still refers to the expected disk. */
 public final class MemberIdentityCheck {
   private MemberIdentityCheck() {}
 

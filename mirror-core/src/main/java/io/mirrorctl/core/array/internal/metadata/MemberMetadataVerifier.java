@@ -25,11 +25,11 @@ import java.util.Optional;
 import java.util.UUID;
 
 /**
- * A check that a disk is the member that an array expects. The check reads the disk's superblock
- * and bitmap without holding a lock, and writes nothing.
+ * Verifies that a disk is the member that an array expects. The verifier reads the disk's
+ * superblock and bitmap without holding a lock, and writes nothing.
  *
  * <p>A member in use must have the latest event count and the latest {@link
- * RollbackDetectionCounter} of each slot. Older values reveal a disk that was restored from a
+ * RollbackDetectionCounter} of each slot. Older values show that the disk was restored from a
  * snapshot and therefore lacks writes. For a disk that is not in use, only the UUIDs matter,
  * because the disk is rebuilt when it returns.
  */
@@ -221,9 +221,9 @@ public final class MemberMetadataVerifier {
   }
 
   /**
-   * Returns the minimum rollback detection counter for each bitmap slot. A member with a lower
-   * counter is out of date. The value is 0 for a slot that has no counter. The counters are read
-   * from another member that is currently responsive.
+   * Returns, for each bitmap slot, the lowest rollback detection counter that an up-to-date member
+   * can have. The value is 0 for a slot that has no counter. The counters are read from another
+   * member that is currently responsive.
    */
   private long[] readMinCounters(Member excluded, BitmapGeometry geometry) {
     long[] minCounter = new long[bitmap.header().slots()];

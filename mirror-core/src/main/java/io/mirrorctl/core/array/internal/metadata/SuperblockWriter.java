@@ -46,7 +46,7 @@ public final class SuperblockWriter {
      */
     List<ParallelMemberIo.Failure> beforeResize(MemberSet next);
 
-    /** Called when this node has switched to the new size. */
+    /** Called when this node has switched to the new array size. */
     void afterResize();
   }
 
@@ -65,8 +65,9 @@ public final class SuperblockWriter {
   private volatile boolean checksumsPending;
 
   /**
-   * The number of sectors known to be in sync. The value is {@code MAX_SECTOR} when the array is
-   * clean, and 0 while the array can receive writes.
+   * The resync offset to record in the superblocks, which is the number of sectors known to be in
+   * sync. The value is {@code MAX_SECTOR} when the array is clean, and 0 while the array can
+   * receive writes.
    */
   private volatile long resyncOffset;
 
@@ -118,10 +119,10 @@ public final class SuperblockWriter {
   }
 
   /**
-   * Sets whether checksums are pending. Pending checksums are enabled, but the array might not be
-   * updating them at the moment. While checksums are pending, the superblocks keep the {@link
-   * SuperblockExtension#expectsChecksums} flag even if there is no checksum area. Without the flag,
-   * a crash could silently disable checksums.
+   * Sets whether checksums are pending. Checksums are pending when they are enabled but the array
+   * might not currently be updating them. While checksums are pending, the superblocks keep the
+   * {@link SuperblockExtension#expectsChecksums} flag even if there is no checksum area. Without
+   * the flag, a crash could silently disable checksums.
    */
   public void setChecksumsPending(boolean pending) {
     checksumsPending = pending;
@@ -136,8 +137,8 @@ public final class SuperblockWriter {
    *
    * <p>The mdadm tool refuses to assemble disks whose creation times differ. The superblock of a
    * missing or faulty member cannot be updated, so the microseconds are kept as long as the array
-   * has such a member. However, if the microseconds have already been removed on one member, they
-   * are removed on all the others too.
+   * has such a member. However, if the microseconds have already been removed from one member's
+   * superblock, they are removed from all the other superblocks too.
    */
   private static long ctime(Superblock own, MemberSet set) {
     long seconds = own.ctimeSeconds();
@@ -175,8 +176,9 @@ public final class SuperblockWriter {
    *
    * <p>Among the in-sync members, those whose event count is behind are written first. With this
    * order, the members' event counts never differ by more than one, even if this node dies between
-   * two writes. A member whose event count is two behind would be treated as stale. If several
-   * members are behind, this method first raises their event counts to match the other members.
+   * two writes. A member whose event count is two lower than the others' would be treated as stale.
+   * If several members are behind, this method first raises their event counts to match the other
+   * members.
    *
    * @param before the member set that the superblocks record now
    * @param twoPhase whether a call to {@link #finalizeRemovals} follows. If true, the superblocks
@@ -210,8 +212,8 @@ public final class SuperblockWriter {
   }
 
   /**
-   * Brings the superblocks of lagging members up to date, by writing the member set that the other
-   * members already have.
+   * Updates the superblocks of the members whose event count is behind, so that they record the
+   * same member set as the other superblocks.
    */
   private List<ParallelMemberIo.Failure> updateLaggingMembers(
       MemberSet recorded, List<MirrorLeg> behind, long events, boolean twoPhase) {

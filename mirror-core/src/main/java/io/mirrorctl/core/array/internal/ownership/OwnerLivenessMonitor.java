@@ -18,7 +18,8 @@ import java.util.function.LongSupplier;
  * has abandoned it. A claim is live if its on-disk block has changed since the monitor first read
  * it. A claim is silent if the owner has left it unchanged for more than three renewal intervals. A
  * host or disk stall that delays the polls may also delay the owner's renewals. The monitor
- * therefore counts at most one renewal interval between two polls, however much time has passed.
+ * therefore counts the time between two polls as at most one renewal interval, even if more time
+ * has passed.
  *
  * <p>Threading: thread-safe.
  */
@@ -38,16 +39,17 @@ final class OwnerLivenessMonitor {
   private record Key(UUID member, int slot) {}
 
   /**
-   * An ownership record as last read, and how long it has stayed unchanged.
+   * The most recently read contents of an ownership record, and the time for which they have stayed
+   * unchanged.
    *
    * @param polledAtMillis the time at which the last poll ended
-   * @param silentMillis how long the owner has had the opportunity to renew the claim, in
-   *     milliseconds
+   * @param silentMillis the time in milliseconds during which the owner could have renewed the
+   *     claim
    */
   private record Observation(
       OwnershipClaimReadResult read, long polledAtMillis, long silentMillis) {}
 
-  /** The state of the owner that a slot's ownership record names, according to the polls so far. */
+  /** What the polls so far have shown about the owner named in a slot's ownership record. */
   enum ClaimState {
     /** The ownership record is not held by any node that uses another ZooKeeper ensemble. */
     NONE,

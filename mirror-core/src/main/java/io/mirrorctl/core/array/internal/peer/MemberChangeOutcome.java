@@ -27,12 +27,12 @@ import org.jspecify.annotations.Nullable;
  * superblocks. The outcome determines the member set that all nodes use after the change. Reading
  * the outcome changes nothing.
  *
- * <p>The roles in the freshest superblock apply, as they do in the Linux md function {@code
- * check_sb_changes}.
+ * <p>The members' roles are taken from the freshest (most recent) superblock, as in the Linux md
+ * function {@code check_sb_changes}.
  */
 final class MemberChangeOutcome {
   /**
-   * The amount that is added to the event count after a change of members whose outcome is unknown.
+   * The amount that is added to the event count after a membership change whose outcome is unknown.
    * Several nodes in succession may attempt the change and die, and each attempt may raise the
    * event count. The amount is large enough to skip every event count that the failed attempts
    * could have written.
@@ -49,7 +49,7 @@ final class MemberChangeOutcome {
 
   /**
    * The members that may have lost writes from this node. Each entry describes the member as it was
-   * before the change of members.
+   * before the membership change.
    */
   private final List<ParallelMemberIo.Failure> cacheLosses;
 
@@ -118,8 +118,8 @@ final class MemberChangeOutcome {
   }
 
   /**
-   * Reinstates a member that this node has stopped using, and reads its metadata. Other nodes still
-   * rely on the member.
+   * Reinstates a member that this node has stopped using, and reads its metadata. This is necessary
+   * because other nodes still rely on the member.
    */
   private static Optional<ParallelMemberIo.Failure> reinstateAndRead(
       MirrorLeg leg, Map<Member, DiskMetadata> found, List<String> readErrors) {
@@ -157,8 +157,8 @@ final class MemberChangeOutcome {
   }
 
   /**
-   * Returns the active members that may have lost writes from this node. Members whose rebuild
-   * starts with this change are omitted.
+   * Returns the active members that may have lost writes from this node. A member is omitted if
+   * this membership change starts its rebuild.
    */
   List<ParallelMemberIo.Failure> cacheLosses(MemberSet next) {
     List<ParallelMemberIo.Failure> losses = new ArrayList<>();
@@ -199,11 +199,11 @@ final class MemberChangeOutcome {
   }
 
   /**
-   * Returns the member set that all nodes adopt after an interrupted change whose progress no node
-   * knows. If a member was being re-added but its superblock was not updated, the member stays
-   * faulty. An unreadable member becomes faulty. Such a member may have newer metadata than all the
-   * others. The new event count is therefore set above any count that an unreadable member could
-   * hold.
+   * Returns the member set that all nodes adopt when a membership change was interrupted and no
+   * node knows how far it had progressed. If a member was being re-added but its superblock was not
+   * updated, the member stays faulty. An unreadable member becomes faulty. That member might have
+   * newer metadata than all the others, so the new event count is set above any count that an
+   * unreadable member could hold.
    */
   MemberSet memberSetAfterInterruption() throws ArrayException {
     if (events() < before.events()) {
@@ -279,7 +279,8 @@ final class MemberChangeOutcome {
   }
 
   /**
-   * Returns whether a new member now has the given member's device number or uses the same disk.
+   * Returns whether the given member receives no writes and has been superseded by an added member
+   * with the same device number or the same disk.
    */
   private static boolean isSuperseded(MirrorLeg leg, List<MirrorLeg> added) {
     Member old = leg.member();
@@ -336,7 +337,10 @@ final class MemberChangeOutcome {
         role == Superblock.ROLE_SPARE ? new MemberState.Spare() : leg.member().peerFailureState());
   }
 
-  /** Returns whether this change marks the member's replacement disk as in sync. */
+  /**
+   * Returns whether this membership change marks the disk that replaces the given member as in
+   * sync.
+   */
   private boolean isReplaced(MirrorLeg leg) {
     return before.legs().stream()
         .filter(other ->

@@ -81,7 +81,7 @@ public final class PeerRequestHandler implements ArrayControl {
   private final AtomicBoolean pausedByPeer = new AtomicBoolean();
 
   /**
-   * The member disks whose failure this node has already reported to the peer that paused its I/O.
+   * The failed members that this node has already reported to the peer that paused this node's I/O.
    */
   private final Set<Integer> reportedFailures = ConcurrentHashMap.newKeySet();
 

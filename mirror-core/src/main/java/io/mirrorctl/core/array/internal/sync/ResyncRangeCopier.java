@@ -172,10 +172,10 @@ public final class ResyncRangeCopier {
   }
 
   /**
-   * Records the sectors that no member could read in the bad-block logs of the target members, and
-   * returns whether all targets have logged the sectors. On a clustered array, all nodes must take
-   * part in a change to a bad-block log. A member whose log has no room for the sectors is marked
-   * as faulty.
+   * Adds sectors to the target members' bad-block logs because no member could read them. Returns
+   * whether all targets have logged the sectors. On a clustered array, all nodes must take part in
+   * a change to a bad-block log. A member whose log has no room for the sectors is marked as
+   * faulty.
    */
   private boolean logBadBlocks(BadBlockLog lost, List<MirrorLeg> targets) throws IOException {
     List<Member> unlogged =
@@ -330,8 +330,8 @@ public final class ResyncRangeCopier {
   }
 
   /**
-   * Returns, for each target, the logged bad blocks that the copy has overwritten. The caller must
-   * have entered the {@code MemberIoQuiesceGate}.
+   * Returns, for each target member, the sectors in its bad-block log that the copy has
+   * overwritten. The caller must have entered the {@code MemberIoQuiesceGate}.
    */
   private static Map<Member, BadBlockLog> overwrittenBadBlocks(
       List<MirrorLeg> targets, BadBlockLog sectors) {
@@ -352,9 +352,10 @@ public final class ResyncRangeCopier {
   }
 
   /**
-   * Copies a range for which no single member has all the data. Each segment of the range is read
-   * from the member that normally serves reads of that segment. Nothing is written if the set of
-   * members changes during the copy, because a different member may then serve the reads.
+   * Copies a range that cannot be read in full from any single member. Each segment of the range is
+   * read from the member that normally serves reads of that segment. Nothing is written if the set
+   * of members changes during the copy, because reads of a segment might then go to a different
+   * member.
    *
    * @param unreadable the source's read error; empty if no member holds the whole range
    */
@@ -488,10 +489,10 @@ public final class ResyncRangeCopier {
 
   /**
    * The ranges in which this node's late writes may have overwritten newer data, grouped by member.
-   * A late write is a write that completed after the node's lease had expired. If possible, the
-   * first copy of such a range reads from a member that had no late write in that range. Later
-   * copies of the range use the member that serves reads, just as all other nodes do (invariant
-   * I10).
+   * A late write is a write that completed after the node's lease had expired. The first time that
+   * an affected range is copied, the source is a member that had no late write in that range, if
+   * there is one. From then on, the source is the member that serves reads, as on all other nodes
+   * (invariant I10).
    *
    * <p>Threading: the rules of {@link ResyncRangeCopier} apply.
    */

@@ -178,9 +178,9 @@ public final class SyncCopyPass {
 
   /**
    * Returns the next contiguous run of sectors that is known to need copying, searching forward
-   * from {@code from}. The run ends when it is {@code sectors} long or reaches a sector that needs
-   * no copying. The end of the run is rounded up to the end of a range that {@link #next} would
-   * return.
+   * from {@code from}. The run ends when its length reaches {@code sectors}, or at a sector that
+   * needs no copying. The run is then extended so that it ends on a boundary between the ranges
+   * that {@link #next} returns.
    */
   public Optional<SectorRange> lookAhead(long from, long sectors) {
     long start = lookAheadStart(from);
@@ -261,8 +261,8 @@ public final class SyncCopyPass {
    * Resolves mismatches in the neighboring sectors that share a checksum page with the current
    * chunk. Checksums are discarded a whole page at a time, so the checksums of the neighboring
    * sectors cannot be used after this step. A shared array skips this step, because those sectors
-   * lie outside the resync window and other nodes may be writing to them. Such an array reports the
-   * mismatches later instead of reconciling them.
+   * lie outside the resync window and other nodes may be writing to them. On a shared array, the
+   * mismatches are reported later instead of being resolved.
    */
   private void reconcileRestOfPages() throws IOException {
     ChecksumSubsystem subsystem = checksums.subsystem().orElse(null);
@@ -295,8 +295,7 @@ public final class SyncCopyPass {
 
   /**
    * Returns whether the members and their states are unchanged since the resync pass began. The
-   * result is also false if a member has lost writes, even though that member's state appears
-   * unchanged.
+   * result is false if a member has lost writes, even though that member's state appears unchanged.
    */
   private boolean hasSameLegs(MemberSet current) {
     if (current.legs().size() != initialSet.legs().size()
@@ -322,8 +321,8 @@ public final class SyncCopyPass {
 
   /**
    * Records on disk that everything below the given sector has been copied. The position must not
-   * be the end of the array. If the end of the array were recorded as the recovery offset, a crash
-   * would leave the member looking fully in sync.
+   * be the end of the array. If the end of the array were recorded as the recovery offset, the
+   * rebuilding member would appear to be fully in sync after a crash.
    */
   public void checkpoint(long position) throws IOException {
     Invariant.check(!isAtEnd(position), "a checkpoint at the end, sector %d", position);
@@ -458,8 +457,8 @@ public final class SyncCopyPass {
 
   /**
    * Returns whether a replacement disk has finished rebuilding and takes over the given member's
-   * role. The old member need not be in sync. It may have lost writes in the meantime, in which
-   * case it is being rebuilt too.
+   * role. The member that is replaced need not be in sync: if it lost writes while the replacement
+   * was being rebuilt, it is being rebuilt too.
    */
   private static boolean isReplaced(MirrorLeg leg, MemberSet current, List<Member> rebuilt) {
     return leg.receivesWrites()
