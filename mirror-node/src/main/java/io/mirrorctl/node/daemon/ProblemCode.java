@@ -228,8 +228,8 @@ public enum ProblemCode {
       "No action is needed.");
 
   /**
-   * The set of nodes that can observe a problem. If a node can observe a problem itself, it trusts
-   * its own observation more than reports from other nodes.
+   * The set of nodes that can observe a problem. If a node can observe a problem itself, its own
+   * observation takes precedence over reports from other nodes.
    */
   public enum Scope {
     /** Only the affected node observes the problem. */
@@ -256,7 +256,8 @@ public enum ProblemCode {
   }
 
   /**
-   * Returns the code of a problem, or empty if the code was added in a later release than this one.
+   * Returns the code of a problem, or empty if this release does not know the code because a later
+   * release added it.
    */
   public static Optional<ProblemCode> of(Problem problem) {
     return Arrays.stream(values()).filter(code -> code.matches(problem)).findFirst();

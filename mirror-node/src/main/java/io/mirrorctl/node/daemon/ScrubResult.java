@@ -43,7 +43,7 @@ public record ScrubResult(
       wrong = wrong == null ? List.of() : List.copyOf(wrong);
     }
 
-    /** Returns whether the range has checksums and no disk matched them. */
+    /** Returns whether the range has checksums and no disk's data matched them. */
     public boolean matchesNowhere() {
       return wrong.size() == groups.stream().mapToInt(List::size).sum();
     }

@@ -4,8 +4,9 @@ import com.fasterxml.jackson.annotation.JsonProperty;
 import java.util.Optional;
 
 /**
- * The progress of a resync, rebuild or check. Only the node that does the work knows the progress.
- * The percentage and byte counts are therefore 0 if another {@linkplain #node node} does the work.
+ * The progress of a resync, rebuild or check. Only the node that performs the action knows its
+ * progress. The percentage and byte counts are therefore 0 if another {@linkplain #node node}
+ * performs the action.
  *
  * @param action resync, recovery, check, repair or checksums. The constructor also accepts a {@link
  *     #description}, which names the node.
@@ -24,8 +25,8 @@ public record SyncState(
   private static final String BY = " by ";
 
   /**
-   * Returns the name of the node that performs the work, or empty if the queried node performs the
-   * work itself.
+   * Returns the name of the node that performs the action, or empty if that is the queried node
+   * itself.
    */
   public Optional<String> node() {
     int by = action.indexOf(BY);
@@ -34,15 +35,15 @@ public record SyncState(
 
   /**
    * Returns a description of the action. If another node performs the action, the description
-   * includes that node's name, as in "recovery by n1". The control socket carries the action and
-   * the node in one string, because earlier releases reject additional keys.
+   * includes that node's name, as in "recovery by n1". The action and the node name are sent over
+   * the control socket as one string, because earlier releases reject additional JSON keys.
    */
   @JsonProperty("action")
   public String description() {
     return action;
   }
 
-  /** Returns the same word as {@link #action}. */
+  /** Returns the name of the sync action; equivalent to {@link #action}. */
   public String work() {
     return action();
   }

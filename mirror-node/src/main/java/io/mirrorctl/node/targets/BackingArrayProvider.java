@@ -56,8 +56,8 @@ public interface BackingArrayProvider {
       TargetRecord.Lun lun, boolean requireCoherent, Optional<Admission> admission);
 
   /**
-   * A check that reads the LUN label on an array's disks and decides whether a LUN may use the
-   * array. The check may block on disk I/O.
+   * A check that reads the LUN label on an array's disks and decides whether a LUN is allowed to
+   * use the array. The check may block on disk I/O.
    */
   @FunctionalInterface
   interface Admission {

@@ -19,8 +19,8 @@ import java.util.Set;
 /** A reader for the files that contain CHAP secrets. */
 final class ChapSecretReader {
   /**
-   * The minimum length of a secret. A shorter secret can be guessed from one intercepted login (RFC
-   * 7143, 9.2.1).
+   * The minimum length of a secret. A shorter secret can be guessed by anyone who intercepts a
+   * single login (RFC 7143, 9.2.1).
    */
   private static final int MIN_BYTES = 12;
 

@@ -231,8 +231,8 @@ public final class ClusterTargetStore implements TargetStore {
   }
 
   /**
-   * A node that has announced itself as the server of the targets. The node may have died since the
-   * announcement.
+   * A node that has announced itself as the server of the targets. That node might have died since
+   * the announcement.
    */
   record ActiveHead(String name, long incarnation) {}
 

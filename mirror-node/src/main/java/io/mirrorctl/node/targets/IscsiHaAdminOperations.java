@@ -40,14 +40,14 @@ public final class IscsiHaAdminOperations {
     this.env = env;
   }
 
-  /** An operation on a LUN. If the operation fails, it returns the reason for the failure. */
+  /** An operation on a LUN, which returns the reason if it fails and empty if it succeeds. */
   private interface LunOperation {
     Optional<String> run(UUID array, LogicalUnitFactory.Unit unit) throws InterruptedException;
   }
 
   /**
-   * Runs an operation on all LUNs concurrently, because the operation can block on disk I/O for
-   * each LUN. Returns the reasons for any failures, by array.
+   * Runs an operation on all LUNs concurrently, because each LUN can block the operation with disk
+   * I/O. Returns the reasons for any failures, by array.
    */
   private Map<String, String> forEachLun(LunOperation operation) {
     var reasons = new ConcurrentHashMap<String, String>();
@@ -185,8 +185,8 @@ public final class IscsiHaAdminOperations {
   }
 
   /**
-   * Ensures that no LUN has the given head as its preferred master. The preference passes to each
-   * affected LUN's current master.
+   * Ensures that no LUN has the given head as its preferred master. For each affected LUN, the
+   * current master becomes the preferred master.
    */
   void clearPreference(IscsiHeadRegistration head) throws CommandException {
     Map<String, String> reasons =
@@ -205,8 +205,8 @@ public final class IscsiHaAdminOperations {
 
   /**
    * Returns an assignment in which the given head is no longer the LUN's preferred master. The
-   * preference passes to the current master. If the given head is itself the master, the preference
-   * stays unset until a new master is chosen.
+   * current master becomes the preferred master. If the given head is itself the master, the
+   * preference stays unset until a new master is chosen.
    */
   static LunMasterAssignment withoutPreference(LunMasterAssignment roles, int group) {
     return roles.preferred().equals(Optional.of(group))

@@ -14,7 +14,8 @@ import java.util.function.Supplier;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The port groups of a LUN that several heads serve jointly. Each head has one group with one port.
+ * The port groups of a LUN that several heads serve jointly. Each head has one port group, which
+ * contains a single port.
  */
 final class IscsiHeadPortGroups implements PortGroups {
   private final UUID array;

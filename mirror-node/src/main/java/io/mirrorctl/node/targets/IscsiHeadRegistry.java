@@ -29,8 +29,8 @@ final class IscsiHeadRegistry {
 
   /**
    * Returns the current snapshot of the heads. The same object is returned until the heads change,
-   * so a caller can detect a change cheaply. The cost matters because every SCSI command checks for
-   * changes.
+   * so a caller can detect a change cheaply. That check must be cheap because it runs for every
+   * SCSI command.
    */
   IscsiHeadsSnapshot heads() {
     return heads;

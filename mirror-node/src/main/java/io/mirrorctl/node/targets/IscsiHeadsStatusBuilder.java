@@ -28,7 +28,10 @@ final class IscsiHeadsStatusBuilder {
   private final Set<Integer> masters = new HashSet<>();
   private final Set<Integer> preferred = new HashSet<>();
 
-  /** The access states in which initiators see the LUNs, keyed by each head's port group. */
+  /**
+   * The access states that each head reports to initiators for the LUNs, keyed by the head's port
+   * group.
+   */
   private final TreeMap<Integer, Set<AccessState>> states = new TreeMap<>();
 
   /** Descriptions of the LUNs that fewer than two heads can serve. */

@@ -17,7 +17,10 @@ import java.util.function.Supplier;
 final class IscsiTargetComponents {
   private final ImmutableList<Component> components;
 
-  /** The number of running components. The running components always form a prefix of the list. */
+  /**
+   * The number of running components. A component runs only if all components before it in the list
+   * are running.
+   */
   private volatile int startedCount;
 
   /** An action that starts a component. */

@@ -6,7 +6,8 @@ import java.util.stream.Stream;
 
 /**
  * The ways in which the heads of a cluster can serve a target concurrently. Each LUN has one master
- * head, which initiators prefer. The mode determines what the heads other than the master do.
+ * head, which initiators prefer. The mode determines how the heads other than the master handle
+ * commands for a LUN.
  */
 public enum IscsiTargetMultipathMode {
   /**

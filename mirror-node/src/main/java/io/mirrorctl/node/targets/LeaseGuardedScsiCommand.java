@@ -10,8 +10,8 @@ import org.jspecify.annotations.Nullable;
 
 /**
  * A SCSI command that returns its result only if this node still has a valid lease to serve the
- * target. If the lease has expired, the session is ended and the result is discarded, because
- * another node might have taken over the target and changed its reservations and data.
+ * target. If the lease has expired, the session is ended and the result is discarded. Another node
+ * might have taken over the target by then and changed the target's reservations and data.
  */
 record LeaseGuardedScsiCommand(ScsiCommand command, BooleanSupplier isHead, Runnable endSession)
     implements ScsiCommand {

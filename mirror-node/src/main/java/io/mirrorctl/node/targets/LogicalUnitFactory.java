@@ -144,9 +144,9 @@ record LogicalUnitFactory(
 
   /**
    * Releases an array after it has been unmapped and its logical unit has been closed. If only one
-   * head served the LUN, other clients may write to the array immediately. If several heads served
-   * the LUN, each head allows NBD writes again as soon as that head has unmapped the LUN. The LUN
-   * record remains until all heads have unmapped the LUN.
+   * head served the LUN, other clients are allowed to write to the array immediately. If several
+   * heads served the LUN, each head allows NBD writes again as soon as that head has unmapped the
+   * LUN. The LUN record remains until all heads have unmapped the LUN.
    */
   void release(TargetRecord.Lun lun) throws IOException {
     UUID array = lun.arrayUuid();

@@ -57,8 +57,8 @@ public record LunLabel(
 
   /**
    * Returns the label that remains after the LUN is unmapped. The owner field is set to "nobody",
-   * as earlier releases require. The last owner's name is appended to the target field, which
-   * earlier releases ignore once the LUN is unmapped.
+   * as earlier releases require. The last owner's name is appended to the target field. Earlier
+   * releases ignore that field in the label of an unmapped LUN.
    */
   LunLabel unmapped() {
     return isUnmapped()
@@ -94,8 +94,9 @@ public record LunLabel(
   }
 
   /**
-   * Encodes the block sizes and the stale flag as attribute bits. These values are stored outside
-   * the label's text, because earlier releases would reject a label whose text included them.
+   * Encodes the block sizes and the stale flag as attribute bits. The block sizes and the flag are
+   * stored outside the label's text, because earlier releases would reject a label whose text
+   * included them.
    */
   public int attributes() {
     int sizes =
@@ -109,7 +110,7 @@ public record LunLabel(
 
   /**
    * Parses the label from a {@link Note}, the metadata record that holds it on the array's disks.
-   * Returns empty if that record is empty.
+   * Returns empty if the note has no text.
    *
    * @param stale whether another program has used the array, according to the event count in the
    *     note's {@code seal} field

@@ -13,8 +13,9 @@ import java.util.UUID;
 
 /**
  * Decides whether a new LUN inherits the WWID, block sizes, LUN number and reservations from the
- * label on its disks. A label cannot show whether the disks were moved or copied. If the label was
- * written on another node, the operator must therefore give {@code --moved} or {@code --copy}.
+ * label on its disks. The label does not reveal whether the disks are the originals, moved from
+ * another node, or copies of them. If the label was written on another node, the operator must
+ * therefore give {@code --moved} or {@code --copy}.
  */
 final class LunLabelImporter {
   private static final LunLabelStore.StoredLabel NO_LABEL =
@@ -46,8 +47,8 @@ final class LunLabelImporter {
   }
 
   /**
-   * Returns whether a crash interrupted an earlier {@code target map} command. Such a crash leaves
-   * the LUN record behind, whereas unmapping the LUN removes the record.
+   * Returns whether a crash interrupted an earlier {@code target map} command. A leftover LUN
+   * record is evidence of such a crash, because unmapping the LUN would have removed the record.
    */
   private boolean isInterruptedMap() throws IOException {
     return label.filter(stored -> !stored.isUnmapped()).isPresent()

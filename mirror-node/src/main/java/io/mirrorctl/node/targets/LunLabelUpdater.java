@@ -26,10 +26,16 @@ final class LunLabelUpdater {
   private final UUID array;
   private volatile Optional<LunLabel> foreignLabel = Optional.empty();
 
-  /** The LUN record as it was last stored, or null if the label holds only the WWID. */
+  /**
+   * The LUN record that was last loaded or saved, or null if there is none. Without a record, the
+   * label holds only the WWID.
+   */
   private volatile @Nullable LunRecord storedRecord;
 
-  /** Whether the store had no LUN record, in which case only the label has the WWID. */
+  /**
+   * Whether the LUN's record was missing from the store. In that case, only the label contains the
+   * WWID.
+   */
   private volatile boolean recordMissing;
 
   LunLabelUpdater(

@@ -88,8 +88,8 @@ final class LunMasterElection {
   }
 
   /**
-   * The state that determines whether this head may take a LUN back from a working master. Times
-   * are ticker readings.
+   * The state that determines whether this head is allowed to take a LUN back from a working
+   * master. Times are ticker readings.
    */
   private sealed interface FailbackState {
     /**
@@ -99,8 +99,8 @@ final class LunMasterElection {
     record Unavailable() implements FailbackState {}
 
     /**
-     * The state in which failback has been suppressed, but this head is not yet known to be
-     * available again. The next check changes the state to {@link Settled} if the head is
+     * The state in which failback has been suppressed, and no check has yet determined whether this
+     * head is available. The next check changes the state to {@link Settled} if the head is
      * available, and otherwise to {@link Unavailable}.
      */
     record Suppressed() implements FailbackState {}
@@ -114,8 +114,8 @@ final class LunMasterElection {
     /**
      * The state in which this head does not try to take the master role back (failback). Either
      * failback was suppressed, or this head has already been the master since it became available.
-     * If another head is the master, this head assumes that the other head was chosen on purpose.
-     * Failback is allowed again if this head is made the LUN's preferred head.
+     * If another head is the master, this head assumes that the other head was made the master
+     * deliberately. Failback is allowed again if this head is made the LUN's preferred head.
      */
     record Settled(long availableSince) implements FailbackState {}
   }
@@ -125,7 +125,7 @@ final class LunMasterElection {
     /** The LUN has a master, or its master has only just been appointed. */
     record Present() implements MasterPresence {}
 
-    /** The LUN has had no master since this ticker reading. */
+    /** The LUN has no master. {@code since} is the ticker time from which it has had none. */
     record Vacant(long since) implements MasterPresence {}
   }
 
@@ -161,7 +161,8 @@ final class LunMasterElection {
 
     /**
      * Returns the next failback state. Called only while this head is eligible to be the master.
-     * The failback state determines whether this head may take the LUN back from a working master.
+     * The failback state determines whether this head is allowed to take the LUN back from a
+     * working master.
      */
     private FailbackState nextFailbackState(long time, boolean isMaster, boolean newlyPreferred) {
       long since =
@@ -281,8 +282,8 @@ final class LunMasterElection {
 
   /**
    * Returns whether the given head, as the master, would be the only path to the LUN. This is the
-   * case if the other heads reach the master only through the interlink, and the given head is not
-   * one of the two linked heads.
+   * case if commands can be forwarded to the master only through the interlink, and the given head
+   * is not one of the two heads that the interlink connects.
    */
   private static boolean wouldBeOnlyPath(
       LogicalUnitFactory.Unit unit, IscsiHeadsSnapshot snapshot, int head) {

@@ -112,7 +112,8 @@ final class MapLunOperation {
   }
 
   /**
-   * Returns a free LUN number, avoiding numbers that a host may still associate with another array.
+   * Returns a free LUN number, avoiding numbers that a host might still associate with another
+   * array.
    */
   private int chooseLunNumber(
       ReleasedLunNumbers numbers, LunLabelImporter importer, List<String> connected)

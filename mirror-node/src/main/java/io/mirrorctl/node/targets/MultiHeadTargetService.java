@@ -315,8 +315,8 @@ public final class MultiHeadTargetService implements Closeable {
   }
 
   /**
-   * Allows the portals to open. From now on, this head accepts initiators whenever it has a target
-   * to serve.
+   * Allows the portals to open. After this call, this head accepts initiators whenever it has a
+   * target to serve.
    */
   private void openPortals() throws IOException {
     localChangeLock.lock();
@@ -434,14 +434,15 @@ public final class MultiHeadTargetService implements Closeable {
   }
 
   /**
-   * Reads the latest changes of other nodes, and then returns the operator commands for the heads.
+   * Reads the latest changes that other nodes have made, and then returns the object that
+   * implements the operator commands for the heads.
    */
   IscsiHaAdminOperations operations() throws IOException {
     catchUp();
     return operations;
   }
 
-  /** Removes a head that will not return; see {@link TargetOperations#forget}. */
+  /** Removes a head that is permanently down; see {@link TargetOperations#forget}. */
   String forget(String head) throws IOException {
     return clusterChangeLock.runExclusively(() -> {
       IscsiHeadRegistration removed = operations().findHead(head).entry();

@@ -10,8 +10,8 @@ import java.util.UUID;
  * array's UUID.
  *
  * <p>Windows failover cluster validation expects a type 6 NAA identifier, which requires a company
- * ID from the IEEE. Linux udev prefers type 6 when it names disks, so adding a second identifier of
- * that type would change the names of existing disks.
+ * ID from the IEEE. Linux udev prefers a type 6 identifier when it names disks, so adding one would
+ * change the names of existing disks.
  */
 final class NaaIdentifier {
   private static final long LOCALLY_ASSIGNED = 3L << 60;

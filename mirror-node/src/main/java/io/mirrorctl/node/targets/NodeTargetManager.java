@@ -48,9 +48,9 @@ public final class NodeTargetManager implements Closeable {
 
   /**
    * A listener for initiator events that operators should know about. Each event has an initiator
-   * name and a message. The initiator's name followed by the message forms a complete sentence.
-   * When many events are summarized in one report, a count such as "8 more" takes the place of the
-   * initiator's name.
+   * name and a message. The message is worded so that it forms a complete sentence when it follows
+   * the initiator's name. When many events are summarized in one report, a count such as "8 more"
+   * takes the place of the initiator's name.
    *
    * <p>Threading: called on any thread, and must not block.
    */

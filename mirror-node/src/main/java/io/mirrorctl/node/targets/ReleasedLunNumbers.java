@@ -19,8 +19,8 @@ import java.util.stream.IntStream;
 
 /**
  * The LUN numbers that a target released when arrays were unmapped. A host that was connected when
- * an array was unmapped may still have that LUN open as a disk. If the number were reused, that
- * host would write to the wrong array.
+ * an array was unmapped might still have the array's LUN open as a disk. If the number were reused,
+ * that host would write to the wrong array.
  *
  * @param released the released numbers, oldest first; each number appears once
  */
@@ -48,10 +48,10 @@ record ReleasedLunNumbers(ImmutableList<ReleasedNumber> released) {
   }
 
   /**
-   * Chooses a LUN number for an array. The first choice is the array's previous number, and the
-   * second is a number that was never used. The last choice is the number that was released longest
-   * ago. A released number is skipped if a connected initiator may still have it open. Returns
-   * empty if no number qualifies.
+   * Chooses a LUN number for an array. The first choice is the array's previous number, the second
+   * choice is a number that was never used, and the last choice is the number that was released
+   * longest ago. A released number is skipped if a connected initiator might still have the LUN
+   * with that number open. Returns empty if no number qualifies.
    *
    * @param taken the numbers of the current LUNs
    * @param connected the connected initiators
@@ -89,7 +89,7 @@ record ReleasedLunNumbers(ImmutableList<ReleasedNumber> released) {
   }
 
   /**
-   * Returns the connected initiators that may still associate this LUN number with a different
+   * Returns the connected initiators that might still associate this LUN number with a different
    * array.
    */
   ImmutableSet<String> staleInitiators(int number, UUID array, Collection<String> connected) {
@@ -100,8 +100,8 @@ record ReleasedLunNumbers(ImmutableList<ReleasedNumber> released) {
   }
 
   /**
-   * Returns a copy with one more released LUN number. The copy records the array that had the
-   * number and the initiators that were connected at the time.
+   * Returns a copy of this list with one more released LUN number. The new entry records which
+   * array had the number, and which initiators were connected when the number was released.
    */
   ReleasedLunNumbers withReleased(int number, UUID array, Collection<String> connected) {
     var next =
@@ -123,7 +123,10 @@ record ReleasedLunNumbers(ImmutableList<ReleasedNumber> released) {
             .collect(toImmutableList()));
   }
 
-  /** Returns a copy without the given LUN number, because that number has been assigned again. */
+  /**
+   * Returns a copy of this list without the given LUN number, because that number has been assigned
+   * again.
+   */
   ReleasedLunNumbers withReused(int number) {
     return new ReleasedLunNumbers(
         released.stream().filter(one -> one.number() != number).collect(toImmutableList()));

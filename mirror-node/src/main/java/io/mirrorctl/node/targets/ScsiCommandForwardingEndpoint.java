@@ -65,7 +65,7 @@ public final class ScsiCommandForwardingEndpoint implements LinkView, Closeable 
   private boolean closed;
 
   /**
-   * Creates an interlink that has not been started.
+   * Creates this head's end of the interlink, but does not start it.
    *
    * @param group the tag of this head's portal group, which is the node's number
    * @param proxy forwards SCSI commands to the master of a LUN
@@ -126,8 +126,8 @@ public final class ScsiCommandForwardingEndpoint implements LinkView, Closeable 
   }
 
   /**
-   * If the interlink already connects two other heads, returns a status that gives this as the
-   * reason why this head is not connected. An interlink connects at most two heads.
+   * If the interlink already connects two other heads, the returned status says that this head is
+   * not connected for that reason. An interlink connects at most two heads.
    */
   private InterlinkStatus explainIfInReserve(InterlinkStatus status) {
     IscsiHeadsSnapshot now = heads.get();

@@ -149,7 +149,7 @@ final class ServedTarget {
   }
 
   /**
-   * Connects an initiator that has logged in.
+   * Creates a session for an initiator that has logged in.
    *
    * @return empty if the initiator is no longer allowed to connect
    */

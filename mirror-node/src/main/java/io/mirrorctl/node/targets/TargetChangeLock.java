@@ -82,8 +82,8 @@ final class TargetChangeLock implements Closeable {
   }
 
   /**
-   * Registers this head for target changes. From now on, another head that changes a target waits
-   * until this head has applied the change too.
+   * Registers this head for target changes. After this call, another head that changes a target
+   * waits until this head has applied the change too.
    */
   void register() throws IOException {
     ackLockGuard.lock();
@@ -165,7 +165,7 @@ final class TargetChangeLock implements Closeable {
 
   /**
    * Cancels a lock request that has timed out. If the request completed before it could be
-   * canceled, returns the request's outcome.
+   * canceled, this method returns the request's outcome.
    */
   private static LockOutcome cancelRequest(
       Lock lock, CompletableFuture<LockOutcome> request, LockMode currentMode, IOException failure)
@@ -190,8 +190,8 @@ final class TargetChangeLock implements Closeable {
   }
 
   /**
-   * Converts the lock to a weaker mode, so that other heads can continue. The conversion takes
-   * effect even if this method throws an exception while waiting for the conversion to complete.
+   * Converts the lock to a weaker mode, so that other heads can continue. The lock conversion takes
+   * effect even if this method throws an exception while waiting for it.
    */
   private static void downConvert(Lock lock, LockMode mode) throws IOException {
     var _ = Await.response(lock.convert(mode), "ending a change of targets");

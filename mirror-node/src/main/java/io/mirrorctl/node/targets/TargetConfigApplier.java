@@ -308,9 +308,9 @@ public final class TargetConfigApplier {
 
   /**
    * Adds a LUN number to the request, unless the request already specifies a number or the array
-   * has a previous number. The number is derived from the array's position in the configuration,
-   * not from the order in which the arrays start. A node therefore assigns the same numbers as
-   * before, even if it has lost its state.
+   * had a LUN number in this target before. The number is derived from the array's position in the
+   * configuration, not from the order in which the arrays start. A node therefore assigns the same
+   * numbers as before, even if it has lost its state.
    */
   private TargetChangeRequest.Map withLunNumber(
       WantedTarget entry, TargetChangeRequest.Map map, Map<TargetChangeRequest.Map, Integer> former)

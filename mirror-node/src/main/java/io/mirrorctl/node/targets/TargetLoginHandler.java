@@ -162,8 +162,8 @@ final class TargetLoginHandler implements IscsiTargetLookup {
   }
 
   /**
-   * Immediately reports the number of incidents that have been counted but not reported
-   * individually.
+   * Immediately reports the number of refused logins and lost sessions that were counted but not
+   * reported individually.
    */
   void reportSuppressed() {
     refusals.reportSuppressed();
@@ -171,10 +171,10 @@ final class TargetLoginHandler implements IscsiTargetLookup {
   }
 
   /**
-   * A rate-limited reporter for one kind of incident, such as refused logins. It tracks a limited
-   * number of initiators, and reports each at most once a minute. Incidents of any further
-   * initiators are counted but not reported individually. The number of suppressed incidents is
-   * reported within a minute.
+   * A rate-limited reporter for one kind of incident, such as refused logins. The reporter tracks a
+   * limited number of initiators, and reports each of them at most once a minute. Incidents of
+   * initiators beyond that number are counted but not reported individually. The number of
+   * suppressed incidents is reported within a minute.
    *
    * <p>Threading: may be used from any thread.
    */

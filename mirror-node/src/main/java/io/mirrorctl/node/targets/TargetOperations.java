@@ -170,7 +170,10 @@ public final class TargetOperations {
         .execute(() -> connectedInitiators(target), beforePublish);
   }
 
-  /** Returns the initiators that may have a LUN of the target open. */
+  /**
+   * Returns the initiators that are connected to the target at any head, and so might have one of
+   * its LUNs open.
+   */
   private List<String> connectedInitiators(ServedTarget target) {
     return Stream.concat(
             target.initiators().stream(),
@@ -181,10 +184,10 @@ public final class TargetOperations {
   }
 
   /**
-   * Returns the initiators that may be using the target. The result includes the {@linkplain
-   * #connectedInitiators connected initiators} and those in the target's access list. A listed
-   * initiator is included even if it is not connected, because its host may have lost the
-   * connection only briefly.
+   * Returns the initiators that might be using the target. The result includes the {@linkplain
+   * #connectedInitiators connected initiators} and those in the target's access list. An initiator
+   * in the access list is included even if it is not connected, because its host might have lost
+   * the connection only briefly.
    */
   private List<String> possibleUsers(ServedTarget target) {
     Stream<String> allowed =
@@ -240,8 +243,8 @@ public final class TargetOperations {
   }
 
   /**
-   * Replaces the target's record. If the new record excludes an initiator, this method waits until
-   * no request from that initiator can take effect.
+   * Replaces the target's record. If the new record no longer allows an initiator to log in, this
+   * method waits until no request from that initiator can take effect.
    */
   private static void replace(ServedTargets served, ServedTarget target, TargetRecord updated)
       throws IOException {
@@ -341,14 +344,17 @@ public final class TargetOperations {
     return "%s is served again, with nothing reserved".formatted(array);
   }
 
-  /** Returns the operator commands for the heads that serve targets together. */
+  /**
+   * Returns the object that implements the operator commands for the heads that serve targets
+   * together.
+   */
   public IscsiHaAdminOperations headOperations() throws IOException {
     return registry.requireMultiHeadService().operations();
   }
 
   /**
-   * Removes a head that will not return. The head is no longer advertised to initiators. If the
-   * head was a LUN's preferred master, the preference passes to the current master.
+   * Removes a head that is permanently down. The head is no longer advertised to initiators. If the
+   * head was a LUN's preferred master, the current master becomes the preferred master.
    */
   public String forget(String head) throws IOException {
     return registry.requireMultiHeadService().forget(head);

@@ -34,7 +34,7 @@ public record TargetRecord(
     Optional<IscsiTargetMultipathMode> mode,
     List<Lun> luns,
     List<Initiator> initiators) {
-  /** The highest LUN number. All initiators can address LUNs up to this number. */
+  /** The highest LUN number. Every initiator implementation can address LUNs up to this number. */
   static final int MAX_LUN = 255;
 
   private static final int VERSION = 1;
@@ -94,15 +94,15 @@ public record TargetRecord(
     }
 
     /**
-     * Returns whether this LUN may use the named instance of its array. Two instances of the same
-     * array can run concurrently under different names. An instance that was assembled with {@code
-     * --readonly} may have older data than the other instance.
+     * Returns whether this LUN is allowed to use the named instance of its array. Two instances of
+     * the same array can run concurrently under different names. An instance that was assembled
+     * with {@code --readonly} might have older data than the other instance.
      */
     public boolean canBeServedFrom(String name, boolean assembledReadOnly) {
       return !assembledReadOnly || (readOnly && name.equals(array));
     }
 
-    /** Returns the command that creates exactly this LUN. */
+    /** Returns a map request that recreates this LUN with the same number and options. */
     TargetChangeRequest.Map toMapRequest(String target) {
       return TargetChangeRequest.Map.builder(target, array)
           .lun(number)
@@ -115,7 +115,7 @@ public record TargetRecord(
           .build();
     }
 
-    /** Returns whether the given command would create this LUN. */
+    /** Returns whether the given map request would create this LUN. */
     boolean matches(TargetChangeRequest.Map request) {
       return request.array().equals(array)
           && request.lun().orElse(number) == number
@@ -139,7 +139,7 @@ public record TargetRecord(
       name = TargetChangeRequest.initiatorName(name);
     }
 
-    /** Returns the entry that the given command creates. */
+    /** Returns the initiator entry that the given allow request adds to a target. */
     static Initiator of(TargetChangeRequest.Allow request) {
       return new Initiator(request.initiator(), request.chap(), request.mutual());
     }
@@ -202,7 +202,7 @@ public record TargetRecord(
     return entry(initiator).or(() -> entry(TargetChangeRequest.ANY));
   }
 
-  /** Returns the entry with exactly the given name, if any. */
+  /** Returns the initiator entry with exactly the given name, if any. */
   Optional<Initiator> entry(String initiator) {
     return initiators.stream().filter(one -> one.name().equals(initiator)).findFirst();
   }

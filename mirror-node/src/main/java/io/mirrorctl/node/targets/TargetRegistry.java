@@ -29,7 +29,7 @@ public final class TargetRegistry {
 
   /**
    * The failover targets, which are served by one head at a time. The field is null when another
-   * node of the cluster may be serving these targets.
+   * node of the cluster might be serving these targets.
    */
   private volatile @Nullable ServedTargets failoverTargets;
 
@@ -43,8 +43,9 @@ public final class TargetRegistry {
   private volatile boolean hasBeenHead;
 
   /**
-   * Tests whether this node's most recent lease for serving targets is still valid. The supplier is
-   * kept after the targets are closed, because sessions and logins may still be running.
+   * Tests whether this node's most recent lease for serving targets is still valid. This field
+   * keeps its value after the targets are closed, because sessions and logins might still be
+   * running.
    */
   private volatile BooleanSupplier hasLease = () -> true;
 
@@ -142,7 +143,8 @@ public final class TargetRegistry {
 
   /**
    * Returns whether this node's lease is valid. While the lease is valid, no other node can have
-   * changed the targets that this node serves or served most recently.
+   * changed this node's targets. This also holds for targets that this node served most recently
+   * but no longer serves.
    */
   boolean hasLease() {
     return hasLease.getAsBoolean() && served().allMatch(ServedTargets::isAuthoritative);
@@ -364,7 +366,7 @@ public final class TargetRegistry {
     return heads().headsWithoutAddress();
   }
 
-  /** The path to the multi-head targets through one head. */
+  /** An initiator's path to the multi-head targets through one head. */
   public record HeadPath(String node, List<String> portals, boolean up) {}
 
   /** Returns the paths to the targets that several nodes serve, including paths that are down. */

@@ -55,8 +55,8 @@ public final class ArrayAssembler {
   private final Env env;
 
   /**
-   * The disks that an operator forced into a clustered array. These disks are accepted again when
-   * the array restarts automatically.
+   * The disks that an operator forced into a clustered array. An automatic restart of the array
+   * accepts these disks without a new request from the operator.
    */
   private final Set<String> forcedDisks = ConcurrentHashMap.newKeySet();
 
@@ -269,7 +269,9 @@ public final class ArrayAssembler {
     return disk;
   }
 
-  /** Returns the open member that has the given name in its array. */
+  /**
+   * Returns the open member disk with the given name, which is the name that its array uses for it.
+   */
   Optional<MeteredDisk> disk(String name) {
     return Optional.ofNullable(open.get(name));
   }
@@ -289,7 +291,7 @@ public final class ArrayAssembler {
     return open.values();
   }
 
-  /** Returns the name of a node of the cluster. This method may block. */
+  /** Returns the name of the cluster node that has the given number. This method may block. */
   public String nameOf(int node) {
     return membership.map(s -> s.nameOf(node)).orElse(Integer.toString(node));
   }

@@ -76,18 +76,18 @@ public final class ArrayAutoAssembler {
   private final Map<String, WantedArray> adopted = new ConcurrentSkipListMap<>();
 
   /**
-   * The arrays that failed to assemble and need an operator, because starting them degraded would
-   * not help. A thread must hold {@link #scanLock} to modify this set.
+   * The arrays that failed to assemble and need operator intervention, because starting them
+   * degraded would not help. A thread must hold {@link #scanLock} to modify this set.
    */
   private final Set<String> needOperator = ConcurrentHashMap.newKeySet();
 
-  /** An array for which the node is waiting. */
+  /** An array that the node is still waiting to assemble. */
   private static final class PendingArray {
     private volatile String reason;
 
     /**
      * Whether the automatic start of the array has been cancelled. The thread that stops the array
-     * sets this flag, even while the array is being assembled.
+     * sets this flag, and can do so while an assembly is in progress.
      */
     private volatile boolean cancelled;
 
@@ -157,8 +157,8 @@ public final class ArrayAutoAssembler {
   }
 
   /**
-   * Adjusts the options of the given arrays for an automatic start. During the node's first 30 s, a
-   * writable array requires all its disks.
+   * Adjusts the options of the given arrays for an automatic start. For the first 30 s after the
+   * node starts, a writable array is assembled only if all its disks are present.
    */
   private List<WantedArray> applyGracePeriod(List<WantedArray> wanted) {
     return isInGracePeriod()

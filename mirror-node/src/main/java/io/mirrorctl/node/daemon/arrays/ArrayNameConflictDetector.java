@@ -27,8 +27,8 @@ import java.util.stream.Collectors;
  * A detector for array name conflicts in a cluster. A conflict exists if two nodes use the same
  * name for different clustered arrays. A client that failed over from one such node to the other
  * would reach the wrong array. Each cluster node records the arrays that it runs, so that the nodes
- * can compare names (docs/reference/formats.md, Records). Nodes of the first release do not record
- * their arrays.
+ * can compare names (docs/reference/formats.md, Records). Nodes that run the first release of
+ * mirrorctl do not record their arrays.
  *
  * <p>Threading: thread-safe, but calls to {@link #onArraysChanged} must not overlap.
  */

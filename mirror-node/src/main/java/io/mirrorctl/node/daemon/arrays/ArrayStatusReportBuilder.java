@@ -22,8 +22,8 @@ import java.util.stream.Stream;
  */
 public final class ArrayStatusReportBuilder {
   /**
-   * The name of the sync action that computes checksums. Nothing waits for this action, and it does
-   * not indicate a problem.
+   * The name of the sync action that computes checksums. No operation waits for this computation to
+   * finish, and it is not a sign of a problem.
    */
   private static final String CHECKSUMS = "checksums";
 

@@ -24,7 +24,7 @@ import java.util.stream.Stream;
 
 /**
  * Detects members that still work but would not survive a restart, such as a file that was deleted
- * while open. The monitor reports members at risk but never marks them as failed, because they may
+ * while open. The monitor reports such members but never marks them as failed, because they might
  * hold the only copy of the data.
  *
  * <p>Threading: any thread. No method waits for a disk.
@@ -72,7 +72,7 @@ public final class AtRiskMemberMonitor {
 
   /**
    * A member that still works but would not survive a restart, such as a deleted file. The {@code
-   * fault} text continues a sentence that starts with the disk's name.
+   * fault} text is worded to follow the disk's name in a sentence.
    */
   public record Risk(String disk, String fault, String advice) {}
 
@@ -86,8 +86,8 @@ public final class AtRiskMemberMonitor {
   }
 
   /**
-   * Returns a description of the fault and some advice for each member at risk. Each text continues
-   * a sentence that starts with the disk's name.
+   * Returns a description of the fault and some advice for each member at risk. Each text is worded
+   * to follow the disk's name in a sentence.
    */
   public Map<String, String> messagesByDisk() {
     Map<String, String> risks = new TreeMap<>();
@@ -117,7 +117,7 @@ public final class AtRiskMemberMonitor {
 
   /**
    * Returns a notice for each local member that is stored in memory. The notices raise no alert,
-   * because operators often store a member in memory on purpose.
+   * because operators often put a member on memory-backed storage on purpose.
    */
   Stream<String> memoryNotices() {
     return pathChecks.keySet().stream()

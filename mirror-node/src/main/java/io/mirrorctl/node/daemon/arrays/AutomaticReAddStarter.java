@@ -91,8 +91,8 @@ public final class AutomaticReAddStarter {
     }
 
     /**
-     * Looks for a disk that the operator deliberately left out when starting the array. The result
-     * is empty for a disk that was requested then but was unavailable.
+     * Looks for a disk that the operator deliberately excluded when starting the array. The result
+     * is empty for a disk that the assemble request included but that was unavailable at the time.
      */
     @Override
     public Optional<DiskId> findExcluded(DiskId disk) {
@@ -101,8 +101,8 @@ public final class AutomaticReAddStarter {
 
     /**
      * Searches for a disk under other names, unless the last search was too recent. This lets the
-     * node find a disk whose device name has changed. If the match is a regular file, it is
-     * probably a copy of the disk, so it is ignored unless the configuration names it.
+     * node find a disk whose device name has changed. A matching regular file is probably a copy of
+     * the disk, so the search ignores the file unless the configuration names it.
      */
     private Optional<DiskId> searchIfDue(DiskId disk) {
       Long last = searchedAt.get(disk.uuid());

@@ -34,7 +34,7 @@ import java.util.function.Function;
  * the lock or can no longer write. The lock's value block records the last client: its ID (16
  * bytes), its name, and the sequence number of its claim on the array (8 bytes). If a node dies
  * while holding the lock in PW mode, the lockspace marks the value block as invalid. This class
- * ignores that mark, because the block still contains the last value that the dead node wrote.
+ * reads the value block anyway, because it still contains the last value that the dead node wrote.
  */
 final class ClusterWideAttachmentLock implements ExclusiveClientAttachLock {
   private static final int NAME_BYTES = ValueBlock.BYTES - 3 * Long.BYTES;
@@ -136,7 +136,7 @@ final class ClusterWideAttachmentLock implements ExclusiveClientAttachLock {
   /**
    * Notifies the attached client that another node is waiting for the lock. The lock manager
    * reports a waiting node only once per grant. This method therefore requests the lock again, so
-   * that the next waiting node is reported too.
+   * that the lock manager also reports the next node that waits.
    */
   private void onBlockingRequest() {
     Optional<Runnable> holder;

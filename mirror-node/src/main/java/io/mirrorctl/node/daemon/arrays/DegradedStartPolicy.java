@@ -15,15 +15,18 @@ import java.util.UUID;
 
 /**
  * This node's policy for starting a shared array when some members are still missing after an
- * outage. The node first waits for the missing members. After the wait, the node starts the array
+ * outage. The node first waits for the missing members. After that wait, the node starts the array
  * only if a {@link DegradedStartSafetyCheck} shows that a degraded start is safe.
  *
- * <p>Threading: any thread. Methods block as long as ZooKeeper is unreachable.
+ * <p>Threading: any thread. Methods block for as long as ZooKeeper is unreachable.
  */
 public final class DegradedStartPolicy {
   private static final System.Logger LOG = System.getLogger(DegradedStartPolicy.class.getName());
 
-  /** How long the node waits for missing disks. The value matches the grace period of mdadm. */
+  /**
+   * The time for which the node waits for missing disks. The value matches the grace period of
+   * mdadm.
+   */
   static final Duration GRACE_PERIOD = Duration.ofSeconds(30);
 
   private final ScanConfig config;
@@ -45,8 +48,8 @@ public final class DegradedStartPolicy {
   /**
    * Returns whether it is time to start the array without its missing disks. Called after an array
    * has failed to start. This method also publishes this node's record of the in-sync disks to the
-   * cluster. The degraded start itself repeats the safety check under the array's {@code token}
-   * lock.
+   * cluster. When the array is then started degraded, the safety check is repeated while the
+   * array's {@code token} lock is held.
    *
    * @param sinceMillis when the node began to wait for the array
    * @throws IOException if the start is due but cannot be proven safe; the message gives the reason

@@ -10,11 +10,13 @@ import java.util.OptionalLong;
 public record NotRunningArray(String array, String reason, Cause cause, OptionalLong millis) {
   /** The reason why the array is not running. */
   public enum Cause {
-    /** The node has halted, and the array is waiting for it to rejoin the cluster. */
+    /** The node has halted, and the array is waiting for the node to rejoin the cluster. */
     HALTED("halted"),
     /** This node cannot reach the array's disks. */
     PATH_LOST("path-lost"),
-    /** The array has yet to be assembled, because its disks were missing when the node started. */
+    /**
+     * The array has not been assembled yet, because its disks were missing when the node started.
+     */
     NEVER_IN_USE("waiting");
 
     private final String state;

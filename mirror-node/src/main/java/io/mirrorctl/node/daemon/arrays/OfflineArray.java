@@ -65,8 +65,8 @@ public record OfflineArray(
   }
 
   /**
-   * Returns a copy that shows the array as waiting for its disks. Used when the node has rejoined
-   * but the array's disks are still unavailable.
+   * Returns a copy that shows the array as waiting for its disks. The copy is used when the node
+   * has rejoined its cluster but the array's disks are still unavailable.
    */
   OfflineArray waitingForDisks(String why) {
     return new OfflineArray(reassembly, lastSummary, why, shared, true, sinceMillis);

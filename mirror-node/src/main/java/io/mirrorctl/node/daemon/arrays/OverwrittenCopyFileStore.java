@@ -23,10 +23,10 @@ import java.util.stream.Stream;
  * file is named {@code FIRST-LAST.DEVICE_UUID} after its sector range and its member disk. The
  * files contain client data, so only the user that runs the node can access the directory.
  *
- * <p>When the archive is full, it deletes its oldest files, but never those saved since the array
- * was last assembled. The archive saves only a limited amount of data each time the array is
- * assembled. Without a limit, archiving would slow down the resync of an array that was busy when
- * the power failed.
+ * <p>When the archive is full, it deletes its oldest files, but it never deletes files that were
+ * saved since the array was last assembled. The archive saves only a limited amount of data each
+ * time the array is assembled. Without a limit, archiving would slow down the resync of an array
+ * that was busy when the power failed.
  *
  * <p>Threading: one thread at a time.
  */

@@ -36,8 +36,8 @@ import java.util.function.Supplier;
  */
 public final class PeerAddedDiskLocator {
   /**
-   * The time after which the announcement of a new disk expires. The value is several times the
-   * retry interval of the node that is adding the disk.
+   * The time after which the announcement of a new disk expires. This time is several times longer
+   * than the retry interval of the node that is adding the disk.
    */
   private static final long EXPIRY_MILLIS = Duration.ofSeconds(10).toMillis();
 
@@ -163,7 +163,8 @@ public final class PeerAddedDiskLocator {
   /**
    * Searches all block devices of the host for a new disk. The search by UUID is safe for a new
    * disk, because its UUID was generated moments ago and cannot have been cloned yet. The search
-   * ignores a disk that has already been a member, because clones with the same UUID might exist.
+   * ignores any disk that has been an array member before, because such a disk might have clones
+   * with the same UUID.
    */
   private Optional<String> findAmongHostDevices(PeerAddedDiskFinder.Announcement announcement) {
     if (!announcement.disk().startsWith("/dev/")) {

@@ -12,8 +12,8 @@ import java.util.function.BooleanSupplier;
  *
  * <p>A starting node calls {@link #load}, assembles its arrays, and then calls {@link #configure}
  * and {@link #serve}. A stopping node calls {@link #disconnectClients}, stops its arrays, and then
- * calls {@link #close}. The node performs these shutdown steps even if its start failed halfway.
- * Each step is completed for all front ends before the next one begins.
+ * calls {@link #close}. The node performs these shutdown steps even if its startup failed partway
+ * through. The node completes each step for all front ends before it begins the next step.
  *
  * <p>Threading: any thread.
  */
@@ -32,8 +32,8 @@ public interface ProtocolFrontEnd extends Closeable {
   void serve(BooleanSupplier cancelled) throws IOException;
 
   /**
-   * Returns the addresses at which clients connect. Where the operating system chose a port, the
-   * address contains the actual port.
+   * Returns the addresses at which clients connect. If the operating system chose the port number,
+   * the address contains the chosen number.
    */
   List<Endpoint> addresses();
 
@@ -52,8 +52,8 @@ public interface ProtocolFrontEnd extends Closeable {
 
   /**
    * Withdraws an array from clients before the array stops, and waits for the clients' requests to
-   * complete. This method may also be called for an array that was never offered. No other array
-   * starts or stops during this call.
+   * complete. The node might also call this method for an array that it never offered to this front
+   * end. No other array starts or stops during this call.
    */
   default void withdraw(String array) throws InterruptedException {}
 

@@ -10,9 +10,9 @@ import java.util.concurrent.RejectedExecutionException;
 import java.util.function.BooleanSupplier;
 
 /**
- * The retry schedule for arrays that went offline because of their disks. The first attempt is made
- * after 1 s, and the delay then grows to 30 s. If an array goes offline again soon after it was
- * reassembled, the delay continues to grow from its previous value.
+ * The retry schedule for arrays that went offline because their disks became unavailable. The first
+ * attempt is made after 1 s, and the delay then grows to 30 s. If an array goes offline again soon
+ * after it was reassembled, the delay continues to grow from its previous value.
  *
  * <p>Threading: safe to call from any thread. The attempts run on threads that {@code Env}
  * provides.

@@ -22,8 +22,8 @@ import java.util.concurrent.TimeoutException;
 
 /**
  * Saves the state that the node needs to find the current disks of its arrays after a restart. The
- * recorder stores the disks' names, and reports disks that the configuration alone would not find.
- * It also stores which host has attached each array.
+ * recorder stores the disks' names, and reports any disk that the node could not find from its
+ * configuration alone. It also stores which host has attached each array.
  *
  * <p>Threading: thread-safe. Files are read and written on background threads that {@code Env}
  * provides.
@@ -43,7 +43,8 @@ public final class RestartStateRecorder {
   private final Map<String, String> reportedGaps = new ConcurrentHashMap<>();
 
   /**
-   * Tracks pending file writes. Each write is a party of the phaser, and so is the recorder itself.
+   * Tracks pending file writes. The phaser has one registered party for each pending write, plus
+   * one for the recorder.
    */
   private final Phaser pendingWrites = new Phaser(1);
 

@@ -109,7 +109,7 @@ public abstract class RestartTolerantArrayDevice implements BlockDevice {
 
   /**
    * A {@link SharedRanges} that delegates to the running array. When another node executes a write
-   * on this node's behalf, the write is recorded here as unflushed.
+   * on this node's behalf, this object records the write as unflushed.
    */
   private final class Ranges implements SharedRanges {
     private final RunningArray array;
@@ -196,7 +196,7 @@ public abstract class RestartTolerantArrayDevice implements BlockDevice {
     return array().clientDevice().extents(offset, length);
   }
 
-  /** Does nothing, because the array belongs to its node. */
+  /** Does nothing, because the node, not this device, is responsible for closing the array. */
   @Override
   public void close() {}
 

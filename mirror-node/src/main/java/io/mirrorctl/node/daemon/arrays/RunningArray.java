@@ -33,7 +33,8 @@ import java.util.concurrent.locks.ReentrantLock;
 import java.util.stream.Stream;
 
 /**
- * An array that this node runs. Disk changes and the shutdown of the array run one at a time.
+ * An array that this node runs. Changes to the array's disks are serialized with each other and
+ * with the array's shutdown.
  *
  * <p>Threading: safe to call from any thread.
  */
@@ -107,8 +108,9 @@ public final class RunningArray {
   }
 
   /**
-   * Returns how many times the array may have lost unflushed client writes. The result is 0 if this
-   * node can no longer reach the disks, because the disks keep working for the other nodes.
+   * Returns how many times the array might have lost unflushed client writes. The result is 0 if
+   * this node has lost access to the disks, because the disks themselves are still working and the
+   * other nodes continue to use them.
    */
   long losses() {
     return lost ? 0 : clientDevice.losses();
@@ -145,7 +147,7 @@ public final class RunningArray {
         .collect(toImmutableList());
   }
 
-  /** Returns the device UUIDs of the disks that hold all data. */
+  /** Returns the device UUIDs of the disks that hold a complete copy of the data. */
   ImmutableList<UUID> inSyncDevices() {
     return status().members().stream()
         .filter(member -> member.state() instanceof MemberState.InSync)
@@ -267,8 +269,8 @@ public final class RunningArray {
   }
 
   /**
-   * Announces that the array is about to stop. Call this method before waiting for client requests,
-   * because an unresponsive disk can stall those requests.
+   * Notifies the array that it is about to be stopped. Call this method before waiting for client
+   * requests, because an unresponsive disk can stall those requests.
    */
   void prepareToStop() {
     mirror.array().aboutToClose();

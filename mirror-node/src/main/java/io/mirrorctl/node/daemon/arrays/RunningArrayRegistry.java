@@ -328,8 +328,8 @@ public final class RunningArrayRegistry implements ClusterMembership.MembershipL
   }
 
   /**
-   * Makes a started array available to operators and NBD clients. If this step fails, the array is
-   * stopped.
+   * Makes a started array available to operators and NBD clients. If this method fails, the array
+   * is stopped.
    */
   private RunningArray offer(
       NodeRequest.Assemble originalRequest,
@@ -521,8 +521,8 @@ public final class RunningArrayRegistry implements ClusterMembership.MembershipL
   }
 
   /**
-   * Announces that all arrays are about to be stopped, so that unresponsive disks do not cause long
-   * delays.
+   * Notifies all arrays that they are about to be stopped, so that unresponsive disks do not cause
+   * long delays.
    */
   public void prepareToStop() {
     running.values().forEach(RunningArray::prepareToStop);
@@ -562,8 +562,8 @@ public final class RunningArrayRegistry implements ClusterMembership.MembershipL
   }
 
   /**
-   * Stops an array, applies a change during the stop, and reassembles the array. Its NBD clients
-   * are disconnected.
+   * Stops an array, applies a change during the stop, and reassembles the array. The array's NBD
+   * clients are disconnected.
    *
    * @param reason the reason that is reported to clients
    */
@@ -617,8 +617,9 @@ public final class RunningArrayRegistry implements ClusterMembership.MembershipL
   }
 
   /**
-   * Stops one of several arrays. Returns {@code firstFailure} if it is set, and otherwise the
-   * failure of this stop, or null on success.
+   * Stops one of several arrays. Returns the first failure so far: {@code firstFailure} if it is
+   * not null, or else the exception from stopping this array. Returns null if there has been no
+   * failure.
    */
   private static IOException stopCollectingFailure(RunningArray array, IOException firstFailure) {
     try {
@@ -691,7 +692,10 @@ public final class RunningArrayRegistry implements ClusterMembership.MembershipL
     }
   }
 
-  /** Stops all arrays and accepts no new ones. The exports must no longer be in use. */
+  /**
+   * Stops all arrays and accepts no new ones. The caller must ensure that no client is still using
+   * the arrays' exports.
+   */
   public void shutDown() throws IOException {
     lock.lock();
     try {

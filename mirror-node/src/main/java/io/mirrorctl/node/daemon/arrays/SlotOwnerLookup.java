@@ -35,16 +35,16 @@ public record SlotOwnerLookup(String self, Optional<ClusterMembership> membershi
 
   /**
    * The timeout for querying the activity of other nodes. If the query times out, the status report
-   * omits their activity.
+   * omits the activity of those nodes.
    */
   private static final Duration QUERY_TIMEOUT = Duration.ofSeconds(1);
 
   private static final long OVERVIEW_TIMEOUT_MILLIS = 400;
 
   /**
-   * Returns the resync, rebuild or check that is running on the array. Work on another node is
-   * reported only if ZooKeeper responds in time. A computation of checksums is reported only if no
-   * other work is found.
+   * Returns the resync, rebuild or check that is running on the array. An operation that runs on
+   * another node is reported only if ZooKeeper responds in time. A computation of checksums is
+   * reported only if no other operation is found.
    */
   public Optional<SyncState> syncState(RunningArray array) {
     return syncState(array, () -> remoteSync(array));

@@ -6,8 +6,8 @@ import java.util.function.ToLongFunction;
 /**
  * A tracker that detects when unflushed writes may have been lost because their device was
  * replaced. The tracker remembers which device has received writes since the last flush. If the
- * next write or flush goes to a different device, the earlier writes may be lost. When one flush
- * reports a loss, every other flush that is already in progress must also report the loss.
+ * next write or flush goes to a different device, the earlier writes might have been lost. When one
+ * flush reports a loss, every other flush that is already in progress must also report the loss.
  */
 final class UnflushedWriteTracker<T> {
   private final Predicate<T> wasFlushedOnStop;
@@ -67,7 +67,7 @@ final class UnflushedWriteTracker<T> {
 
   /**
    * Returns whether the given device has unflushed writes, and marks them as flushed. If the flush
-   * fails, the caller must record the writes again.
+   * fails, the caller must record the writes as unflushed again.
    */
   synchronized boolean clearDirty(T device) {
     detectLoss(device);
@@ -77,8 +77,8 @@ final class UnflushedWriteTracker<T> {
   }
 
   /**
-   * Returns whether a flush must fail because earlier writes may be lost. The argument is the value
-   * that {@link #beginFlush} returned for the flush.
+   * Returns whether a flush must fail because earlier writes might have been lost. The argument is
+   * the value that {@link #beginFlush} returned for the flush.
    */
   synchronized boolean mustReportLoss(long flushToken) {
     reportedLosses = replacementLosses;

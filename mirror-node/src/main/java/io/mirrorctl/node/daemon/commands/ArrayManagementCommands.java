@@ -24,7 +24,7 @@ import java.util.Optional;
 
 /**
  * The commands that change an array's disks, number of disks, size, bitmap, logical block size and
- * checksums. A refused change leaves the array unchanged.
+ * checksums. If the request is refused, the array is not modified.
  *
  * <p>Threading: safe to call from any thread.
  */
@@ -261,7 +261,10 @@ final class ArrayManagementCommands {
     T apply(RunningArray array) throws IOException, InterruptedException;
   }
 
-  /** Runs an action on a writable array. Refusals are prefixed with the array's name. */
+  /**
+   * Runs an action on a writable array. If the action is refused, the error message is prefixed
+   * with the array's name.
+   */
   private <T> T withArray(String name, ArrayAction<T> action)
       throws IOException, InterruptedException {
     RunningArray array = findWritable(name);
@@ -381,8 +384,8 @@ final class ArrayManagementCommands {
   }
 
   /**
-   * Returns the policy that limits how long other nodes may search for a disk. The search continues
-   * until the client disconnects or a time limit expires.
+   * Returns the policy that limits how long other nodes are allowed to search for a disk that is
+   * being added. The search continues until the client disconnects or a time limit expires.
    */
   private SearchTime searchTimeout(
       RunningArray array, BlockDevice disk, ControlServer.Listener listener) {

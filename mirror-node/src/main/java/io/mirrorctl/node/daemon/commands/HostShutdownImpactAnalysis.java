@@ -15,7 +15,8 @@ import java.util.function.Predicate;
  *
  * <p>A server counts as local if it uses one of this host's addresses. A container or address
  * translation can make a local server look remote. If no server looks local, the analysis therefore
- * assumes the worst case: that the stopping host is the one with the most working servers.
+ * assumes the worst case, in which the stopping host is the host that runs the most working
+ * servers.
  *
  * @param isLocal whether a host name or address belongs to this host
  */

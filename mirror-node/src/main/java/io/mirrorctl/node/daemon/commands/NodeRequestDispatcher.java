@@ -217,7 +217,7 @@ public final class NodeRequestDispatcher {
 
   /**
    * Returns the details of an array, without the notice about disks that are missing from the
-   * configuration. Used after a change that adds no disk.
+   * configuration. This method is used after a change that adds no disk to the array.
    */
   private ArrayDetail detailWithoutConfigNotice(RunningArray array) {
     return ArrayStatusReportBuilder.detail(array, slots, Optional.empty());
@@ -248,7 +248,7 @@ public final class NodeRequestDispatcher {
   }
 
   /**
-   * Refuses to stop an array that clients are using, because the clients' hosts may still have
+   * Refuses to stop an array that clients are using, because the clients' hosts might still have
    * unwritten data.
    */
   private void checkUnused(String name) throws IOException {

@@ -19,8 +19,9 @@ import java.util.Optional;
 
 /**
  * Changes the settings that require an array to be stopped: the bitmap type and the logical block
- * size. The bitmap type determines which nodes may use the array. Clients rely on the logical block
- * size. No other node uses the array during the change, and the array is reassembled afterwards.
+ * size. The bitmap type determines which nodes are allowed to use the array. Clients rely on the
+ * logical block size. No other node uses the array during the change, and the array is reassembled
+ * afterwards.
  *
  * <p>Threading: safe to call from any thread.
  */

@@ -45,7 +45,10 @@ final class OkToStopCheck {
     this.env = env;
   }
 
-  /** Checks the given arrays, which include those that the node is still trying to start. */
+  /**
+   * Checks whether this host can be stopped safely. {@code summaries} also includes the arrays that
+   * the node is still trying to start.
+   */
   HostShutdownReadiness run(List<ArraySummary> summaries) throws IOException {
     List<Reason> reasons = new ArrayList<>();
     List<String> notes = new ArrayList<>();

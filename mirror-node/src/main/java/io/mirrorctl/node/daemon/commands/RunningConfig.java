@@ -107,8 +107,9 @@ record RunningConfig(
 
   /**
    * Returns the configuration entry for an array. The {@code run} setting, which allows a start
-   * with missing disks, is copied from the existing configuration. Copying that setting from the
-   * running array would turn an operator's one-time degraded start into a permanent setting.
+   * with missing disks, is copied from the existing configuration. Copying {@code run} from the
+   * running array instead would turn an operator's one-time degraded start into a permanent
+   * setting.
    */
   private WantedArray wanted(NodeRequest.Assemble array, List<String> disks, Optional<UUID> uuid) {
     boolean run = configured(array.array()).filter(WantedArray::run).isPresent();

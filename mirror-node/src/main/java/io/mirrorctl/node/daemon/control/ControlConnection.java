@@ -23,7 +23,7 @@ import tools.jackson.core.JacksonException;
 final class ControlConnection implements Runnable, ControlServer.Listener {
   /**
    * The prefix of the error reply to a request that this release does not support. The first
-   * release uses the same prefix.
+   * release of mirrorctl uses the same prefix.
    */
   static final String UNKNOWN_REQUEST_PREFIX =
       "this is no request that a node of this release knows";

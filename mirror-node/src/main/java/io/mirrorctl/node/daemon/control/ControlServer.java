@@ -53,7 +53,8 @@ public final class ControlServer implements Closeable {
     void progress(Object value) throws IOException;
 
     /**
-     * Shows the client that the node is alive, and detects whether the client is still connected.
+     * Sends a heartbeat, which shows the client that the node is alive and detects whether the
+     * client is still connected.
      */
     void heartbeat() throws IOException;
   }

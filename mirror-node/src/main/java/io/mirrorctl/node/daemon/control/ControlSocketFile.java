@@ -202,9 +202,9 @@ public final class ControlSocketFile implements Closeable {
   }
 
   /**
-   * Returns whether the client runs as the owner of the socket or as root. The socket's file mode
-   * enforces the same rule, but a client could connect between the creation of the socket and the
-   * setting of its mode.
+   * Returns whether the client runs as the owner of the socket or as root. The socket's file
+   * permissions restrict access in the same way, but a client could connect after the socket is
+   * created and before its permissions are set.
    */
   boolean isAuthorized(SocketChannel client) throws IOException {
     UserPrincipal user = client.getOption(ExtendedSocketOptions.SO_PEERCRED).user();

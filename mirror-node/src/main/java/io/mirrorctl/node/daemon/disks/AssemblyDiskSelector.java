@@ -20,10 +20,10 @@ import java.util.function.Predicate;
 
 /**
  * Chooses the disks from which an array is started, and performs every check that can reject those
- * disks. Disk names only tell the selector where to search. Names are unreliable, because they can
- * change from boot to boot and the configuration may not list replacement disks. The superblocks
- * and the node's own records determine which disks are chosen. The selector neither opens nor
- * changes any disk, and gets all its information from one {@link DiskCatalog.Survey}.
+ * disks. Disk names only tell the selector where to search. These names are unreliable, because
+ * they can change from boot to boot and the configuration might not list replacement disks. The
+ * superblocks and the node's own records determine which disks are chosen. The selector neither
+ * opens nor changes any disk, and gets all its information from one {@link DiskCatalog.Survey}.
  *
  * <p>The role and state of each selected disk are determined later, during assembly. The assembly
  * rereads the disks at a point when no other node can change them.
@@ -155,7 +155,7 @@ public final class AssemblyDiskSelector {
   /**
    * Detects whether the disks of the requested array have been renamed. This method considers the
    * array that last ran on this node under the requested name, provided that the array used one of
-   * the disk names in the request. It returns that array's UUID if the array's disks now have other
+   * the disk names in the request. The result is the UUID of that array if its disks now have other
    * names, or if {@link #isStillIntended} is true.
    */
   private Optional<UUID> findMovedArray() throws ArrayException {
@@ -195,8 +195,8 @@ public final class AssemblyDiskSelector {
 
   /**
    * Returns whether the request still refers to the given array, although none of the disks in the
-   * request belongs to that array. This is the case if all members of the array are visible
-   * elsewhere. If only some members are visible, it is the case unless a disk in the request
+   * request belongs to that array. The result is true if all members of the array are visible under
+   * other disk names. It is also true if some members are visible and no disk in the request
    * belongs to another array with the requested name.
    */
   private boolean isStillIntended(UUID array) {
@@ -262,12 +262,12 @@ public final class AssemblyDiskSelector {
   }
 
   /**
-   * Refuses the start if the requested name belongs to another array on the disks that this node
-   * can see. If two arrays compete for one name, their disk names have probably been swapped. The
+   * Refuses to start the candidate array if a different array on this node's visible disks has the
+   * requested name. In that case, the disk names of the two arrays have probably been swapped. The
    * start is still allowed if the operator has deliberately replaced the other array with the
    * candidate array. The replacement counts as deliberate if two conditions hold. First, the node
-   * has a record of an array with the requested name. Second, the node has no record of running the
-   * candidate under the name in the candidate's superblocks.
+   * has a record of an array with the requested name. Second, the node has no record of having run
+   * the candidate array under its own name (the name in its superblocks).
    */
   private void refuseIfRequestedNameExists(FoundMember candidate) throws ArrayException {
     if (survey.last(name).isPresent()
@@ -375,10 +375,10 @@ public final class AssemblyDiskSelector {
   }
 
   /**
-   * Excludes disks that are copies of members. If the original is indistinguishable from its
-   * copies, all these disks stay selected, and the assembly later refuses them. An outdated copy of
-   * a member is excluded too, because the assembly would overwrite that copy. To use an outdated
-   * disk anyway, the operator must name it explicitly.
+   * Excludes disks that are copies of members. If a member cannot be distinguished from its copies,
+   * the member and the copies all stay selected, and the assembly rejects them later. An outdated
+   * copy of a member is excluded too, because the assembly would overwrite that copy. To use an
+   * outdated disk anyway, the operator must name it explicitly.
    */
   private void excludeCopies(List<String> recordedDisks) {
     ScannedDiskSet all = members;
@@ -405,10 +405,10 @@ public final class AssemblyDiskSelector {
 
   /**
    * Returns the additional members that the request did not name. The search starts from the named
-   * members, and follows the references in each superblock to other known disks. A disk with a
-   * kernel-assigned name needs extra evidence of membership, because the name may refer to a
-   * different disk after a reboot. If the node already knows the array, the search extends to all
-   * disks of the host.
+   * members. If their superblocks list further members, the search looks for those among the disks
+   * that the node knows. A disk with a kernel-assigned name needs extra evidence of membership,
+   * because the name might refer to a different disk after a reboot. If the node already knows the
+   * array, the search extends to all disks of the host.
    */
   private ScannedDiskSet unnamedMembers(UUID array, boolean foundByUuid) {
     ScannedDiskSet known = survey.knownMembers().ofArray(array);
@@ -449,8 +449,8 @@ public final class AssemblyDiskSelector {
    * Refuses to start the array if all selected disks had been marked as failed on this node. A
    * failed disk's own superblock does not show the failure, because nothing is written to a failed
    * disk. A failed disk can still be up to date in one case: only this node lost access to the
-   * disk, and the other nodes kept the array running on that disk alone. The disk's superblock then
-   * lists no other members, so this check is skipped.
+   * disk, and the other nodes kept the array running on that disk alone. In that case, the disk's
+   * superblock lists no other members, and this check is skipped.
    */
   private void refuseFailedMembers(UUID array) throws ArrayException {
     Optional<LastKnownDisks.ArrayDisks> last =
@@ -470,7 +470,7 @@ public final class AssemblyDiskSelector {
 
   /**
    * Refuses to start the array if all selected disks are stale. A disk is stale if the superblock
-   * of another visible disk shows that the array kept running without the first disk.
+   * of another visible disk shows that the array kept running without the disk in question.
    */
   private void refuseStaleMembers(UUID array) throws ArrayException {
     ScannedDiskSet all =
@@ -486,8 +486,8 @@ public final class AssemblyDiskSelector {
 
   /**
    * Refuses to start the array if a disk that the request names cannot be a member. The advice in
-   * the error message never suggests using a disk that has been replaced. Members that are merely
-   * missing are handled later, when the array is assembled.
+   * the error message never suggests using a disk that has been replaced. This method does not
+   * check for missing members; the assembly does that later.
    *
    * @param isOutdated whether the request names disks that no longer belong to the array
    */
@@ -556,8 +556,8 @@ public final class AssemblyDiskSelector {
 
   /**
    * Refuses to start the array if a selected disk cannot be opened and is newer than the other
-   * disks. In that case, another process has the newer disk open and may have started the array on
-   * it.
+   * disks. In that case, another process has the newer disk open and might have started the array
+   * on it.
    *
    * @param superblock the disk's superblock, read after the other disks were opened
    */

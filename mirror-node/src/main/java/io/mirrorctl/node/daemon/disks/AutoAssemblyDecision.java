@@ -31,7 +31,7 @@ public record AutoAssemblyDecision(String name, Optional<UUID> uuid, Verdict ver
 
   /** The action to take. */
   public sealed interface Verdict {
-    /** The array should be assembled, although the assembly may still be refused. */
+    /** The array should be assembled, although the assembly might still be refused. */
     record Start(NodeRequest.Assemble request) implements Verdict {}
 
     /** The array is already running on this node. */
@@ -120,7 +120,7 @@ public record AutoAssemblyDecision(String name, Optional<UUID> uuid, Verdict ver
   }
 
   /**
-   * Returns the decision for one array. The freshest superblock is authoritative, regardless of
+   * Returns the decision for one array. The most recent superblock is authoritative, regardless of
    * which disk was found first.
    */
   private static AutoAssemblyDecision of(ScannedDiskSet members, ScanningNode node) {
@@ -208,8 +208,8 @@ public record AutoAssemblyDecision(String name, Optional<UUID> uuid, Verdict ver
   }
 
   /**
-   * Rejects an array that was created on another host. A host that shares the disks could be using
-   * the array, and nothing on the disks would show this.
+   * Rejects an array that was created on another host. Another host that shares the disks could be
+   * using the array without leaving any sign of that on the disks.
    */
   private static Optional<Verdict> rejectIfOtherHost(
       MemberDiskScanner.FoundMember member, List<String> disks, ScanningNode node) {

@@ -53,7 +53,7 @@ public record DiskCatalog(
   }
 
   /**
-   * Scans the configured disks. If one of the given arrays is not found there, this method also
+   * Scans the configured disks. If one of the given arrays is not found on them, this method also
    * scans the host's block devices.
    */
   public MemberDiskScanner.Result scan(List<UUID> wanted) {
@@ -77,8 +77,8 @@ public record DiskCatalog(
   /**
    * The disk probe results for one assemble request. {@link AssemblyDiskSelector} uses them to
    * select the disks. The disks named in the request are read immediately. Other sets of disks are
-   * read only when the selection first needs them, and at most once. An array that has all its
-   * disks therefore does not wait for an unresponsive disk of another array.
+   * read only when the selection first needs them, and at most once. If the request names all of an
+   * array's disks, an unresponsive disk of another array therefore does not delay the assembly.
    */
   final class Survey {
     private final List<String> names;
@@ -112,12 +112,15 @@ public record DiskCatalog(
       return host.get();
     }
 
-    /** Returns the members found on other disks in the same directories as the named disks. */
+    /**
+     * Returns the array members among the siblings of the request's disks. A sibling is another
+     * disk in the same directory.
+     */
     ScannedDiskSet siblingMembers() {
       return siblings.get();
     }
 
-    /** Returns the members among the disks listed in an entry of the startup configuration. */
+    /** Returns those disks of a startup configuration entry that are array members. */
     ScannedDiskSet membersOf(StartupAssemblyList.Entry entry) {
       return members(entry.disks());
     }
@@ -157,8 +160,8 @@ public record DiskCatalog(
     }
 
     /**
-     * Returns whether an array is running under this name although its superblocks have another
-     * name.
+     * Returns whether an array is running under the given name although its superblocks record a
+     * different name.
      */
     boolean isRenamed(String name) {
       return renamed.contains(name);

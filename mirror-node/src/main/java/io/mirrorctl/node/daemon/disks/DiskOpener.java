@@ -32,8 +32,8 @@ public final class DiskOpener {
   private static final String HOST = HostName.local();
 
   /**
-   * The upper limit for a disk's minimum I/O size. With a larger minimum, the superblock and the
-   * bitmap pages could not be written individually.
+   * The upper limit for a disk's minimum I/O size. On a disk with a larger minimum I/O size, the
+   * superblock and the bitmap pages could not be written individually.
    */
   private static final int MAX_MIN_REQUEST_BYTES = 4096;
 
@@ -88,9 +88,9 @@ public final class DiskOpener {
   }
 
   /**
-   * Opens a disk. The access mode limits what other processes may do with the disk. The mode is
-   * enforced for files, block devices and the exports of mirrorctl disk servers. Third-party NBD
-   * servers let any client write.
+   * Opens a disk. The access mode limits what other processes are allowed to do with the disk. The
+   * mode is enforced for files, block devices and the exports of mirrorctl disk servers.
+   * Third-party NBD servers let any client write.
    *
    * @param disk the name as {@link #canonicalName} returns it
    */
@@ -161,8 +161,8 @@ public final class DiskOpener {
   }
 
   /**
-   * Converts a disk name to a path. This can fail, because a scan may find file names that the
-   * current locale cannot represent.
+   * Converts a disk name to a path. The conversion can fail, because a disk scan can find file
+   * names that the current locale cannot represent.
    */
   private static Path path(String disk) throws IOException {
     try {

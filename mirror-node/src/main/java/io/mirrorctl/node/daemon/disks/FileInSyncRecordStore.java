@@ -34,7 +34,7 @@ public final class FileInSyncRecordStore implements LocalInSyncRecordStore {
 
   /**
    * The latest in-sync record of each array. These records take precedence over the files, which
-   * may lag behind. An empty value means that the array's record has been discarded.
+   * can be out of date. An empty value means that the array's record has been discarded.
    */
   private final Map<UUID, Optional<String>> latest = new ConcurrentHashMap<>();
 
@@ -55,8 +55,8 @@ public final class FileInSyncRecordStore implements LocalInSyncRecordStore {
   }
 
   /**
-   * Discards this node's copy of the record that lists an array's in-sync disks. Without its own
-   * copy, this node can no longer confirm that the cluster's record is up to date.
+   * Discards this node's copy of the record that lists an array's in-sync disks. Afterwards, this
+   * node can no longer confirm that the cluster's copy of the record is up to date.
    */
   public void discard(UUID array) {
     replace(array, Optional.empty());

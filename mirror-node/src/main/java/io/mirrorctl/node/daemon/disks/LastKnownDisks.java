@@ -23,9 +23,9 @@ import tools.jackson.core.JacksonException;
 /**
  * A file-backed record of the disks that the node's arrays had when they were last in use. The node
  * uses the record to find replacement disks that the configuration does not list yet, and to detect
- * swapped device names. The record is always verified against the superblocks. A file that is
- * outdated, is missing or belongs to another node therefore does no harm. The file also records
- * which host last attached each array.
+ * swapped device names. The record is always verified against the superblocks. It therefore does no
+ * harm if the file is outdated or missing, or belongs to another node. The file also records which
+ * host last attached each array.
  *
  * <p>Threading: safe to call from any thread. A failure to save is logged and is otherwise
  * harmless, because the record is only a hint.
@@ -161,7 +161,7 @@ public final class LastKnownDisks {
 
   /**
    * Replaces the in-memory record of which host has attached the given array. Call this method when
-   * the old record is no longer valid. The caller must {@linkplain #save save} the change.
+   * the recorded attachment is no longer valid. The caller must {@linkplain #save save} the change.
    */
   public void setClaim(UUID array, ExclusiveClientAttachLock.Claim current) {
     claims.put(array, current);

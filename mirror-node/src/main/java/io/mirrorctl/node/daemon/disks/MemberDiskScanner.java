@@ -155,7 +155,10 @@ public final class MemberDiskScanner {
       return members.stream().anyMatch(found -> found.array().equals(array));
     }
 
-    /** Returns a copy that includes members that were found elsewhere. */
+    /**
+     * Returns a copy of this result that also includes the given members, which were found outside
+     * this scan.
+     */
     Result with(List<FoundMember> more) {
       return new Result(
           probedCount + more.size(),
@@ -200,8 +203,8 @@ public final class MemberDiskScanner {
     record NonMember(String whyNot) implements ProbeResult {}
 
     /**
-     * A disk that cannot be opened or read, or a former member that may have been reused for other
-     * data.
+     * A disk that cannot be opened or read, or a former member that might have been reused for
+     * other data.
      */
     record Excluded(String whyNot) implements ProbeResult {}
   }
@@ -279,7 +282,7 @@ public final class MemberDiskScanner {
     return !patterns.isEmpty() || !remembered.isEmpty();
   }
 
-  /** Probes the given disks, regardless of the configuration. */
+  /** Probes the given disks, whether or not the scan configuration includes them. */
   ImmutableList<ProbeResult> probe(List<String> names) {
     return probe(names, true);
   }

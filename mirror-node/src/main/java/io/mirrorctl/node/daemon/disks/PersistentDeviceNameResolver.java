@@ -46,8 +46,8 @@ public record PersistentDeviceNameResolver(Path dev, Path sys) {
   private static final Pattern NUMBERED = Pattern.compile("([a-z]+)[-\\d].*");
 
   /**
-   * Returns whether the kernel assigned this name. Such a name might refer to another disk after a
-   * reboot.
+   * Returns whether the given disk name was assigned by the kernel, such as {@code /dev/sdb}. Such
+   * a name might refer to another disk after a reboot.
    */
   public boolean isKernelAssigned(String disk) {
     if (NbdUri.hasNbdScheme(disk)) {
@@ -71,8 +71,8 @@ public record PersistentDeviceNameResolver(Path dev, Path sys) {
   }
 
   /**
-   * Returns the given disk names, leaving out kernel-assigned names such as {@code /dev/sdb}. If
-   * all names are kernel-assigned, returns the list unchanged.
+   * Returns the given disk names, excluding kernel-assigned names such as {@code /dev/sdb}. If all
+   * names are kernel-assigned, returns the list unchanged.
    */
   List<String> persistent(List<String> disks) {
     List<String> persistentNames = disks.stream().filter(disk -> !isKernelAssigned(disk)).toList();

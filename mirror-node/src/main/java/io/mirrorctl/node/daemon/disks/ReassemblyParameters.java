@@ -15,10 +15,10 @@ import java.util.UUID;
 /**
  * The parameters for automatically reassembling an array that was in use. The parameters list the
  * originally requested disks and every disk that has been a member at any time since that request.
- * Former members are listed because they may have been re-added in the meantime. The options {@code
- * --run} and {@code --force} are not repeated, because they were an operator's one-time decision.
- * Forcing the start again would be unsafe, because other nodes may have written newer data to a
- * disk that is now missing.
+ * Former members are listed because they might have been re-added in the meantime. The options
+ * {@code --run} and {@code --force} are not applied again on reassembly, because they were an
+ * operator's one-time decision. Forcing the start again would be unsafe, because other nodes might
+ * have written newer data to a disk that is now missing.
  *
  * @param array the array's UUID
  * @param spares the spares for which the reassembly waits, although the superblocks do not require
@@ -28,8 +28,8 @@ public record ReassemblyParameters(
     NodeRequest.Assemble request, UUID array, ImmutableSet<String> spares) {
 
   /**
-   * Returns a copy that does not wait for spares. A missing spare might never return. A spare that
-   * does return can be added again.
+   * Returns a copy that does not wait for spares. A missing spare might never return. If the spare
+   * becomes available later, it can be added to the array again.
    */
   public ReassemblyParameters withoutSpares() {
     return new ReassemblyParameters(request, array, ImmutableSet.of());

@@ -98,7 +98,7 @@ record ScannedDiskSet(ImmutableList<FoundMember> list) {
     return stream().map(FoundMember::disk).toList();
   }
 
-  /** Returns the names of the disks for use in a sentence. */
+  /** Returns the names of the disks, formatted for use in a message. */
   String joinedNames() {
     return String.join(" and ", names());
   }
@@ -174,8 +174,8 @@ record ScannedDiskSet(ImmutableList<FoundMember> list) {
   }
 
   /**
-   * Returns whether the array has continued without the given disk, which makes the disk stale. A
-   * stale disk's device number may now belong to another disk.
+   * Returns whether the array has continued without the given disk, which makes the disk stale. The
+   * array might have reassigned a stale disk's device number to another disk.
    */
   boolean isStale(FoundMember found) {
     Superblock superblock = found.superblock();
@@ -223,9 +223,9 @@ record ScannedDiskSet(ImmutableList<FoundMember> list) {
 
   /**
    * Picks the original from several disks that have the same device UUID. If the original is
-   * indistinguishable from its copies, the result contains several disks. The newest superblock
-   * does not identify the original, because a copy looks newer once it has been used, for example
-   * in a test.
+   * indistinguishable from its copies, the result contains several disks. The disk with the newest
+   * superblock is not necessarily the original, because a copy looks newer once it has been used,
+   * for example in a test.
    *
    * @param recordedDisks the names of the array's disks when it was last in use on this node
    */
@@ -268,8 +268,8 @@ record ScannedDiskSet(ImmutableList<FoundMember> list) {
    * Returns members of the array that the request did not name, for example because a reboot
    * renamed the block devices. No operator has confirmed these disks, so a disk is returned only if
    * there is evidence that it is the original and not a clone. A clone that was mistaken for the
-   * member would be overwritten, or served as if it were up to date. Clones go undetected if all
-   * original disks are missing and each has a clone on this host.
+   * member would be overwritten, or served as if it were up to date. This check cannot detect
+   * clones if every original disk is missing and has a clone on this host.
    *
    * @param host the array's disks among the block devices of the host
    * @param recordedDisks see {@link #originals}
@@ -292,10 +292,11 @@ record ScannedDiskSet(ImmutableList<FoundMember> list) {
   }
 
   /**
-   * Returns whether this set appears to contain the backing disk of a disk server. The evidence is
-   * that the array used a disk server when it last ran, and had fewer local disks than the scan has
-   * now found. The extra local disk presumably belongs to a disk server on this host that has not
-   * started yet. If the node opened that disk directly, the disk server could no longer open it.
+   * Returns whether this set appears to contain the backing disk of a disk server. This is assumed
+   * if the array used a disk server when it last ran, and the scan has now found more local disks
+   * than the array had then. The extra local disk presumably belongs to a disk server on this host
+   * that has not started yet. If the node opened that disk directly, the disk server could no
+   * longer open it.
    */
   private boolean includesServedDisk(List<String> recordedDisks) {
     long served = recordedDisks.stream().filter(NbdUri::hasNbdScheme).count();

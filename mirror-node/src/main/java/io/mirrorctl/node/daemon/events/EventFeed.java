@@ -69,7 +69,8 @@ public final class EventFeed implements AutoCloseable {
 
   /**
    * Returns whether an event belongs in the incident log. I/O pauses are excluded, because every
-   * membership change pauses I/O briefly. A long pause is still logged, but as a problem.
+   * membership change pauses I/O briefly. A long I/O pause is still logged, because it is reported
+   * as a problem.
    */
   private static boolean belongsInIncidentLog(NodeEvent event) {
     return event.severity() != Severity.DEBUG

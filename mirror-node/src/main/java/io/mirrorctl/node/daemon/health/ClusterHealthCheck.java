@@ -22,11 +22,11 @@ import java.util.stream.Stream;
 record ClusterHealthCheck(
     String self, ClusterSnapshot cluster, List<OfflineNode> offlineNodes, boolean hasSharedArrays) {
   /**
-   * Returns the new snapshot, extended with the nodes whose removal from the cluster is still in
-   * progress. A dead node leaves the node list when the membership change starts, but is recorded
-   * as lost only when the change ends. In between, the node would not appear in any report. This
-   * method therefore copies the unresponsive nodes from the previous snapshot for as long as the
-   * membership change pauses I/O.
+   * Returns the snapshot {@code now}, after adding the nodes whose removal from the cluster is
+   * still in progress. A dead node leaves the node list when the membership change starts, but is
+   * recorded as lost only when the change ends. While the change is in progress, the dead node
+   * would otherwise not appear in any report. This method therefore copies the unresponsive nodes
+   * from the previous snapshot for as long as the membership change pauses I/O.
    */
   static ClusterSnapshot withDepartingPeers(ClusterSnapshot now, Optional<ClusterSnapshot> before) {
     if (now.hold().filter(hold -> hold.cause() == HoldCause.REGROUP).isEmpty()) {

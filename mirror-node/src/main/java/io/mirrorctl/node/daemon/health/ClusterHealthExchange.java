@@ -53,7 +53,7 @@ final class ClusterHealthExchange {
 
     /**
      * Encodes the report. If the report is too large, problems are dropped from the end of the
-     * list, so the least severe ones are dropped first.
+     * list, where the least severe ones are.
      */
     Bytes encode() {
       Bytes data = Bytes.utf8(JsonMapper.shared().writeValueAsString(this));
@@ -108,8 +108,9 @@ final class ClusterHealthExchange {
     }
 
     /**
-     * Returns a key that is equal for problems that should be merged. Problems of unshared arrays
-     * on different nodes get different keys, even if the arrays have the same name.
+     * Returns the key by which problems are grouped. Problems with equal keys are merged. Problems
+     * of unshared arrays on different nodes get different keys, even if the arrays have the same
+     * name.
      */
     private static List<String> mergeKey(Problem problem, NodeReport report) {
       boolean common = problem.array().isEmpty() || report.shared().contains(problem.array());

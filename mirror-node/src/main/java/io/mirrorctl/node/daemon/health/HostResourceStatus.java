@@ -24,9 +24,9 @@ import tools.jackson.core.JacksonException;
 import tools.jackson.databind.json.JsonMapper;
 
 /**
- * The resources of a host that can run out: free space and the validity of certificates. Disk
- * servers send this record to nodes as JSON (docs/reference/formats.md), so new keys can be added
- * but existing keys must not change.
+ * The status of the host resources that can run out: free disk space and the remaining lifetime of
+ * certificates. Disk servers send this record to nodes as JSON (docs/reference/formats.md), so new
+ * keys can be added but existing keys must not change.
  *
  * @param member the space available to the member disk, if that disk is a writable file
  * @param state the state directory with the least free space

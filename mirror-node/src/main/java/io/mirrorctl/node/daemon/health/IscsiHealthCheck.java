@@ -14,8 +14,8 @@ import java.util.function.Consumer;
 import java.util.function.Function;
 
 /**
- * A health check of the iSCSI targets and their paths. The record holds a snapshot of their state,
- * which {@link #findProblems} examines.
+ * A health check of the iSCSI targets and their paths. An instance holds a snapshot of the targets
+ * and paths, which {@link #findProblems} examines.
  *
  * @param link this node's interlink, if it has one
  */

@@ -75,7 +75,7 @@ final class MemberDiskHealthCheck {
                     .advice(risk.advice())));
   }
 
-  /** Returns the disks that may be delaying client requests. */
+  /** Returns the disks that might be delaying client requests. */
   Stream<String> slowDisks(ArrayStatus status) {
     return status.members().stream()
         .filter(

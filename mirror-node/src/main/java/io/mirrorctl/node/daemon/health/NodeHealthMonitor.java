@@ -40,13 +40,16 @@ import java.util.stream.Stream;
  * <p>Threading: any thread.
  */
 public final class NodeHealthMonitor implements AutoCloseable {
-  /** How long planned work, such as a reboot, can last before it raises an alarm. */
+  /**
+   * The time after which planned work, such as a reboot, raises an alarm if it has not finished.
+   */
   public static final Duration PLANNED_WORK_LIMIT = Duration.ofMinutes(15);
 
   private static final Duration INTERVAL = Duration.ofSeconds(1);
 
   /**
-   * How long a health query waits for another thread to supply a snapshot of its in-memory state.
+   * The maximum time that a health query waits for another thread to supply a snapshot of in-memory
+   * state.
    */
   private static final Duration SNAPSHOT_TIMEOUT = Duration.ofMillis(100);
 

@@ -148,8 +148,9 @@ final class RedundancyHealthCheck {
   }
 
   /**
-   * Returns whether the cause is a fault that can explain why a copy is missing. A disk that an
-   * operator excluded does not count as a fault, because it may have been removed long ago.
+   * Returns whether the given cause of a disk failure is a fault that can explain why the array
+   * lacks a copy. A disk that an operator excluded does not count as a fault, because the disk
+   * might have been removed long ago.
    */
   private static boolean isFault(DiskFailureCause cause) {
     return cause.isTransient()

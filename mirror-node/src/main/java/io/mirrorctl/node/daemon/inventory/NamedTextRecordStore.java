@@ -7,7 +7,7 @@ import java.util.Optional;
 /** A durable set of named text records. */
 interface NamedTextRecordStore {
   /**
-   * A function that computes the new text of a record from its current text. The function may be
+   * A function that computes the new text of a record from its current text. The function might be
    * called several times.
    */
   @FunctionalInterface

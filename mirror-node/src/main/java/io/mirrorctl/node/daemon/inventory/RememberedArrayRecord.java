@@ -48,10 +48,10 @@ record RememberedArrayRecord(
   }
 
   /**
-   * Returns a copy that includes the array's current members. Once the array is no longer degraded,
-   * the copy omits the URLs of former members, because an unreachable server would delay every disk
-   * scan. Local paths are never dropped, because each host might use a different path for the same
-   * disk.
+   * Returns a copy of this record that includes the array's current members. If the array is not
+   * degraded, the returned record omits the NBD URLs of former members, because an unreachable
+   * server would delay every disk scan. Local paths are never dropped, because each host might use
+   * a different path for the same disk.
    */
   RememberedArrayRecord withDisksOf(RunningArray array) {
     if (!array.uuid().equals(uuid)) {

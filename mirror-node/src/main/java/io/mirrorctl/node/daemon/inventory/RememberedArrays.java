@@ -37,9 +37,10 @@ import java.util.stream.Stream;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The arrays that a node starts although its configuration does not list them. Shared arrays are
- * recorded in the cluster, and all nodes start them. Other arrays are recorded in the node's state
- * directory. A configured array takes precedence over a record of the same name.
+ * The remembered arrays, which a node starts automatically even though its configuration does not
+ * list them. Shared arrays are recorded in the cluster, and all nodes start them. Other arrays are
+ * recorded in the node's state directory. A configured array takes precedence over a record of the
+ * same name.
  *
  * <p>A record only tells the node which array and disks to search for. Assembly applies the same
  * checks as for a configured array, so an outdated record cannot start an array from stale disks.
@@ -71,8 +72,8 @@ public final class RememberedArrays implements Closeable {
   private final Map<String, StoredRecord> recordsByName = new ConcurrentHashMap<>();
 
   /**
-   * The disk list and degraded flag that were last saved for each array, by array name. They are
-   * used to detect when a stored record needs an update. Guarded by {@link #lock}.
+   * The disk list and degraded flag that were last saved for each array, by array name. These
+   * values are used to detect when a stored record needs an update. Guarded by {@link #lock}.
    */
   private final Map<String, Members> recordedMembers = new HashMap<>();
 

@@ -45,15 +45,16 @@ import org.jspecify.annotations.Nullable;
  * it or can no longer write. The holder counts as unable to write once it is out of the cluster and
  * its lease has expired. If fencing is required, the holder must also have been fenced.
  *
- * <p>Threading: each incarnation of the node has one thread for each kind of target.
+ * <p>Threading: each incarnation of the node has one thread for the failover targets and one for
+ * the multi-head targets.
  */
 final class ClusterIscsiTargetService implements ClusterMembership.MembershipListener, Closeable {
   private static final System.Logger LOG =
       System.getLogger(ClusterIscsiTargetService.class.getName());
 
   /**
-   * How long to wait for missing arrays. If an array is still missing after this time, its LUN is
-   * reported as not ready or is left for another head to serve.
+   * The maximum time to wait for the arrays of the LUNs to start. If an array is still not running
+   * after this time, its LUN is reported as not ready or is left for another head to serve.
    */
   private static final Duration ARRAY_WAIT_TIMEOUT = Duration.ofSeconds(30);
 
@@ -168,7 +169,10 @@ final class ClusterIscsiTargetService implements ClusterMembership.MembershipLis
   private final class Term {
     private final ClusterNode node;
 
-    /** Completes when this term must end, because the node has halted or the service is closing. */
+    /**
+     * Completes when this run of the service must end, because the node has halted or the service
+     * is closing.
+     */
     private final CompletableFuture<Void> stopRequested = new CompletableFuture<>();
 
     /** Completes when this node knows which node serves the failover targets. */
@@ -183,7 +187,7 @@ final class ClusterIscsiTargetService implements ClusterMembership.MembershipLis
     private final CompletableFuture<Void> multiHeadStarted = new CompletableFuture<>();
 
     /**
-     * The kinds of target (failover or multi-head) that may have requests in flight on this node.
+     * The kinds of target (failover or multi-head) that might have requests in flight on this node.
      */
     private final Set<IscsiPortals.TargetKind> activeKinds = ConcurrentHashMap.newKeySet();
 

@@ -205,9 +205,9 @@ public final class IscsiFrontEnd implements ProtocolFrontEnd {
   }
 
   /**
-   * Returns the membership listeners in dependency order. The target watcher comes before the
-   * arrays. In the opposite order, NBD clients could write to an array that became a LUN while this
-   * node was out of the cluster.
+   * Returns the membership listeners in dependency order. The target watcher precedes the listener
+   * for the arrays. If the arrays were notified first, NBD clients could write to an array that
+   * became a LUN while this node was out of the cluster.
    */
   public List<ClusterMembership.MembershipListener> tenantsInOrder(
       ClusterMembership.MembershipListener arrays) {
@@ -217,7 +217,10 @@ public final class IscsiFrontEnd implements ProtocolFrontEnd {
         : List.of(targetWatcher.orElseThrow(), arrays, service);
   }
 
-  /** Returns the targets, for commands that require them. */
+  /**
+   * Returns the node's target manager, or throws an exception if the node has nowhere to store
+   * targets.
+   */
   public NodeTargetManager targets() throws ArrayException {
     return targets.orElseThrow(() ->
         ArrayException.failed(
@@ -227,7 +230,7 @@ public final class IscsiFrontEnd implements ProtocolFrontEnd {
 
   /**
    * Changes a target, and returns a description of the change. The description includes a warning
-   * if the node's next start may undo the change.
+   * if the node's next start might undo the change.
    */
   public String change(TargetChangeRequest change) throws IOException, InterruptedException {
     String description = targets().operations().change(change);

@@ -39,7 +39,7 @@ final class IscsiPortals implements Closeable {
     this.env = env;
   }
 
-  /** The kind of iSCSI target that the portals accept connections for. */
+  /** A kind of iSCSI target for which the portals accept connections. */
   enum TargetKind {
     /** Failover targets, which are served by one node at a time. */
     FAILOVER,

@@ -20,8 +20,8 @@ import java.util.concurrent.CompletableFuture;
  */
 final class IscsiTargetHandoverPolicy {
   /**
-   * How long an array must be missing before a failover starts. The delay prevents a failover when
-   * the array is merely restarting.
+   * The time for which an array must be unavailable before a failover starts. The delay prevents a
+   * failover when the array is merely restarting.
    */
   private static final Duration GRACE_PERIOD = Duration.ofSeconds(3);
 

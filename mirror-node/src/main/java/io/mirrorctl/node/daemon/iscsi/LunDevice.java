@@ -23,8 +23,8 @@ final class LunDevice extends RestartTolerantArrayDevice {
   private static final BlockSizes DEFAULT_BLOCK_SIZES = new BlockSizes(512, 4096, 32 << 20);
 
   /**
-   * How long the device waits for an array that has not been found yet. The wait is needed because
-   * disks can become available after their node has started.
+   * The maximum time that the device waits for an array that has not been found yet. The wait is
+   * needed because disks can become available after their node has started.
    */
   private static final long DISK_WAIT_MILLIS = 30_000;
 
@@ -37,14 +37,14 @@ final class LunDevice extends RestartTolerantArrayDevice {
   private final Env env;
   private final long createdMillis;
 
-  /** The array that is in use now or was used last. */
+  /** The array that this device is using, or that it used most recently. */
   private volatile @Nullable RunningArray lastArray;
 
   private volatile boolean closed;
 
   /**
    * Creates the device. The device does not use an array until {@code isEligible} and {@code
-   * isTakeoverComplete} both return true for that array. These predicates are not evaluated again
+   * isTakeoverComplete} both return true for that array. The two predicates are not evaluated again
    * while the array remains in use.
    *
    * @param isEligible whether the LUN is allowed to use an array

@@ -11,7 +11,7 @@ import java.util.concurrent.atomic.LongAdder;
  * tracking a request takes only two counter updates and no lock. A new generation begins only when
  * all requests of the older generation have completed. The tracker remembers when the newer
  * generation began. Any request that remains from the older generation has been in flight at least
- * since that time.
+ * since the newer generation began.
  *
  * <p>Threading: safe to call from any thread.
  */
@@ -78,9 +78,9 @@ public final class InFlightRequests {
   }
 
   /**
-   * Returns the number of in-flight requests in a generation. The count of completed requests is
-   * read before the count of started ones. A race can therefore make the result too high, but never
-   * too low.
+   * Returns the number of in-flight requests in a generation. This method reads the number of
+   * completed requests before the number of started requests. A race can therefore make the result
+   * too high, but never too low.
    */
   private long count(int generation) {
     long completedCount = completed[generation].sum();

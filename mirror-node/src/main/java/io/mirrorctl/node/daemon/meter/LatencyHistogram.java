@@ -57,7 +57,7 @@ public final class LatencyHistogram {
       return counts.stream().sum();
     }
 
-    /** Returns the counts since an earlier snapshot. */
+    /** Returns the counts of the requests that were recorded since an earlier snapshot. */
     public Counts since(Counts earlier) {
       return new Counts(
           ImmutableLongArray.copyOf(

@@ -61,7 +61,7 @@ public final class RequestFailureTracker {
     return cause instanceof InterruptedIOException;
   }
 
-  /** Forgets failed reads, because the data has been repaired. */
+  /** Clears the record of failed reads. Call this method after the data has been repaired. */
   public void clearReadFailures() {
     latest.remove(reads);
   }

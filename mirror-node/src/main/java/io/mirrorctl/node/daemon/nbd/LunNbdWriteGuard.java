@@ -112,7 +112,7 @@ public final class LunNbdWriteGuard {
     }
   }
 
-  /** An export and the clients that may write to it. */
+  /** An export and the clients that are allowed to write to it. */
   private record ExportWithWriters(String export, List<String> writers) {}
 
   /**

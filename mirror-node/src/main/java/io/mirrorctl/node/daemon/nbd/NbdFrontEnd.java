@@ -129,8 +129,8 @@ public final class NbdFrontEnd implements ProtocolFrontEnd {
   }
 
   /**
-   * Refuses to stop an array if a host has attached it, because the host may have data that it has
-   * not written to the array yet.
+   * Refuses to stop an array if a host has attached it, because the host might have data that it
+   * has not written to the array yet.
    */
   @Override
   public void checkUnused(RunningArray array) throws IOException {

@@ -23,9 +23,9 @@ import java.util.function.IntFunction;
  * The cluster lock that prevents NBD clients and iSCSI initiators from both writing to the same
  * array. The lock is named {@code users} in the array's lockspace. A node holds the lock in
  * concurrent write (CW) mode while its NBD clients are allowed to write. A node that knows that the
- * array is a LUN holds the lock in protected read (PR) mode. The two modes are incompatible. An
- * idle node keeps CW until another node requests PR, so its clients can reconnect without a lock
- * request.
+ * array is a LUN holds the lock in protected read (PR) mode. The two modes are incompatible. A node
+ * whose NBD clients have disconnected keeps the lock in CW mode until another node requests PR
+ * mode. Its clients can therefore reconnect without a new lock request.
  *
  * <p>Threading: safe to call from any thread. Only {@link #acquire}, {@link #awaitReserved} and
  * {@link #release} block.
@@ -33,7 +33,9 @@ import java.util.function.IntFunction;
 final class NbdIscsiExclusionLock implements ExportWriteAccessLock {
   private static final String RESOURCE = "users";
 
-  /** How long to wait for other nodes to release their unused concurrent write (CW) locks. */
+  /**
+   * The maximum time to wait for other nodes to release their unused concurrent write (CW) locks.
+   */
   private static final Duration RELEASE_TIMEOUT = Duration.ofSeconds(2);
 
   /**
@@ -113,10 +115,10 @@ final class NbdIscsiExclusionLock implements ExportWriteAccessLock {
   }
 
   /**
-   * Waits for the decision on whether an NBD client is allowed to write to the array. Access is
-   * denied only if this node knows that the array is a LUN. A protected read (PR) lock on another
-   * node does not prove that the array is a LUN. The other node might have died, or its attempt to
-   * create the LUN might still fail.
+   * Waits for the decision on whether an NBD client is allowed to write to the array. Write access
+   * is denied only if this node knows that the array is a LUN. A protected read (PR) lock on
+   * another node does not prove that the array is a LUN. The other node might have died, or its
+   * attempt to create the LUN might still fail.
    */
   private Decision awaitWriteAccess(Duration timeout) throws InterruptedException {
     long remainingNanos = timeout.toNanos();

@@ -23,9 +23,9 @@ public final class ChildServerProcess {
   private static final Duration POLL_INTERVAL = Duration.ofMillis(20);
 
   /**
-   * The environment variables that the child process must not inherit. These variables are meant
-   * for the user's own node or disk server. They set that server's addresses and its connection to
-   * the service manager.
+   * The environment variables that the child process must not inherit. These variables set a
+   * server's addresses and its connection to the service manager. They are intended for the user's
+   * own node or disk server, not for the child process.
    */
   private static final List<String> EXCLUDED_VARIABLES =
       List.of("MIRRORCTL_HTTP", "MIRRORCTL_SOCKET", "NOTIFY_SOCKET", "WATCHDOG_USEC");

@@ -42,8 +42,8 @@ public final class DiskServer implements Closeable {
   private static final Path BOOT_ID_FILE = Path.of("/proc/sys/kernel/random/boot_id");
 
   /**
-   * How long to wait for the remaining requests of a fenced node. This timeout is shorter than a
-   * client's handshake timeout.
+   * The maximum time to wait for a fenced node's outstanding requests to complete. This timeout is
+   * shorter than a client's handshake timeout.
    */
   private static final Duration DRAIN_TIMEOUT = Duration.ofSeconds(5);
 

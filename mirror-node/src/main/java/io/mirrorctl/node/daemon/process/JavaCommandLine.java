@@ -17,8 +17,8 @@ public final class JavaCommandLine {
 
   /**
    * The JVM options for a process that buffers at most 32 MiB of write data. A small young
-   * generation works as well as a large one, because all objects except the write data live for
-   * only one request.
+   * generation works as well as a large one, because every object other than the buffered write
+   * data becomes garbage when its request completes.
    */
   public static final ImmutableList<String> SMALL_HEAP_OPTIONS =
       ImmutableList.of(

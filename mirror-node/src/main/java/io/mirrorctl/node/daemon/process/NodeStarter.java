@@ -31,8 +31,8 @@ final class NodeStarter {
   private static final Backoff BACKOFF = new Backoff(Duration.ofMillis(500), Duration.ofSeconds(5));
 
   /**
-   * How long the node keeps making new attempts to start, in milliseconds. The last attempt takes
-   * at most one more minute to join the cluster or fail.
+   * The time in milliseconds during which the node keeps making new attempts to start. The last
+   * attempt can run for up to a minute beyond this time before it joins the cluster or fails.
    */
   private static final long RETRY_WINDOW_MILLIS = 60_000;
 
@@ -69,7 +69,7 @@ final class NodeStarter {
 
   /**
    * Wraps the last startup failure in an error that tells the operator to start the node again. A
-   * node that never began serving is not restarted automatically.
+   * node that fails before it begins serving is not restarted automatically.
    */
   private static IOException finalFailure(IOException failure) {
     return new CommandException(

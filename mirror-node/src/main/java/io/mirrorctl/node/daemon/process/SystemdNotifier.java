@@ -87,7 +87,7 @@ public final class SystemdNotifier {
 
   /**
    * Starts sending watchdog notifications, which continue as long as this process's timer and
-   * threads are working. Does nothing if the manager has no watchdog.
+   * threads are working. Does nothing if the service manager has no watchdog.
    */
   public void startWatchdog(Env env) {
     watchdogTimeout.ifPresent(timeout -> {
@@ -131,7 +131,9 @@ public final class SystemdNotifier {
     });
   }
 
-  /** Calls into the C library. This class is loaded only if there is a manager to notify. */
+  /**
+   * Calls into the C library. This class is loaded only if there is a service manager to notify.
+   */
   @SuppressWarnings("restricted") // Calling C is the purpose of this class.
   private static final class Datagram {
     private static final int AF_UNIX = 1;

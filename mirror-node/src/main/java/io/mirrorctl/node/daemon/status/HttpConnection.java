@@ -36,7 +36,7 @@ final class HttpConnection {
   /** Whether the response is a stream. */
   private volatile boolean streaming;
 
-  /** When the server began to send the response. */
+  /** The time at which the server began to send the response. */
   private volatile long sendStartMillis = Long.MAX_VALUE;
 
   HttpConnection(Socket socket, Env env) {
@@ -91,7 +91,7 @@ final class HttpConnection {
   /** A stream of text that continues for as long as the client stays connected. */
   @FunctionalInterface
   interface ResponseStream {
-    /** Waits for the next piece of text and returns it. */
+    /** Waits for the next part of the streamed response and returns it. */
     String next() throws InterruptedException;
   }
 
@@ -107,8 +107,8 @@ final class HttpConnection {
 
   /**
    * Returns whether the server is waiting for the client. The server waits when the request is
-   * incomplete or the client is not reading the response. The server also waits when a client, such
-   * as a streaming client, stays connected after the response. The result is false if a request has
+   * incomplete or the client is not reading the response. The server also waits when a client stays
+   * connected after the response, as a streaming client does. The result is false if a request has
    * arrived but the server has been too busy to read it.
    */
   boolean isWaitingForClient() {

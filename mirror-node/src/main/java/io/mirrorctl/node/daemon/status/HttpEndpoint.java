@@ -37,11 +37,12 @@ import java.util.concurrent.locks.ReentrantLock;
  * shows that the process responds. The path {@code /ready} shows whether the process is doing
  * everything that it is configured to do.
  *
- * <p>At most {@value #MAX_CONNECTIONS} connections are open. At the connection limit, the server
- * makes room by closing the oldest connection that is waiting for its client. Idle or streaming
- * clients therefore cannot lock out other clients. The JDK's own HTTP server cannot make room in
- * this way; at its limit, it rejects new connections. A client has {@value #CLIENT_TIMEOUT_SECONDS}
- * s after connecting to send its request, and the same time to read the response.
+ * <p>At most {@value #MAX_CONNECTIONS} connections are open at a time. At the connection limit, the
+ * server makes room by closing the oldest connection that is waiting for its client. Idle or
+ * streaming clients therefore cannot lock out other clients. The JDK's own HTTP server cannot do
+ * this; it rejects new connections when it reaches its connection limit. A client has {@value
+ * #CLIENT_TIMEOUT_SECONDS} s after connecting to send its request, and the same time to read the
+ * response.
  *
  * <p>Threading: thread-safe; each connection runs on its own thread from {@link Env#io}.
  */
@@ -55,8 +56,8 @@ public final class HttpEndpoint implements Closeable {
       Response.text(404, "the available paths are /metrics, /health and /ready");
 
   /**
-   * The minimum age at which the server can close a connection to make room for another. On a
-   * younger connection, the request might still be in transit.
+   * The minimum time that a connection must have been open before the server can close it to make
+   * room for another. Until then, the client's request might still be in transit.
    */
   private static final long EVICTION_GRACE_MILLIS = 100;
 

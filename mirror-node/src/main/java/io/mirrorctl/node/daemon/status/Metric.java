@@ -16,7 +16,7 @@ public final class Metric {
   public enum Type {
     /** A value that can increase and decrease. */
     GAUGE,
-    /** A value that only increases, except when it restarts at 0. */
+    /** A value that only increases, except when it is reset to 0. */
     COUNTER,
     /** A distribution of request durations in seconds. */
     HISTOGRAM

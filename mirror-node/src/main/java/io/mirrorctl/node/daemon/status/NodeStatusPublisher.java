@@ -28,8 +28,8 @@ import java.util.concurrent.Future;
 import java.util.stream.Stream;
 
 /**
- * The status that a node publishes continuously. The node serves the status over HTTP, and logs
- * problems for as long as they last.
+ * The component that continuously publishes a node's status. The node serves the status over HTTP,
+ * and logs problems for as long as they last.
  *
  * <p>Threading: thread-safe.
  */

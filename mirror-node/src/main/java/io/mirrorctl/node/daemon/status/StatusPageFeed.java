@@ -32,14 +32,14 @@ final class StatusPageFeed {
   private static final Duration EVENT_INTERVAL = Duration.ofSeconds(1);
 
   /**
-   * How long the collected node state is cached. The cache time is slightly shorter than the
-   * interval between server-sent events, so that each event carries fresh data.
+   * The time for which the collected node state is cached. The cache time is slightly shorter than
+   * the interval between server-sent events, so that each event carries fresh data.
    */
   private static final long CACHE_TTL_MILLIS = 900;
 
   /**
-   * How long a request for the status page waits for up-to-date data. The wait is worthwhile
-   * because a browser without JavaScript keeps showing the data that it first received.
+   * The maximum time that a request for the status page waits for up-to-date data. The request
+   * waits because a browser without JavaScript keeps showing the data that it first received.
    */
   private static final long PAGE_TIMEOUT_MILLIS = 5_000;
 
@@ -106,7 +106,7 @@ final class StatusPageFeed {
     return html.toString();
   }
 
-  /** Escapes text for HTML. Names come from users and must not be interpreted as markup. */
+  /** Escapes text for HTML. Names are chosen by users and must not be interpreted as markup. */
   private static String escape(String text) {
     return htmlEscaper().escape(TerminalTextEscaper.escape(text));
   }

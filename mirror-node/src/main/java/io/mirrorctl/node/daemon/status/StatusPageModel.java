@@ -34,7 +34,7 @@ record StatusPageModel(
     List<BlockedOperation> waits,
     List<RecentEvent> events) {
 
-  /** An event as the page lists it. */
+  /** An entry in the status page's list of events. */
   record RecentEvent(String time, Severity severity, String text) {}
 
   /**

@@ -148,7 +148,7 @@ public final class LockAndWaitReportCollector implements AutoCloseable {
 
   /**
    * Returns the blocked operations and their causes. If a name is given, the result covers only the
-   * named array. Without a name, the result covers all arrays and the node.
+   * named array. If no name is given, the result covers all arrays and the node.
    */
   public List<BlockedOperation> blockedOperations(Optional<String> name) throws IOException {
     List<NotRunningArray> notRunning =
