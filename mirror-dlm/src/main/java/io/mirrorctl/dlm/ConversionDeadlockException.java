@@ -4,8 +4,8 @@ import io.mirrorctl.dlm.lock.LockMode;
 import java.io.IOException;
 
 /**
- * Thrown when a lock conversion would deadlock. The conversion would have to queue behind an
- * earlier request, which is itself waiting for this handle's lock. For example, this deadlock
+ * Thrown when a lock conversion would deadlock. An earlier request is waiting for the caller's
+ * lock, and the conversion would have to queue behind that request. For example, this deadlock
  * occurs when two readers both upgrade. The lock remains held in its previous mode.
  */
 public final class ConversionDeadlockException extends IOException {

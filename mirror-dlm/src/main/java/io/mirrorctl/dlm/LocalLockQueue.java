@@ -30,7 +30,7 @@ import org.jspecify.annotations.Nullable;
  * as strong as that of every local holder. After every event, {@link #advance} downgrades the
  * {@link PerProcessClusterLock} to the mode that the local holders still need. The next request is
  * submitted only after that downgrade. If the cluster grants a request that has already been
- * withdrawn, the next downgrade releases the unwanted grant.
+ * withdrawn, the next downgrade undoes that grant.
  *
  * <p>A new request queues behind other processes even if this process already holds the lock in a
  * sufficient mode. Queuing every new request keeps local threads from starving other processes.
@@ -60,8 +60,8 @@ final class LocalLockQueue {
   private @Nullable CompletableFuture<LockOutcome> operation;
 
   /**
-   * The lock request that the current operation submitted. Null if the current operation is a
-   * release or has been cancelled.
+   * The lock request that the current operation submitted. The field is null if the current
+   * operation is a release or has been cancelled.
    */
   private @Nullable LockRequest submitted;
 
@@ -159,8 +159,8 @@ final class LocalLockQueue {
   }
 
   /**
-   * Notifies the holders that the lock has been lost. The holders continue to exclude the other
-   * threads of this process until their handles are closed.
+   * Notifies the holders that the lock has been lost. Within this process, the holders continue to
+   * block other threads until they close their handles.
    */
   synchronized void notifyHoldersLost(String reason) {
     holders.forEach(holder -> holder.markLost(reason));
@@ -295,8 +295,8 @@ final class LocalLockQueue {
 
   /**
    * Translates a local request into a request for the cluster-wide lock. The requested mode is
-   * always at least as strong as the mode that this node already holds. A simple downgrade can
-   * therefore undo a grant that arrives after the caller has withdrawn its request.
+   * always at least as strong as the mode that this node already holds. If the grant arrives after
+   * the caller has withdrawn its request, a downgrade is therefore enough to undo it.
    */
   private LockRequest toClusterRequest(LocalLockRequest request) {
     return new LockRequest(
@@ -354,15 +354,19 @@ final class LocalLockQueue {
   }
 
   /**
-   * Postpones a request that would deadlock. The request is retried after a delay even if nothing
-   * changes in this process, because the other process might withdraw its conflicting request.
+   * Postpones a request that would deadlock with another process. That process might withdraw its
+   * conflicting request, so the postponed request is retried after a delay even if nothing changes
+   * in this process.
    */
   private void defer(LockRequest request) {
     deferred = request;
     schedule(DEADLOCK_RETRY_DELAY, () -> deferred = null);
   }
 
-  /** Grants a request. Compatible new requests directly behind it in the queue are granted too. */
+  /**
+   * Grants a request. Any new requests that directly follow it in the queue are also granted if
+   * their modes are compatible.
+   */
   private void admitBatch(LocalLockRequest first, Grant grant) {
     boolean waitedItsTurn = !priority.contains(first);
     admit(first, grant);

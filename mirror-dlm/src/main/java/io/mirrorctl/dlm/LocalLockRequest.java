@@ -70,8 +70,8 @@ final class LocalLockRequest {
 
   /**
    * Makes one last attempt to get the lock after the timeout. Returns false if the request is still
-   * pending. A short timeout can pass before ZooKeeper replies, but the request must still succeed
-   * if the lock is free.
+   * pending. The attempt is needed because a request for a free lock must succeed even if its
+   * timeout expires before ZooKeeper replies.
    */
   private boolean awaitLastAttempt(LocalLockQueue queue, LockWaitDeadline deadline)
       throws InterruptedException {

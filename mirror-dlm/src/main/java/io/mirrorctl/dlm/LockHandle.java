@@ -52,14 +52,17 @@ public final class LockHandle implements AutoCloseable {
   /**
    * Returns the fencing token. It is greater than the token of every earlier, conflicting grant of
    * this lock. Send the token with each request to the protected resource. The resource should
-   * reject tokens lower than the highest token that it has seen. A conversion may increase the
+   * reject tokens lower than the highest token that it has seen. A conversion can increase the
    * token.
    */
   public long fencingToken() {
     return token;
   }
 
-  /** Returns whether the lock is neither closed nor lost. Once false, the result stays false. */
+  /**
+   * Returns true if the handle has not been closed and the lock has not been lost. Once false, the
+   * result stays false.
+   */
   public boolean isHeld() {
     if (!lease.isValid()) {
       markLost(LEASE_EXPIRED);

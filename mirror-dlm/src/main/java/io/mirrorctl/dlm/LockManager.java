@@ -61,8 +61,8 @@ import org.jspecify.annotations.Nullable;
  * <p>All methods block and are thread-safe. Listeners, and actions chained to futures, run on
  * separate callback threads. This applies even to callbacks that are documented as running on the
  * event loop. Callbacks start in the order of their events and normally run one at a time. If a
- * callback runs longer than 250 ms, the next callback starts without waiting for it. The next
- * callback also starts early if the current one blocks on a future from this instance.
+ * callback runs longer than 250 ms, the next callback starts without waiting for it. The same
+ * happens if a callback blocks on a future that this lock manager returned.
  *
  * <p>If a future is cancelled or times out, the corresponding lock request, transaction or unsent
  * message is withdrawn. Lock releases, membership changes and the messages of a transaction always
@@ -127,7 +127,7 @@ public final class LockManager implements AutoCloseable {
   }
 
   /**
-   * Joins with an arbiter and a fence agent.
+   * Joins the cluster, using the given arbiter and fence agent.
    *
    * @param arbiter decides whether this node continues when at least half of the nodes are down, or
    *     when two nodes report each other as unreachable; all nodes need the same kind of arbiter
@@ -174,7 +174,8 @@ public final class LockManager implements AutoCloseable {
   }
 
   /**
-   * Joins with a prepared {@code Membership}, and takes ownership of the membership's event loop.
+   * Joins the cluster with a prepared {@code Membership}, and takes ownership of the membership's
+   * event loop.
    */
   static LockManager join(
       Loop loop,
@@ -228,7 +229,7 @@ public final class LockManager implements AutoCloseable {
   }
 
   /**
-   * Joins a lockspace. Call this once per name, and share the result within the program.
+   * Joins a lockspace. Call this method once per name, and share the result within the program.
    *
    * @param listener is notified when members join or leave
    * @throws IOException if the lockspace is full, its settings differ, or this node has halted
@@ -245,7 +246,8 @@ public final class LockManager implements AutoCloseable {
   }
 
   /**
-   * Joins a lockspace whose futures complete, and whose callbacks run, directly on the event loop.
+   * Joins a lockspace without separate callback threads: its futures complete and its callbacks run
+   * on the event loop.
    */
   Lockspace internalLockspace(String name, LockspaceSettings settings, LockspaceListener listener)
       throws IOException {
@@ -267,8 +269,8 @@ public final class LockManager implements AutoCloseable {
   /**
    * Joins a lockspace together with its broadcast channel. A member that does not reply to a
    * broadcast in time is ejected from the cluster. This node halts if it cannot apply a message.
-   * The join itself runs as a transaction. If that transaction sends a message and then fails, this
-   * node also halts.
+   * The join itself runs as a transaction. This node also halts if the join fails after it has sent
+   * a message.
    *
    * @param listener is notified when members join or leave
    * @param receiver applies the messages of other nodes, possibly before this method returns

@@ -24,8 +24,8 @@ import java.util.concurrent.atomic.AtomicReference;
 import java.util.function.Consumer;
 
 /**
- * One cluster membership of a {@link Locks} instance. The session keeps a queue for each lock name
- * that is in use.
+ * One period of a {@link Locks} instance's membership in the cluster. The session keeps a queue for
+ * each lock name that is in use.
  */
 final class LockSession {
   /**

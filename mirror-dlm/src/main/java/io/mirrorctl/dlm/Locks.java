@@ -61,8 +61,8 @@ public final class Locks implements AutoCloseable {
 
   /**
    * Creates an instance that uses the session, credentials, namespace and ACL provider of a started
-   * Curator client. {@link #close} leaves the client open. As with Curator's recipes, do not wait
-   * for a lock on ZooKeeper's event thread.
+   * Curator client. {@link #close} leaves the client open. As with Curator's recipes, code that
+   * runs on ZooKeeper's event thread must not wait for a lock.
    *
    * @param root a path within the client's namespace; other znodes are allowed under this path
    * @throws IOException if ZooKeeper cannot be used, or {@link #MAX_PROCESSES} would be exceeded

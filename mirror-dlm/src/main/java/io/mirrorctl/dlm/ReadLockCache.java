@@ -38,8 +38,9 @@ final class ReadLockCache {
   }
 
   /**
-   * Records the time of a reply from ZooKeeper. The gap before the next lock request is measured
-   * from this time, so a slow reply does not make the application look idle.
+   * Records the time of a reply from ZooKeeper. The application's idle time is measured from this
+   * reply to its next lock request, so time spent waiting for ZooKeeper does not count as idle
+   * time.
    */
   void onReply(long nowMillis) {
     lastActivityMillis = nowMillis;

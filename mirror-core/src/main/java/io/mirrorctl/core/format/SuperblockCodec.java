@@ -249,8 +249,8 @@ public final class SuperblockCodec {
 
   /**
    * Returns the checksum of a superblock as an unsigned 32-bit value. The checksum is the sum of
-   * the superblock's words, with the checksum field treated as zero. The carry beyond 32 bits is
-   * added back to the sum once.
+   * the superblock's words, with the checksum field treated as zero. The upper 32 bits of the sum
+   * are then added once to its lower 32 bits.
    *
    * @param block a buffer whose position is at the start of the superblock
    * @param maxDev the number of roles, at most {@link Superblock#MAX_DEV}

@@ -49,8 +49,9 @@ public final class SuperblockErasure {
   }
 
   /**
-   * Durably overwrites a range with zeroes. Adjacent data in the same device block is read and
-   * rewritten, so other writers must not modify that block in the meantime.
+   * Durably overwrites a range with zeroes. If the range covers only part of a device block, the
+   * rest of the block is read and written back. Other writers must not modify that block in the
+   * meantime.
    */
   public static void erase(BlockDevice device, SectorRange location) throws IOException {
     int minimum = device.blockSizes().minimum();

@@ -17,7 +17,9 @@ public enum SuperblockFeature {
   REPLACEMENT(0x10),
   /** The reshape runs from the end to the start. */
   RESHAPE_BACKWARDS(0x20),
-  /** {@code new_offset} is to be added to the data offset after a reshape. */
+  /**
+   * After a reshape, the data offset must be adjusted by the superblock field {@code new_offset}.
+   */
   NEW_OFFSET(0x40),
   /** This device was re-added, so its rebuild copies only the chunks that the bitmap marks. */
   RECOVERY_BITMAP(0x80),
@@ -29,7 +31,7 @@ public enum SuperblockFeature {
   PPL(0x400),
   /** The array has more than one partial parity log. */
   MULTIPLE_PPLS(0x800),
-  /** {@code layout} is meaningful on RAID 0. */
+  /** The superblock field {@code layout} is valid for a RAID 0 array. */
   RAID0_LAYOUT(0x1000);
 
   /**

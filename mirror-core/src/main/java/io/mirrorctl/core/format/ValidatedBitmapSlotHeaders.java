@@ -131,7 +131,7 @@ record ValidatedBitmapSlotHeaders(
    * Returns whether the bitmap slots are at the same locations for both array sizes. A crash during
    * a resize can leave some slot headers with the old size and others with the new one. If the
    * slots have not moved, a header with either size is accepted. The accepted header then applies
-   * only to the chunks that exist at both sizes.
+   * only to the chunks that fit in the smaller of the two array sizes.
    */
   private static boolean haveSameLayout(long sectors, long otherSectors, long chunkBytes) {
     return sectors == otherSectors

@@ -11,14 +11,15 @@ package io.mirrorctl.core.readd;
  */
 public record DiskFailure(DiskFailureCause cause, long before, long after) {
   /**
-   * The maximum number of events by which a disk can lag behind the array. The lag arises when a
-   * change to the array's set of members is interrupted.
+   * The maximum amount by which a disk's event count can lag behind the array's. The lag arises
+   * when a change to the array's set of members is interrupted.
    */
   public static final int MAX_LAG = 2;
 
   /**
-   * Returns whether a disk with the given event count is unchanged since this failure. If the count
-   * does not match the failure, the disk has either been used since then or is an older copy.
+   * Returns whether a disk with the given event count is unchanged since this failure. A higher
+   * event count than expected means that the disk has been used since the failure, and a lower one
+   * means that the disk is an older copy.
    */
   public boolean matchesEventCount(long diskEvents) {
     return diskEvents >= before - MAX_LAG && diskEvents <= after;

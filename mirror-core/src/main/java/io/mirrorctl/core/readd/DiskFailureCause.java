@@ -50,7 +50,10 @@ public enum DiskFailureCause {
     return compareTo(other) >= 0 ? this : other;
   }
 
-  /** Describes the cause for use in a message. The text refers to the disk as "it". */
+  /**
+   * Describes the cause for use in a message. The text calls the disk "it", so the message must
+   * name the disk.
+   */
   public String description() {
     return description;
   }

@@ -53,7 +53,7 @@ public record DiskFailureHistory(
     return MIN_STABLE_TIME.multipliedBy(1L << Math.clamp(doublings, 0, MAX_RE_ADDS));
   }
 
-  /** Applies a failure report. Late reports and duplicates of another node's report are allowed. */
+  /** Applies a failure report. The report can be late, or can duplicate another node's report. */
   DiskFailureHistory withFailureReport(DiskId reported, DiskFailure report, Instant now) {
     if (report.precedes(failure)) {
       return this;
@@ -87,8 +87,8 @@ public record DiskFailureHistory(
   }
 
   /**
-   * Returns the failure times that count toward flapping. The count restarts when an operator has
-   * had to re-add the disk.
+   * Returns the failure times that count toward flapping. Counting starts over after a failure that
+   * requires an operator to re-add the disk.
    */
   private ImmutableList<Long> countedTimes() {
     return cause() == DiskFailureCause.NONE || cause().isTransient()
@@ -98,7 +98,7 @@ public record DiskFailureHistory(
 
   /**
    * Records that the disk was back in use when the array had the given event count. The call has no
-   * effect if the disk's recorded failure is more recent than that count.
+   * effect if the disk's recorded failure occurred after the array had that event count.
    */
   DiskFailureHistory withDiskInUse(DiskId current, long events) {
     boolean unchanged = cause() == DiskFailureCause.NONE && disk.number() == current.number();
@@ -121,8 +121,8 @@ public record DiskFailureHistory(
 
   /**
    * Returns a copy that extends the failure's range of event counts up to {@code events}. An
-   * interrupted re-add can leave that event count in the disk's superblock. Without the wider
-   * range, the disk would appear to have been used since it failed.
+   * interrupted re-add can leave this higher event count in the disk's superblock. Without the
+   * wider range, the disk would appear to have been used since it failed.
    */
   public DiskFailureHistory extendedTo(long events) {
     return with(failure.combinedWith(new DiskFailure(cause(), failure.before(), events)));

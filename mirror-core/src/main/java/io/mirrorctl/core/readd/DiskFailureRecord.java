@@ -18,11 +18,12 @@ import java.util.function.Predicate;
 import java.util.function.UnaryOperator;
 
 /**
- * The persistent record of the causes of disk failures in one array. A superblock shows only that a
- * disk is not in use. It does not show whether an operator wants the disk to stay out of the array.
+ * The persistent record of the causes of disk failures in one array. The record is needed because a
+ * superblock shows only that a disk is not in use, and not whether an operator wants it to stay out
+ * of the array.
  *
  * <p>Only an entry with a transient cause permits an automatic re-add. Losing the record is
- * therefore safe: without the record, failed disks wait for an operator.
+ * therefore safe, because failed disks then stay out of the array until an operator re-adds them.
  *
  * @param enabledNodes the incarnations of the nodes on which the automatic re-add is enabled
  * @param disks the entries, with the most recently changed entry last
@@ -62,7 +63,10 @@ public record DiskFailureRecord(
     return with(entryOf(disk, report.before()).withFailureReport(disk, report, now));
   }
 
-  /** Returns a copy which records that the disk is in use at the given event count. */
+  /**
+   * Returns a copy of this record, updated to show that the disk is in use at the given event
+   * count.
+   */
   public DiskFailureRecord withDiskInUse(DiskId disk, long events) {
     return with(entryOf(disk, events).withDiskInUse(disk, events));
   }
@@ -98,7 +102,7 @@ public record DiskFailureRecord(
 
   /**
    * Returns the current version of an entry that the caller read earlier. Returns empty if the
-   * entry no longer describes the same failure and cause.
+   * entry is gone, or if its failure or cause has changed since then.
    */
   public Optional<DiskFailureHistory> current(DiskFailureHistory seen) {
     return find(seen.disk().uuid())
@@ -154,7 +158,8 @@ public record DiskFailureRecord(
   }
 
   /**
-   * Parses the stored form. A record that is damaged or has a later version is treated as empty.
+   * Parses the stored form. A record that is damaged or has a newer format version is treated as
+   * empty.
    */
   public static DiskFailureRecord decode(String text) {
     try {

@@ -10,8 +10,8 @@ import org.jspecify.annotations.Nullable;
 /**
  * A monitor that watches one disk after it has failed. Each failure has its own monitor. The
  * monitor tracks how long the disk has been readable since it came back, and when the next re-add
- * attempt is due. Probes run in the background, one at a time, so that a hung disk does not delay
- * other disks.
+ * attempt is due. The monitor runs one probe at a time. Probes run in the background, so that a
+ * hung disk does not delay other disks.
  *
  * <p>Threading: one thread at a time. No method blocks.
  */

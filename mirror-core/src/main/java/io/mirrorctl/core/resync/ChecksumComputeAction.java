@@ -30,14 +30,14 @@ final class ChecksumComputeAction implements SyncThread.Action {
   private static final long MAX_TURN_NANOS = TimeUnit.SECONDS.toNanos(10);
 
   /**
-   * The pause after an error, and between two passes over a clustered array. On a clustered array,
-   * every write creates more checksums to compute. Without the pause, passes would run
-   * continuously.
+   * The pause after an error. On a clustered array, the same pause also separates consecutive
+   * passes. Every write to such an array leaves more blocks whose checksums must be computed.
+   * Without the pause, passes would run continuously.
    */
   private static final long PAUSE_NANOS = TimeUnit.SECONDS.toNanos(30);
 
   /**
-   * The minimum number of bytes that the speed limiter charges for one range. Even a short range
+   * The speed limiter counts every range as at least this many bytes, because even a short range
    * costs a seek.
    */
   private static final long MIN_RANGE_BYTES = 64 << 10;

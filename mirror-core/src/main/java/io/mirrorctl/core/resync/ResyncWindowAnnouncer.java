@@ -19,10 +19,10 @@ import java.util.concurrent.TimeUnit;
  * announced in advance.
  *
  * <p>Contract: other nodes do not write in the ranges that {@link #enter} returns, until the next
- * call to the announcer. This guarantee holds even if the advance announcement failed or named
- * different ranges. As soon as this node starts to copy one window, a background task announces the
- * next one. Any further announcement waits for that background task, so at most one announcement is
- * in flight.
+ * call to the announcer. This guarantee holds even if the attempt to announce the window in advance
+ * failed or covered different ranges. As soon as this node starts to copy one window, a background
+ * task announces the next one. Any further announcement waits for that background task, so at most
+ * one announcement is in flight.
  *
  * <p>Threading: confined to one thread.
  */
@@ -39,7 +39,8 @@ sealed interface ResyncWindowAnnouncer {
   }
 
   /**
-   * Waits until the other nodes have stopped writing to at least the first of the given ranges.
+   * Waits until the other nodes have stopped writing to the first range of the batch, and possibly
+   * to further ranges.
    *
    * @param batch the ranges to copy next, in ascending order
    * @return the leading ranges of the batch that may be copied now

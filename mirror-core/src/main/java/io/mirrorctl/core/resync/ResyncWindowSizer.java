@@ -8,19 +8,19 @@ import java.util.concurrent.TimeUnit;
  * at most {@link #MAX_WRITE_DELAY_NANOS}. The resync announces each window to the other nodes in
  * advance, at the start of copying the previous window. An announced window blocks other nodes'
  * writes until the resync moves past it. In the worst case, a write waits for as long as it takes
- * to announce one window and to copy two.
+ * to announce one window and copy two windows.
  *
  * <p>The target time for copying one window is at least a quarter of {@code MAX_WRITE_DELAY_NANOS}.
  * With smaller windows, the resync could spend nearly all of its time announcing them. If
- * announcing a window takes more than half of {@code MAX_WRITE_DELAY_NANOS}, a write can be delayed
- * for longer than {@code MAX_WRITE_DELAY_NANOS}.
+ * announcing a window takes more than half of {@code MAX_WRITE_DELAY_NANOS}, the delay of a write
+ * can exceed that limit.
  *
  * <p>Threading: confined to one thread.
  */
 final class ResyncWindowSizer {
   /**
-   * The longest time for which a resync window should delay another node's write. The limit holds
-   * only while speeds are steady.
+   * The longest time for which a resync window should delay another node's write. The limit can be
+   * exceeded when the speed of copying or announcing changes.
    */
   static final long MAX_WRITE_DELAY_NANOS = TimeUnit.MILLISECONDS.toNanos(100);
 

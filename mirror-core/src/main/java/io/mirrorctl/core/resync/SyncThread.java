@@ -116,10 +116,7 @@ public final class SyncThread implements AutoCloseable {
                 || (!array.sync().awaitsSpare() && hasNothingToCopy() && !checksumAction.isDue())));
   }
 
-  /**
-   * Returns whether the thread is idle as defined by {@link #isIdle}, ignoring the computation of
-   * checksums.
-   */
+  /** Works like {@link #isIdle}, but does not count the computation of checksums as work. */
   public boolean isSettled() {
     return locked(() ->
         (currentAction == null || currentAction == checksumAction)
@@ -386,8 +383,8 @@ public final class SyncThread implements AutoCloseable {
   }
 
   /**
-   * Computes missing checksums. This method reports no events to listeners, because it runs
-   * repeatedly on a clustered array.
+   * Computes missing checksums. Listeners are not notified, because on a clustered array this
+   * method runs repeatedly.
    */
   private void computeChecksums(ClusterPort.Permit permit)
       throws IOException, InterruptedException {

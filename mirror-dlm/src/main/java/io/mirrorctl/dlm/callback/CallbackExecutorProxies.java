@@ -38,8 +38,8 @@ public final class CallbackExecutorProxies {
 
   /**
    * Wraps an application's listener. If a listener method returns void or a {@link
-   * CompletionStage}, the wrapper runs the method on the executor. Any other method just returns a
-   * constant property of the listener, so the wrapper calls it directly.
+   * CompletionStage}, the wrapper runs the method on the executor. The wrapper calls all other
+   * methods directly, because they only return constant properties of the listener.
    */
   public static <T> T listener(Class<T> type, T listener, Executor callbacks) {
     return proxy(

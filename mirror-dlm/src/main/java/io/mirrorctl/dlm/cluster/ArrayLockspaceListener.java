@@ -10,8 +10,8 @@ import java.util.Optional;
  */
 final class ArrayLockspaceListener implements LockspaceListener {
   /**
-   * Returns true, because each slot has a bitmap that another node must take over from the slot's
-   * former owner.
+   * Returns true, because another node must take over the bitmap that a slot's former owner leaves
+   * behind.
    */
   @Override
   public boolean takesOver() {

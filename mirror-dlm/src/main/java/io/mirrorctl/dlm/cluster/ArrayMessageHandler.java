@@ -42,9 +42,9 @@ import java.util.stream.Collectors;
  * one event at a time, on threads that are allowed to block.
  *
  * <p>Known limitation: this node cannot mark a disk as failed while another node is waiting for
- * this node's reply. If this node is the only one to lose its connection to a disk server at that
- * moment, it keeps waiting for the server. As a result, this node does not reply and is ejected
- * after 35 seconds.
+ * this node's reply. If only this node loses its connection to a disk server during that time, it
+ * keeps waiting for the server. As a result, this node does not reply and is ejected after 35
+ * seconds.
  */
 final class ArrayMessageHandler implements MessageListener {
   private static final System.Logger LOG = Slf4jLoggerBridge.of(ArrayMessageHandler.class);
@@ -79,16 +79,16 @@ final class ArrayMessageHandler implements MessageListener {
   private int holderSlot = -1;
 
   /**
-   * Whether this node is no longer a cluster member. A halted node may still have I/O in flight.
-   * Such a node does not reply to messages, because other nodes could mistake a reply for
+   * Whether this node is no longer a cluster member. A halted node might still have I/O in flight.
+   * It therefore does not reply to messages, because other nodes could mistake a reply for
    * confirmation that its I/O has stopped.
    */
   private volatile boolean halted;
 
   /**
    * Whether all nodes have learned that some of this node's writes might not have reached every
-   * disk. After this node closes the array, the other nodes learn this during the next change of
-   * member disks. Accessed only on the sequential executor.
+   * disk. After this node closes the array, the other nodes are notified of those writes during the
+   * next change of member disks. Accessed only on the sequential executor.
    */
   private boolean lossReported;
 
@@ -131,7 +131,7 @@ final class ArrayMessageHandler implements MessageListener {
     return halted;
   }
 
-  /** Returns the control interface of the array while it is open. */
+  /** Returns the control interface of the array, or empty if the array is not open. */
   Optional<ArrayControl> control() {
     return control;
   }
@@ -283,7 +283,8 @@ final class ArrayMessageHandler implements MessageListener {
   /**
    * Handles a mandatory message ({@link ClusterMessage.Fact}) that this node cannot apply. A node
    * is not allowed to refuse a mandatory message, but it can stop using the array instead. Stopping
-   * is safe at this point, because the node's I/O is suspended and no request is in flight.
+   * is safe while such a message is handled, because the node's I/O is suspended and no request is
+   * in flight.
    */
   private Answer onApplyFailure(String reason) {
     if (pathCheck.isEnabled()) {
@@ -304,8 +305,8 @@ final class ArrayMessageHandler implements MessageListener {
   }
 
   /**
-   * A buffer for a disk name that arrives in several messages. Only one thread at a time may use
-   * the buffer.
+   * A buffer for a disk name that arrives in several messages. Only one thread at a time is allowed
+   * to use the buffer.
    */
   private static final class DiskNameParts {
     private final ByteArrayOutputStream bytes = new ByteArrayOutputStream();
@@ -326,7 +327,7 @@ final class ArrayMessageHandler implements MessageListener {
   }
 
   /**
-   * The ranges that other nodes are copying, according to their messages. A node announces a resync
+   * The ranges that other nodes have announced as their resync windows. A node announces a resync
    * window, optionally with a bit mask that shows which parts of the window it will copy. Each
    * message carries a mask only for the newest window, so this class remembers the masks of earlier
    * windows. If this node joined too late to receive a window's mask, it assumes that the whole

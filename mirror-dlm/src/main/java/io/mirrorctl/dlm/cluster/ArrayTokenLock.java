@@ -22,10 +22,10 @@ import java.util.function.Supplier;
  * change the array. No broadcast message arrives while this node holds the token. The token also
  * keeps other nodes from joining, leaving, changing the members or taking over a slot.
  *
- * <p>Threads of this node share the token if they need it concurrently. Without sharing, they could
- * deadlock: the thread that holds the token might wait for another thread to change the members,
- * and that change also requires the token. Only one thread at a time is allowed to change the
- * members; {@link Handle#memberChangeLock} enforces this rule.
+ * <p>Threads of this node share the token if they need it concurrently. Otherwise, the thread that
+ * holds the token could deadlock by waiting for a member change, which another thread can make only
+ * with the token. Only one thread at a time is allowed to change the members; {@link
+ * Handle#memberChangeLock} enforces this rule.
  *
  * <p>Threading: may be called from any thread except the event loop; all methods may block.
  */

@@ -23,9 +23,9 @@ import java.util.regex.Pattern;
  *
  * <p>These messages are sent as {@link Application} messages, because earlier releases can decode
  * and refuse that message type. A new message type would be unsafe in a cluster that still has
- * nodes of an earlier release. If a sender dies, any other node might have to finish delivering the
- * sender's message, and an older node would halt on an unknown type. The reply to a query is
- * encoded as a refusal, because only a refusal can carry data.
+ * nodes of an earlier release. If a sender dies, any other node might have to finish delivering its
+ * message. A node of an earlier release would then halt because it does not know the message type.
+ * The reply to a query is encoded as a refusal, because only a refusal can carry data.
  */
 final class ChecksumMessages {
   /**

@@ -44,8 +44,8 @@ public final class ClusterArray implements Mirror {
   private static final System.Logger LOG = Slf4jLoggerBridge.of(ClusterArray.class);
 
   /**
-   * The timeout for stopping the array. A node that takes longer leaves the cluster as if it had
-   * died.
+   * The timeout for stopping the array. If the timeout expires, the node leaves the cluster as if
+   * it had died.
    */
   private static final Duration STOP_TIMEOUT = Duration.ofMinutes(2);
 
@@ -144,7 +144,10 @@ public final class ClusterArray implements Mirror {
     return components.sync();
   }
 
-  /** Returns the block device for the clients of this node. Closing the device has no effect. */
+  /**
+   * Returns the block device through which this node's clients access the array. Closing the device
+   * has no effect.
+   */
   @Override
   public BlockDevice device() {
     return device;
@@ -173,8 +176,8 @@ public final class ClusterArray implements Mirror {
   /**
    * Waits until the {@link #lockspace} shows which nodes use the array. On return, the lockspace no
    * longer lists nodes that stopped the array before this call. If no other node uses the array,
-   * this method first tries to take over the slots of departed nodes. If other nodes still use the
-   * array, this method does not wait for the takeover, because one of those nodes could delay it.
+   * this method first tries to take over the slots of departed nodes. Otherwise, it does not wait
+   * for a takeover, because another node could delay the takeover.
    */
   public void catchUp() throws IOException {
     var _ =
@@ -252,7 +255,7 @@ public final class ClusterArray implements Mirror {
   /**
    * Returns whether the array has stopped on this node without losing client writes. Normally, this
    * requires all client writes to be on stable storage. If this node has abandoned the array to the
-   * other nodes, it is sufficient that no disk has lost data so far.
+   * other nodes, the result is true as long as no disk has lost data.
    */
   public boolean stoppedWithoutLoss() {
     return pathLoss.isDone() ? !array().hasLost() : array().hasKeptAll();
@@ -354,7 +357,10 @@ public final class ClusterArray implements Mirror {
     }
   }
 
-  /** Waits for client requests to end, and stops everything else that sets bits or copies data. */
+  /**
+   * Waits for client requests to end, and stops all other activity that sets bitmap bits or copies
+   * data.
+   */
   private void quiesce(String reason) {
     device.drain(reason);
     components.permits().stop();
@@ -370,10 +376,10 @@ public final class ClusterArray implements Mirror {
   }
 
   /**
-   * Waits until this node has no writes left in flight to failed disks. Without this wait, an old
-   * write could take effect after the disk has been re-added. This node keeps its bitmap slot
-   * during the wait, so the other nodes need its consent before they reuse a failed disk. The
-   * interrupt status is preserved.
+   * Waits until none of this node's writes to failed disks is still in flight. Without this wait,
+   * an old write could take effect after the disk has been re-added. This node keeps its bitmap
+   * slot during the wait, so the other nodes cannot reuse a failed disk without this node's
+   * consent. The interrupt status is preserved.
    */
   private void awaitWrites() {
     diskWithOutstandingWrites = components.control().diskWithOutstandingRequests();
@@ -483,9 +489,9 @@ public final class ClusterArray implements Mirror {
 
   /**
    * Waits for a fixed safety margin, so that the storage can complete outstanding requests. The
-   * cluster waits for the same length of time after a lease expires. The wait is needed because a
-   * disk might still execute requests that were sent over a broken path. If the disk behind a disk
-   * server delays a write for longer than the margin, that write can overwrite newer data.
+   * other nodes apply the same margin after a node's lease expires. The wait is needed because a
+   * disk might still execute requests that were sent over a broken path. A write can still
+   * overwrite newer data if the disk behind a disk server delays it for longer than the margin.
    */
   private void awaitIoMargin() {
     try {

@@ -287,8 +287,9 @@ final class ClusterArrayDevice implements BlockDevice {
   }
 
   /**
-   * Returns the number of times that writes were lost. The count rises immediately after a loss,
-   * although the flush that reports the loss might not return until the disks have been probed.
+   * Returns the number of times that writes were lost. The number increases as soon as a loss
+   * occurs. In contrast, the flush that reports the loss might not return until the disks have been
+   * probed.
    */
   @Override
   public long losses() {

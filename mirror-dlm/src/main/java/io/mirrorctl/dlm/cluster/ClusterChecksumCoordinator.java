@@ -25,8 +25,8 @@ import java.util.concurrent.locks.ReentrantLock;
  *
  * <p>A setting in the array's lockspace prevents a node from joining if that node would write data
  * without updating the checksums. While the checksum configuration is being changed, the setting
- * prevents all nodes from joining, because a node that joined during a change would miss the
- * message that proposes the change.
+ * prevents any node from joining. A node that joined at that time would miss the message that
+ * proposes the change.
  *
  * <p>Threading: any thread except the event loop. All methods block.
  */
@@ -48,8 +48,8 @@ final class ClusterChecksumCoordinator {
   private final Env env;
 
   /**
-   * Serializes updates of the lockspace setting. The array's {@code token} lock is not enough,
-   * because several local threads can share it.
+   * Serializes updates of the lockspace setting. The array's {@code token} lock cannot serialize
+   * them, because several local threads can share it.
    */
   private final ReentrantLock updateLock = new ReentrantLock();
 
@@ -163,7 +163,7 @@ final class ClusterChecksumCoordinator {
 
   /**
    * Returns whether a proposed change would reach every node in the lockspace. A node that has just
-   * joined starts to receive proposals only after it has held the {@code token} lock once.
+   * joined receives no proposals until it has acquired the {@code token} lock for the first time.
    */
   private boolean allMembersListen(ArrayTokenLock.Handle held) throws IOException {
     var _ = Await.uninterruptibly(lockspace.catchUp(), "reading the nodes of the array");

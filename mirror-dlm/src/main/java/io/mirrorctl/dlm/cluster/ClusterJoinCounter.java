@@ -19,10 +19,10 @@ import java.util.function.UnaryOperator;
 /**
  * A counter of the number of times that nodes have joined the cluster. A join is counted only if
  * the joining node maintains the {@link InSyncDisksRecord}. Every join, counted or not, increments
- * the cluster's incarnation number. The difference between the incarnation number and the number of
- * counted joins therefore reveals uncounted joins. An uncounted join can come from a node that runs
- * an earlier release. Earlier releases can change an array's members without updating the record of
- * in-sync disks.
+ * the cluster's incarnation number. Uncounted joins can therefore be detected by comparing the
+ * incarnation number with this counter. An uncounted join can come from a node that runs an earlier
+ * release. Earlier releases can change an array's members without updating the record of in-sync
+ * disks.
  *
  * <p>Threading: any thread except the event loop. Methods block while ZooKeeper is unreachable.
  */

@@ -278,17 +278,17 @@ public final class ClusterNode implements AutoCloseable {
 
   /**
    * Returns the context for creating lockspaces and shared records that do not belong to an array.
-   * A caller that creates a lockspace must forward every change of the cluster view to it. The
-   * caller must also leave its lockspaces before the node leaves the cluster.
+   * A caller that creates a lockspace must forward every change of the cluster view to that
+   * lockspace, and must leave the lockspace before the node leaves the cluster.
    */
   public Lockspace.Node lockspaceContext() {
     return new Lockspace.Node(membership.store(), loop, env, membership.standing());
   }
 
   /**
-   * Returns the remaining lease time. Until the lease expires, the other nodes cannot continue
-   * without this node, even if this node loses contact with the cluster. The result is zero once
-   * this node's I/O has been stopped.
+   * Returns the remaining lease time. Until the lease expires, the other nodes cannot declare this
+   * node dead, even if it loses contact with the cluster. The result is zero once this node's I/O
+   * has been stopped.
    */
   public Duration remainingLease() {
     return gate.isValid() ? membership.lease().remaining() : Duration.ZERO;
@@ -412,7 +412,7 @@ public final class ClusterNode implements AutoCloseable {
 
   /**
    * Stops all arrays, and then announces this node's departure through the given membership call.
-   * Returns the exception if either step failed.
+   * Returns the exception if stopping or announcing failed.
    */
   private Optional<IOException> depart(
       Supplier<CompletableFuture<ServiceResult>> service, String what) throws IOException {

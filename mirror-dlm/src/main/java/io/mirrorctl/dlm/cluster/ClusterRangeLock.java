@@ -33,10 +33,10 @@ import java.util.function.Function;
  * this node keeps it until every thread that was waiting has accessed the range. If another node is
  * already waiting for the lock, a newly arriving thread has to wait behind that node.
  *
- * <p>When the lock is granted, the range may contain an atomic write that a dead node left
- * unfinished. Threads may access the range only after any unfinished atomic write has been
- * recovered. The recovery does not delay other nodes: if one of them requests the lock, this node
- * releases the lock without waiting for the recovery.
+ * <p>When the lock is granted, the range might contain an atomic write that a dead node left
+ * unfinished. Threads are allowed to access the range only after any unfinished atomic write has
+ * been recovered. If another node requests the lock during the recovery, this node releases the
+ * lock without waiting, so the recovery does not delay other nodes.
  *
  * <p>The lock is never upgraded from PR to PW; it is released and requested again. If locks were
  * upgraded, two readers on different nodes would deadlock when both wanted to write. Upgrades could
@@ -68,7 +68,7 @@ final class ClusterRangeLock {
   /** The mode in which the lock is held; NL if there is no lock. */
   private LockMode heldMode = LockMode.NL;
 
-  /** Whether the range may contain a partially completed atomic write. */
+  /** Whether the range might contain a partially completed atomic write. */
   private boolean mayBeTorn;
 
   /** The mode of the lock request in progress. */
@@ -115,7 +115,7 @@ final class ClusterRangeLock {
   }
 
   /**
-   * Waits until this node may access the range.
+   * Waits until this node is allowed to access the range.
    *
    * @param mode PR or PW
    * @param bytes the length of the request

@@ -17,8 +17,8 @@ record ClusterRedoAreaCoordinator(
     Lockspace lockspace, NodeDeathCounter pendingTakeovers, Runnable takeover) {
   /**
    * Publishes the new state of the redo area to the cluster. This method fails if another node is
-   * using the array, or if the incomplete writes of a dead node must first be recovered with the
-   * redo area in its old state.
+   * using the array. It also fails if a dead node left incomplete writes that must be recovered
+   * before the state changes.
    */
   void change(RedoUse use) throws IOException {
     if (!Await.uninterruptibly(

@@ -29,8 +29,8 @@ import java.util.concurrent.locks.ReentrantLock;
  * members. A permit also lets the node announce the ranges that it is copying
  * (docs/protocols/array.md, Copying). A permit is implemented as the cluster lock named {@code
  * resync}. A resync takes the lock in protected write (PW) mode, whereas a read-error repair takes
- * it in exclusive (EX) mode. The requested mode thus tells a resyncing node whether a repair is
- * waiting for the lock.
+ * it in exclusive (EX) mode. A resyncing node can therefore recognize a waiting repair by the mode
+ * that it requests.
  *
  * <p>Threading: may be called from any thread except the event loop.
  */
@@ -39,8 +39,8 @@ final class ClusterResyncPermitIssuer {
   static final String RESOURCE = "resync";
 
   /**
-   * The maximum size of a resync window. A window is announced with a 256-bit mask, so the limit of
-   * 1 GiB keeps each bit from covering more than 4 MiB.
+   * The maximum size of a resync window. The announcement of a window describes its ranges with a
+   * 256-bit mask. With a limit of 1 GiB, each bit covers at most 4 MiB.
    */
   private static final long MAX_WINDOW_SECTORS = (1L << 30) / SectorRange.SECTOR_BYTES;
 
@@ -66,7 +66,7 @@ final class ClusterResyncPermitIssuer {
 
   /**
    * The initial request for the {@code resync} lock, in null (NL) mode. Once this request is
-   * granted, this node always holds the lock in some mode. Each later request is therefore a
+   * granted, this node keeps the lock in at least NL mode. Each later request is therefore a
    * conversion (a change of mode) rather than a new request. The lock manager grants conversions in
    * order of arrival, ahead of any new requests.
    */
@@ -238,8 +238,8 @@ final class ClusterResyncPermitIssuer {
   }
 
   /**
-   * A granted permit to copy data between members. It is used by one thread at a time, and must not
-   * be closed during a call to {@code announce}.
+   * A granted permit to copy data between members. The permit is used by one thread at a time, and
+   * must not be closed during a call to {@code announce}.
    */
   private final class GrantedPermit implements Permit {
     private final Kind kind;

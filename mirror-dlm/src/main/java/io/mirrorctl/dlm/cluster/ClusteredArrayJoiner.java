@@ -127,7 +127,8 @@ final class ClusteredArrayJoiner {
   }
 
   /**
-   * Joins the array. Returns when the array is assembled, although its I/O may still be suspended.
+   * Joins the array. Returns when the array is assembled, although its I/O might still be
+   * suspended.
    */
   ClusterArray run() throws IOException {
     boolean joined = false;

@@ -34,9 +34,9 @@ final class DeadNodeTakeover {
   private static final System.Logger LOG = Slf4jLoggerBridge.of(DeadNodeTakeover.class);
 
   /**
-   * The delays between takeover attempts. They are short because clients wait for the takeover. A
-   * quick retry is also worthwhile: if a disk error ended one attempt, the next one runs without
-   * that disk.
+   * The delays between takeover attempts. The delays are short because clients wait for the
+   * takeover. In addition, an attempt that failed because of a disk error can be retried quickly,
+   * because the next attempt runs without that disk.
    */
   private static final Backoff BACKOFF = new Backoff(Duration.ofMillis(50), Duration.ofSeconds(1));
 
@@ -170,8 +170,8 @@ final class DeadNodeTakeover {
   }
 
   /**
-   * Frees all bitmap slots that are waiting for a takeover. Their dirty bits are not lost, because
-   * this node copied the bits when it assembled the array.
+   * Frees all bitmap slots that are waiting for a takeover. The dirty bits in those slots are not
+   * lost, because this node copied them when it assembled the array.
    */
   void freeAll() throws IOException {
     for (Map.Entry<Integer, SlotState.NeedsTakeover> departed :

@@ -27,8 +27,8 @@ import java.util.concurrent.ConcurrentMap;
 /**
  * A check that distinguishes a failed disk from a failure of this node's path to the disk. If only
  * the path has failed, this node stops using the array, and the other nodes keep using the member
- * (docs/protocols/array.md, A lost path). If no other node uses the array, there is no node to
- * compare with, and this node keeps using the array.
+ * (docs/protocols/array.md, A lost path). If no other node uses the array, the two kinds of failure
+ * cannot be distinguished, and this node keeps using the array.
  *
  * <p>A path failure goes undetected if it occurs after the check, while this node is writing the
  * superblocks. In that case, the member is marked as failed on all nodes.
@@ -100,7 +100,7 @@ final class DiskPathFailureCheck {
 
   /**
    * Probes the members whose I/O has failed on this node, and records which of them are
-   * unreachable. Called before this node acquires the array's {@code token} lock.
+   * unreachable. This method is called before this node acquires the array's {@code token} lock.
    */
   void probeSuspects(Optional<ArrayControl> array, Set<Integer> suspects) throws IOException {
     if (array.isEmpty() || suspects.isEmpty()) {
@@ -279,9 +279,9 @@ final class DiskPathFailureCheck {
 
   /**
    * Returns the reason why a member counts as unreachable, or empty if it counts as reachable. A
-   * disk that times out might merely be slow, so a timeout counts as a failure only if {@code
-   * suspect} is true. The flag is set if the member's I/O has already failed, or if the array
-   * cannot run without the members that the probe did not reach.
+   * timeout counts as a failure only if {@code suspect} is true, because the disk might merely be
+   * slow. The caller sets {@code suspect} if the member's I/O has already failed. It also sets the
+   * flag if the array cannot run without the members that the probe failed to reach.
    */
   private static Optional<String> cause(Reachability reach, boolean suspect) {
     return switch (reach) {

@@ -17,9 +17,9 @@ import java.util.concurrent.RejectedExecutionException;
 
 /**
  * Determines why a client's request on this node has failed on every in-sync member. If this node
- * has lost its paths to the disks, the node abandons (stops using) the array. It can do so only
- * after all its requests to the members have returned. If requests to the members hang, the node
- * halts after 35 s.
+ * has lost its paths to the disks, the node abandons (stops using) the array. The node can abandon
+ * the array only after all its requests to the members have returned. If requests to the members
+ * hang, the node halts after 35 s.
  *
  * <p>Threading: safe to call from any thread.
  */
@@ -188,9 +188,7 @@ final class DiskPathFailureDiagnoser {
     cachedDiagnosis = Optional.empty();
   }
 
-  /**
-   * Probes the members. Returns an empty result if every member is reached on the first attempt.
-   */
+  /** Probes the members. Returns an empty result if every member responds to the first attempt. */
   private Optional<RetryDiagnosis> probeMembers() throws IOException {
     Optional<ArrayControl> array = messageHandler.control();
     Map<Integer, Reachability> found =
@@ -215,9 +213,9 @@ final class DiskPathFailureDiagnoser {
 
   /**
    * Returns whether clients should retry requests that failed during a brief disk outage. Retries
-   * are allowed for only a minute. Without a time limit, a request that itself causes the outage
-   * would be retried forever. After a minute without retries, a new failure is assumed to have a
-   * different cause.
+   * are allowed for only one minute after the first retry. Without a time limit, a request that
+   * triggers a disk outage on every attempt would be retried forever. After a minute without
+   * retries, a new failure is assumed to have a different cause.
    */
   private synchronized boolean mayRetry() {
     long now = env.millis();
@@ -246,8 +244,8 @@ final class DiskPathFailureDiagnoser {
   }
 
   /**
-   * The prospects of retrying a request that failed on this node. Each constant states which nodes
-   * may still be able to execute the request.
+   * A diagnosis of whether a request that failed on this node is worth retrying. Each constant
+   * states which nodes might still be able to execute the request.
    */
   enum RetryDiagnosis {
     /** No node can execute the request, because the disks have responded and rejected it. */
@@ -258,8 +256,8 @@ final class DiskPathFailureDiagnoser {
      */
     RETRY_LATER,
     /**
-     * A retry of the request may succeed, on this node or on another node. Either the paths to the
-     * disks were lost only briefly, or the cause of the failure is unknown.
+     * A retry of the request might succeed, either on this node or on another node. Either the
+     * paths to the disks were lost only briefly, or the cause of the failure is unknown.
      */
     RETRY_NOW,
     /**

@@ -92,8 +92,8 @@ final class DiskServerNodeFencer {
   }
 
   /**
-   * Schedules the fencing of the given nodes, and returns without waiting. This node's further
-   * requests to a disk wait until that disk has fenced the given nodes.
+   * Schedules the fencing of the given nodes, and returns without waiting. New requests from this
+   * node to a disk wait until that disk has fenced the given nodes.
    */
   void fenceBeforeNextIo(Map<Integer, Long> victims) {
     disks.forEach(disk -> disk.fenceBeforeNextRequest(victims));
@@ -117,8 +117,8 @@ final class DiskServerNodeFencer {
 
   /**
    * Fences every node incarnation that has ended, including those that were fenced before. Fencing
-   * is repeated because a disk may have been unreachable the first time. The node that was
-   * responsible for retrying the fence on that disk may since have left the cluster.
+   * is repeated because a disk may have been unreachable the first time. The node that had to retry
+   * the fencing on that disk might have left the cluster in the meantime.
    */
   void fenceEndedIncarnations() throws IOException {
     awaitView();

@@ -100,9 +100,9 @@ final class InSyncDiskRecordStore {
 
   /**
    * Records the members that this node uses to start the array. This method also marks the record
-   * as reliable enough for an automatic degraded start. The mark is omitted if any node runs an
-   * earlier release, because such a node would not keep the record up to date. The caller must hold
-   * the array's cluster-wide lock (the token).
+   * as reliable enough for an automatic degraded start. The record is not marked if any node runs
+   * an earlier release, because such a node would not keep the record up to date. The caller must
+   * hold the array's cluster-wide lock (the token).
    */
   void recordStart(InSyncMembers members) throws IOException {
     record(members);
@@ -172,8 +172,8 @@ final class InSyncDiskRecordStore {
 
   /**
    * Decodes a record, and treats an unreadable record as missing. The next update overwrites the
-   * unreadable record. Keeping the record would be unsafe: another software release might be able
-   * to decode it, and would then trust outdated content.
+   * unreadable record. Keeping the record would be unsafe: another release of mirrorctl might be
+   * able to decode it, and would then trust its outdated content.
    */
   private Optional<InSyncDisksRecord> decodeLeniently(ClusterTextRecord stored) {
     try {

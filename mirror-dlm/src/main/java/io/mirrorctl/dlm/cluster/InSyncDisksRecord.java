@@ -19,9 +19,9 @@ import java.util.UUID;
  * because a failed disk receives no more writes, so its own superblock never says that it is stale.
  *
  * <p>The record itself may be out of date. Earlier releases and Linux md do not update the record,
- * and ZooKeeper may have been restored from a backup. For example, a disk that is listed as dropped
- * may have been re-added since, in which case it is not stale. The disk's event count shows whether
- * the disk was re-added. Because the record may be out of date, only {@link
+ * and ZooKeeper may have been restored from a backup. For example, the record might still list a
+ * disk as dropped although the disk has been re-added and is not stale. The disk's event count
+ * shows whether the disk was re-added. Because the record may be out of date, only {@link
  * DegradedStartSafetyCheck} can conclude that a disk is current.
  *
  * @param dropped the disks that are no longer in sync, oldest first. Each disk maps to the last
@@ -42,15 +42,16 @@ record InSyncDisksRecord(
 
   /**
    * The maximum amount by which an up-to-date disk's event count can lag behind this record. A
-   * crash can leave a member one event behind the other members. In addition, when the array
-   * starts, the record is one event ahead of the superblocks.
+   * crash can leave a member's event count lower by one than that of the other members. In
+   * addition, when the array starts, the record's event count is higher by one than that of the
+   * superblocks.
    */
   private static final int MAX_LAG = 2;
 
   private static final String KIND = "mirrorctl-in-sync";
   private static final int VERSION = 1;
 
-  /** Returns the first record of an array. */
+  /** Returns the initial record for an array that has no record yet. */
   static InSyncDisksRecord of(InSyncMembers members) {
     return new InSyncDisksRecord(
         members, ImmutableMap.of(), members.events(), OptionalLong.empty());
@@ -152,9 +153,9 @@ record InSyncDisksRecord(
   }
 
   /**
-   * Parses a record. Later releases may append further lines with the key {@code extension}.
-   * Unknown extensions are ignored. They are dropped when the record is replaced, because this
-   * release cannot keep them up to date.
+   * Parses a record. Later releases are allowed to append further lines with the key {@code
+   * extension}. Unknown extensions are ignored, and are dropped when the record is replaced,
+   * because this release cannot keep them up to date.
    *
    * @throws IllegalArgumentException if the text is damaged or has an unknown version
    */

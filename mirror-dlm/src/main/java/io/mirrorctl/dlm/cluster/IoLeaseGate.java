@@ -44,7 +44,7 @@ final class IoLeaseGate implements IoLease {
   private final AtomicInteger inFlight = new AtomicInteger();
 
   /**
-   * The number of abandoned requests to unresponsive disks. An abandoned request may still take
+   * The number of abandoned requests to unresponsive disks. An abandoned request might still take
    * effect.
    */
   private final AtomicInteger abandonedRequests = new AtomicInteger();
@@ -52,8 +52,8 @@ final class IoLeaseGate implements IoLease {
   private final CompletableFuture<Void> quiescent = new CompletableFuture<>();
 
   /**
-   * The futures that complete when no request is in flight. They are completed and removed by the
-   * thread that sees the in-flight count at zero. Guarded by {@link #lock}.
+   * The futures that complete when no request is in flight. The thread that finds no request in
+   * flight completes and removes them. Guarded by {@link #lock}.
    */
   private final List<CompletableFuture<Void>> drainWaiters = new ArrayList<>();
 

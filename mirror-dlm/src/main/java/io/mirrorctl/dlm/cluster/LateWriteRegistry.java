@@ -21,13 +21,13 @@ import java.util.UUID;
  *   <li>Late writes are not repaired if the node does not return or its process has exited.
  *   <li>Newer data is lost if a late write overwrote it on all members. Even if a late write
  *       reached only one member, data is lost when another node copies from that member before the
- *       repair. Both a rebuild and a takeover may copy from the damaged member.
+ *       damage is repaired. Both a rebuild and a takeover can copy from the damaged member.
  *   <li>A late superblock write may undo a more recent change. If all other nodes have left by the
  *       time the node notices the late write, the superblock is not repaired.
  *   <li>A late write of a bitmap page may hit a slot that now belongs to another node. The stale
  *       page makes the disk look as if it had been restored from an old snapshot. If the slot's new
- *       owner checks the disk before the repair, the disk is marked as faulty and has to be
- *       re-added.
+ *       owner checks the disk before the page is repaired, the disk is marked as faulty and has to
+ *       be re-added.
  *   <li>A late write to the redo area (the journal for atomic writes) is not repaired. If the
  *       slot's next owner dies before its first atomic write, the stale journal record is replayed
  *       over newer data.

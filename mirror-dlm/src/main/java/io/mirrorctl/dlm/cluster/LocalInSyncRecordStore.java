@@ -13,8 +13,8 @@ import java.util.UUID;
  */
 public interface LocalInSyncRecordStore {
   /**
-   * An implementation that stores nothing. A node that uses it has no local copy with which to
-   * confirm ZooKeeper's record of the in-sync disks.
+   * An implementation that stores nothing. A node that uses this implementation has no local copy,
+   * so it cannot confirm ZooKeeper's record of the in-sync disks.
    */
   LocalInSyncRecordStore NONE =
       new LocalInSyncRecordStore() {

@@ -28,22 +28,22 @@ import java.util.concurrent.Future;
 import java.util.concurrent.atomic.AtomicBoolean;
 
 /**
- * A handler for lost connections to disk servers. This node may lose its path to a server that
+ * A handler for lost connections to disk servers. This node can lose its path to a server that
  * other nodes can still reach. If requests are waiting for such a server, this node abandons the
  * array within seconds (see "A lost path" in docs/protocols/array.md).
  *
- * <p>Invariant P4: a waiting request is not failed until the disk server has terminated this node's
- * session. The request's range stays locked in the meantime. Because this node cannot reach the
- * server, another node requests the termination on its behalf. As a result, no request takes effect
- * after it has been reported as failed.
+ * <p>A waiting request is not failed until the disk server has terminated this node's session
+ * (protocol invariant P4). The request's range stays locked in the meantime. Because this node
+ * cannot reach the server, another node requests the termination on its behalf. As a result, no
+ * request takes effect after it has been reported as failed.
  *
  * <p>If no node can reach the server, {@link #confirmUnreachable} allows the disk to be marked as
  * failed.
  *
- * <p>Another node cannot request the termination in three cases. In the first, this node does not
- * know the server's name. In the second, the server or one of the nodes runs an earlier release. In
- * the third, the node that holds the array's token lock is itself waiting for the blocked requests.
- * In all three cases, the requests wait until the member is considered unresponsive.
+ * <p>Another node cannot request the termination if this node does not know the server's name, or
+ * if the server or one of the nodes runs an earlier release. The same is true if the node that
+ * holds the array's token lock is itself waiting for the blocked requests. In these cases, the
+ * requests wait until the member is considered unresponsive.
  *
  * <p>Threading: safe to call from any thread.
  */
@@ -60,8 +60,8 @@ final class LostConnectionHandler {
   private static final Duration QUERY_INTERVAL = Duration.ofSeconds(1);
 
   /**
-   * A session whose connection this node has lost, and whose termination the disk server has
-   * confirmed. The {@code slot} field identifies a node that can still reach the server's disk.
+   * A session that the disk server has confirmed as terminated, after this node lost the
+   * connection. The {@code slot} field identifies a node that can still reach the server's disk.
    */
   private record TerminatedSession(
       int number, DiskServerSessionRecovery sessions, LostSession session, int slot) {}
@@ -208,10 +208,10 @@ final class LostConnectionHandler {
   }
 
   /**
-   * Asks the other nodes to have the disk servers terminate this node's lost sessions. Returns an
-   * empty list if a member's session cannot be terminated, or if a member without a lost session is
-   * unresponsive. In either case, this node would have to wait for the affected member before it
-   * could abandon the array.
+   * Asks the other nodes to contact the disk servers and terminate this node's lost sessions.
+   * Returns an empty list if this node cannot abandon the array without waiting for a member. This
+   * happens if the member's session cannot be terminated, or if the member is unresponsive although
+   * its session was not lost.
    */
   private static List<TerminatedSession> terminateLostSessions(
       ArrayTokenLock.Handle held, ArrayControl array) throws IOException {

@@ -39,8 +39,8 @@ import java.util.function.Supplier;
 final class MemberChangeCoordinator {
   /**
    * The timeout for disk I/O during a change of members. It equals the timeout for replies from
-   * other nodes. Without it, a node with hung I/O could keep the array's cluster-wide lock
-   * indefinitely.
+   * other nodes. Without an I/O timeout, a node with hung I/O could keep the array's cluster-wide
+   * lock indefinitely.
    */
   private static final Duration IO_TIMEOUT = ClusteredArrayJoiner.REPLY_TIMEOUT;
 
@@ -263,7 +263,8 @@ final class MemberChangeCoordinator {
    * Pauses I/O on the other nodes and returns when those nodes have no requests in flight. A node
    * whose requests are stuck on an unresponsive disk can reply early and report that disk. The
    * stuck requests cannot simply be ignored, because the disk might have to stay in the array. This
-   * method therefore repeats the pause request until no node reports another unresponsive disk.
+   * method therefore repeats the pause request until the replies report no additional unresponsive
+   * disk.
    */
   private static void pausePeers(
       ArrayTokenLock.Handle held, Supplier<Hold> message, Consumer<DiskFailureReport> listener)
@@ -278,9 +279,8 @@ final class MemberChangeCoordinator {
   }
 
   /**
-   * Agrees with the other nodes on which disks remain members of the array. If removing the failing
-   * members would leave no in-sync member, they stay in the array, and all nodes must wait for them
-   * to respond.
+   * Agrees with the other nodes on which disks remain members of the array. The failing members
+   * stay in the array if no other member is in sync. All nodes must then wait for them to respond.
    */
   private Committed agree(ArrayTokenLock.Handle held, ArrayControl array, Set<Integer> failing)
       throws IOException {
@@ -297,8 +297,8 @@ final class MemberChangeCoordinator {
   }
 
   /**
-   * Pauses I/O on this node, and returns the members, other than those in {@code failing}, that
-   * this node has seen fail.
+   * Pauses I/O on this node, and returns the members that this node has seen fail. Members in
+   * {@code failing} are omitted from the result.
    */
   private Set<Integer> hold(ArrayControl array, Set<Integer> failing, boolean again)
       throws IOException {
@@ -306,8 +306,8 @@ final class MemberChangeCoordinator {
   }
 
   /**
-   * Returns the given members if the array can run without them, and an empty set otherwise. If the
-   * array needs an unresponsive disk, the nodes keep waiting for it.
+   * Returns the given members if the array can run without them, and an empty set otherwise. The
+   * nodes keep waiting for an unresponsive disk if the array cannot run without that disk.
    */
   private static Set<Integer> expendable(ArrayControl array, Set<Integer> members) {
     return array.canDoWithout(members) ? Set.copyOf(members) : Set.of();

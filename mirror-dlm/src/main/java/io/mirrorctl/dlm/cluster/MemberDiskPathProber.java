@@ -20,8 +20,8 @@ import java.util.concurrent.Future;
 final class MemberDiskPathProber {
 
   /**
-   * The delays between probe attempts. A probe normally times out before the delay reaches its
-   * maximum.
+   * The backoff between the attempts of one probe. The maximum delay is so long that a probe
+   * normally times out before reaching it.
    */
   private static final Backoff BACKOFF = new Backoff(Duration.ofMillis(100), Duration.ofHours(1));
 
@@ -95,7 +95,7 @@ final class MemberDiskPathProber {
      */
     record Reached(boolean onFirstAttempt) implements Reachability {}
 
-    /** The member, or something on the path to it, failed repeatedly. */
+    /** The probe failed repeatedly, because of a fault in the member or in the path to it. */
     record Failed(String cause) implements Reachability {}
 
     /** There was no response within the time limit. The last request may still be in flight. */

@@ -30,12 +30,12 @@ final class NewDiskFencingGuard {
   private static final System.Logger LOG = Slf4jLoggerBridge.of(NewDiskFencingGuard.class);
 
   /**
-   * The reason for refusing to re-add a disk while a node's earlier writes to that disk are still
-   * in flight.
+   * The reason that a node gives for refusing a re-add while its earlier writes to the disk are
+   * still in flight.
    */
   static final String WRITES_IN_FLIGHT = "old writes to it have not returned";
 
-  /** The maximum time that the search for a disk is allowed to stall the whole array. */
+  /** The maximum time to wait for a disk search, during which the whole array is stalled. */
   private static final Duration SEARCH_TIMEOUT = Duration.ofSeconds(1);
 
   /** How long the result of a disk search is kept, in case the requesting node asks again. */
@@ -170,7 +170,10 @@ final class NewDiskFencingGuard {
     return found;
   }
 
-  /** Discards the result of a search if the adding node has not asked for it. */
+  /**
+   * Discards the result of a search if the node that is adding the disk has not collected the
+   * result.
+   */
   private void discardResult(UUID device, CompletableFuture<PeerAddedDiskFinder.Result> search) {
     if (searches.remove(device, search)) {
       BackgroundTasks.onSuccess(search, this::close);

@@ -31,8 +31,8 @@ public record PathPolicy(boolean leaves, Duration limit) {
   public static final PathPolicy FAIL = new PathPolicy(false, Timeouts.PATH_PROBE);
 
   /**
-   * Validates the time limit for reaching a member. The limit must be short enough for the other
-   * nodes to answer a query in time.
+   * Validates the time limit for reaching a member. The limit must be short enough that a node can
+   * probe a member and still answer another node's query in time.
    */
   public PathPolicy {
     checkArgument(

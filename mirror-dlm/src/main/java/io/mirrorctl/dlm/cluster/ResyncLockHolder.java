@@ -33,8 +33,8 @@ public record ResyncLockHolder(int slot, Work work) {
 
   /**
    * Finds the node that holds or is waiting for the resync lock. A node that is only repairing a
-   * read error is ignored. A node that is computing checksums is returned only if no node has
-   * requested the lock in order to resync, rebuild or check the array.
+   * read error is ignored. A node that has requested the lock for a resync, rebuild or check takes
+   * precedence over a node that is computing checksums.
    *
    * @param table a lock table that contains {@link ClusterResyncPermitIssuer#RESOURCE}
    */
@@ -58,8 +58,8 @@ public record ResyncLockHolder(int slot, Work work) {
 
   /**
    * Returns the kind of work that a lock owner does, based on the annotation that the owner
-   * attached to the lock. A waiting node also has an annotation, because it holds the lock in null
-   * (NL) mode until a stronger mode is granted.
+   * attached to the lock. A node that is waiting for the lock can also attach an annotation,
+   * because it already holds the lock in null (NL) mode.
    */
   private static Work work(LockTable.Resource lock, LockOwner owner) {
     Bytes note =

@@ -12,11 +12,12 @@ public enum WriteCoherenceMode {
    */
   CLIENTS,
   /**
-   * The nodes serialize their requests by locking ranges of the array. Each request takes effect
-   * between its start and its response. If two concurrent requests from the same node overlap,
-   * their order may differ from block to block. Moving a lock to another node costs one or two
-   * ZooKeeper commits. A node that writes to a range acquires the range's lock from the current
-   * holder. The lock also moves when a node reads a range that another node has written.
+   * The nodes serialize their requests by locking ranges of the array. Each request takes effect at
+   * some point between its submission and its completion. If two concurrent requests from the same
+   * node overlap, they might be applied in a different order in each block. Moving a lock to
+   * another node costs one or two ZooKeeper commits. A node that writes to a range acquires the
+   * range's lock from the current holder. The lock also moves when a node reads a range that
+   * another node has written.
    */
   RANGE_LOCKS
 }

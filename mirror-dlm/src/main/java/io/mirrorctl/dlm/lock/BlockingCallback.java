@@ -3,8 +3,8 @@ package io.mirrorctl.dlm.lock;
 /**
  * A callback that notifies a lock's holder when the lock blocks another owner's request. The holder
  * is also notified of requests that were already queued when the lock was granted. The callback is
- * called again when a stronger mode is requested. A call may arrive late, may cover several
- * requests, or may refer to a request that has been withdrawn. The callback is allowed to make lock
+ * called again if another owner requests a stronger mode. A call can arrive late, cover several
+ * requests, or refer to a request that has been withdrawn. The callback is allowed to make lock
  * requests.
  */
 @FunctionalInterface

@@ -6,10 +6,10 @@ import java.util.Map;
 import java.util.Optional;
 
 /**
- * An exclusive (EX) grant that a node may cache after the application has released the lock. The
- * cache is <em>open</em> (usable) only while the stored lock record shows this node as the
- * exclusive holder and has no waiters. While the cache is open, any thread may acquire and release
- * the lock without accessing the store. To the other nodes, the lock appears to be held
+ * An exclusive (EX) grant that a node is allowed to cache after the application has released the
+ * lock. The cache is <em>open</em> (usable) only while the stored lock record shows this node as
+ * the exclusive holder and has no waiters. While the cache is open, any thread may acquire and
+ * release the lock without accessing the store. To the other nodes, the lock appears to be held
  * continuously.
  *
  * <p>Threading: any thread may call {@link #convert}, {@link #beginBypass} and {@link #isIdle}. The
@@ -18,8 +18,8 @@ import java.util.Optional;
  */
 final class CachedExclusiveLockGrant {
   /**
-   * The maximum time between the release and the reacquisition of a lock that counts as frequently
-   * used. A frequently used lock is eligible for caching at its next release.
+   * A lock counts as frequently used if it is reacquired within this time after its release. A
+   * frequently used lock is eligible for caching at its next release.
    */
   static final Duration REUSE_WINDOW = Duration.ofSeconds(1);
 
@@ -40,7 +40,7 @@ final class CachedExclusiveLockGrant {
   private long releasedMillis;
 
   /**
-   * The version that the lock record had just after this node last obtained the lock or gave up a
+   * The version of the lock record, saved each time that this node obtains the lock or releases a
    * cached grant.
    */
   private long version = NO_VERSION;
@@ -182,7 +182,7 @@ final class CachedExclusiveLockGrant {
         .isPresent();
   }
 
-  /** Returns whether no other node holds the lock in a mode stronger than NL. */
+  /** Returns true unless another node holds the lock in a mode stronger than NL. */
   private boolean hasNoOtherHolder(LockRecord record) {
     return record.entries().stream()
         .filter(entry -> !entry.owner().equals(lock.owner()))

@@ -38,7 +38,7 @@ final class DeadMemberLockPurger {
    */
   private long ownFreezeVersion = NO_VERSION;
 
-  /** The version of the view for which a freeze or purge is in progress. */
+  /** The version of the lockspace view on which the current freeze or purge is based. */
   private long activeVersion = NO_VERSION;
 
   DeadMemberLockPurger(DefaultLockspace lockspace, LockspaceViewTracker viewTracker) {

@@ -220,8 +220,8 @@ final class DefaultLock implements Lock {
   }
 
   /**
-   * Returns a version of the lock record that omits this node's cached grant. The next lock request
-   * uses the returned record as its starting point.
+   * Returns the lock record as it would be if this node released its cached grant. The next lock
+   * request uses the returned record as its starting point.
    */
   LockRecord recordWithoutCachedGrant() {
     LockRecord now = record.content();
@@ -307,10 +307,11 @@ final class DefaultLock implements Lock {
 
   /**
    * Stops watching the lock record for changes, unless this lock still needs the notifications. A
-   * lock with a blocking callback always needs them. Notifications are also needed while this
+   * lock with a blocking callback always needs notifications. Other locks need them while this
    * node's request is queued, or while other owners might be waiting for the lock. A holder that
    * watches the record already knows which owners are queued, so it can release the lock in one
-   * commit. Watching is cheap in the write modes PW and EX, which have only one holder to notify.
+   * commit. Watching is cheap in the write modes PW and EX, because only one holder has to be
+   * notified.
    */
   private void dropWatchIfUnneeded() {
     if (blockingCallback.isEmpty()
@@ -374,9 +375,8 @@ final class DefaultLock implements Lock {
   }
 
   /**
-   * Acts on the cached lock record if it is up to date, for example by completing a granted
-   * request. If the cached record is outdated and this lock depends on it, this method rereads the
-   * record first.
+   * Calls {@link #evaluateRecord} if the cached lock record is up to date. If the cached record is
+   * outdated and this lock needs a current one, this method rereads the record first.
    */
   void evaluateOrReread() {
     if (isCommitting() || closed) {
@@ -417,9 +417,9 @@ final class DefaultLock implements Lock {
   }
 
   /**
-   * Acts on the current state of the cached lock record. This method reports a request that was
-   * granted, updates the lock cache and runs the blocking callback. Does nothing while grants are
-   * suspended, for example during recovery.
+   * Checks the cached lock record, and as needed completes a granted request, updates the lock
+   * cache and runs the blocking callback. Does nothing while grants are suspended, for example
+   * during recovery.
    */
   void evaluateRecord() {
     if (closed || !record.isFresh() || !lockspace.mayDeliver(record.content())) {

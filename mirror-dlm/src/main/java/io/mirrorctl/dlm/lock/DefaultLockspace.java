@@ -253,8 +253,8 @@ final class DefaultLockspace extends EventLoopComponent implements Lockspace {
 
   /**
    * Runs a task on the event loop. If this member has left or halted, the task runs on the calling
-   * thread instead, because the event loop may be closed. Once the member has left or halted,
-   * running a task on another thread is safe, because the task only reports an outcome.
+   * thread instead, because the event loop may be closed. Doing so is safe, because by then a task
+   * only reports an outcome.
    */
   private void onLoopUnlessEnded(Runnable task) {
     if (isEnded()) {

@@ -66,8 +66,8 @@ abstract class EventLoopComponent {
   }
 
   /**
-   * Runs a task unless the component has ended, and reports exceptions that a future would
-   * otherwise swallow.
+   * Runs a task unless the component has ended, and reports any exception from the task. Inside the
+   * callback of a future, the exception would otherwise go unnoticed.
    */
   final void runUnlessEnded(Runnable task) {
     if (!isEnded()) {

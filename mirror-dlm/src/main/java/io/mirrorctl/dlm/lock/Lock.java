@@ -7,12 +7,12 @@ import java.util.function.Consumer;
 
 /**
  * This node's lock on one resource, obtained from {@link Lockspace#lock}. The lock holds no mode
- * until its first {@link #convert} is granted. Convert the lock to NL to release it for later
- * reuse, or call {@link #unlock} to discard it.
+ * until its first {@link #convert} is granted. To release the lock but keep this object for later
+ * requests, convert it to NL. To discard the lock, call {@link #unlock}.
  *
  * <p>Only one request may be in progress at a time; a second request fails with {@link
- * IllegalStateException}. All methods are thread-safe, and a future may already be complete when it
- * is returned. {@code LockManager} describes the threads on which callbacks run.
+ * IllegalStateException}. All methods are thread-safe, and a future might already be complete when
+ * it is returned. {@code LockManager} describes the threads on which callbacks run.
  */
 public interface Lock {
   /** Returns the name of the resource. */
@@ -38,11 +38,11 @@ public interface Lock {
    *
    * <p>In a lockspace from {@code LockManager}, the caller can withdraw the request by calling
    * {@code cancel} or {@code orTimeout} on the returned future. After withdrawing a request, the
-   * caller may make a new one immediately. If the request was granted before it could be withdrawn,
-   * the lock returns to its previous mode. There are two exceptions: a lock that had no previous
-   * mode is left in NL mode, and a lock that was converted between CW and PR is left in CR mode. A
-   * downgrade cannot be withdrawn and always completes. A timeout in {@code get}, or on a future
-   * chained to the returned one, does not withdraw the request.
+   * caller can make a new one immediately. If the request was granted before it could be withdrawn,
+   * the lock returns to its previous mode. However, a lock that had no previous mode is left in NL
+   * mode, and a lock that was converted between CW and PR is left in CR mode. A downgrade cannot be
+   * withdrawn and always completes. The request is not withdrawn if a call to {@code get} times
+   * out, or if a future that is chained to the returned future times out.
    */
   CompletableFuture<LockOutcome> convert(LockRequest request);
 

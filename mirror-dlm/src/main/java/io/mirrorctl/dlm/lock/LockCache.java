@@ -134,8 +134,8 @@ final class LockCache {
    * Returns whether this node is allowed to change the lock's mode in memory, without a commit to
    * the store. A commit is required if the lock has a nonzero value block or if an owner has
    * attached data for others to read. Without a commit, other nodes would not see changes to the
-   * value block or the attached data. They would not see a release either, so they would invalidate
-   * the value block if this node died afterwards.
+   * value block or the attached data. Nor would they see that the lock was released, so they would
+   * invalidate the value block if this node later died.
    */
   private boolean canGrantLocally(DefaultLock lock, LockRecord record) {
     boolean plain =

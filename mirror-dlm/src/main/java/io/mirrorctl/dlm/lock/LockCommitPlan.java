@@ -24,7 +24,7 @@ final class LockCommitPlan {
 
   /**
    * The lock whose request will be refused, if any. The commit verifies that this lock's record is
-   * unchanged, so that an outdated cache cannot cause a refusal.
+   * unchanged, so that the request is never refused because of an outdated copy of the record.
    */
   private Optional<DefaultLock> refusedLock = Optional.empty();
 
@@ -112,9 +112,8 @@ final class LockCommitPlan {
   }
 
   /**
-   * Returns the data that this node had attached to the lock before its request. Some requests only
-   * test whether the lock is in use. When such a request is withdrawn, the returned data is
-   * attached to the lock again.
+   * Returns the data that this node had attached to the lock before its request. If the request
+   * only tested whether the lock is in use, this data is restored when the request is withdrawn.
    */
   Bytes noteBefore() {
     return noteBefore;
@@ -128,7 +127,10 @@ final class LockCommitPlan {
     return changed.containsKey(lock);
   }
 
-  /** Returns whether there is nothing to commit, because the records already show the outcome. */
+  /**
+   * Returns whether there is nothing to commit, because the lock records already reflect the result
+   * of the operations.
+   */
   boolean isEmpty() {
     return changed.isEmpty() && refusedLock.isEmpty();
   }
@@ -191,8 +193,9 @@ final class LockCommitPlan {
   /**
    * Returns whether this commit was applied. Called when the response to the commit was lost. The
    * outcome is determined by reading the lock records again. Checking one record is enough, because
-   * the commit is atomic and this owner cannot have made a later commit. If the commit only checked
-   * versions and changed no record, this method returns false so that the commit is repeated.
+   * the commit is atomic and this owner cannot have made a later commit. A commit that only checks
+   * versions leaves no evidence in the records, so this method returns false for it, and the commit
+   * is repeated.
    */
   boolean wasApplied() {
     if (lastOperation.isEmpty()) {

@@ -16,11 +16,11 @@ import java.util.function.Predicate;
 /**
  * The rules by which the Linux distributed lock manager (DLM) grants locks, implemented as
  * functions of a lock record. Each operation also grants all waiting requests that it has
- * unblocked. A resulting record therefore never contains a request that is waiting needlessly.
+ * unblocked. A resulting record therefore never contains a waiting request that could be granted.
  *
  * <p>Source: {@code _can_be_granted}, {@code conversion_deadlock_detect}, {@code
- * grant_pending_locks} and {@code __dlm_lvb_operations} in Linux's fs/dlm/lock.c. New requests for
- * NL never wait, as with {@code DLM_LKF_EXPEDITE}.
+ * grant_pending_locks} and {@code __dlm_lvb_operations} in Linux's fs/dlm/lock.c. A new request for
+ * the null (NL) mode never waits, as if it had the Linux flag {@code DLM_LKF_EXPEDITE}.
  */
 final class LockGrantRules {
 
@@ -38,7 +38,7 @@ final class LockGrantRules {
 
   /**
    * The result of an operation: the new record and the outcome for the owner. If nothing changed,
-   * the record is the original object.
+   * {@code record} is the same object that was passed in.
    */
   record Result(LockRecord record, Outcome outcome) {}
 
@@ -55,8 +55,8 @@ final class LockGrantRules {
   }
 
   /**
-   * Applies an operation to a lock record. If the record already contains the operation's ID,
-   * nothing changes, and the outcome is derived from the record.
+   * Applies an operation to a lock record. If the record already contains the operation's ID, the
+   * operation is not applied again, and its outcome is derived from the record.
    *
    * @param requestId the operation's ID, which increases with every operation of the owner
    * @param millis the wall-clock time, which is recorded for information only
@@ -97,14 +97,16 @@ final class LockGrantRules {
 
   /**
    * Returns whether a conversion between the given modes stores the value block that is supplied
-   * with the request. The result follows the DLM's table of conversions.
+   * with the request. The result follows the conversion table of the Linux distributed lock manager
+   * (DLM).
    */
   static boolean writesValueBlock(LockMode held, LockMode granted) {
     return isWriteMode(held) && !(held == LockMode.PW && granted == LockMode.EX);
   }
 
   /**
-   * Returns whether an owner that holds the given mode may write the value block when it unlocks.
+   * Returns whether an owner that holds the given mode is allowed to write the value block when it
+   * unlocks.
    */
   static boolean isWriteMode(LockMode held) {
     return held == LockMode.PW || held == LockMode.EX;

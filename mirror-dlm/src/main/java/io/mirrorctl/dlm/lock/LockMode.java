@@ -5,8 +5,8 @@ import java.util.stream.Stream;
 /**
  * The six lock modes of the Linux DLM, from weakest to strongest, and their compatibility matrix.
  *
- * <p>Source: the DLM's {@code __dlm_compat_matrix}. This module's test contains a copy of the DLM's
- * compatibility matrix.
+ * <p>Source: the DLM's {@code __dlm_compat_matrix}. The tests of this module contain a copy of that
+ * matrix.
  */
 public enum LockMode {
   /**
@@ -45,16 +45,16 @@ public enum LockMode {
   }
 
   /**
-   * Returns whether one owner may hold this mode while another owner holds {@code other}. The
-   * relation is symmetric.
+   * Returns whether one owner is allowed to hold this mode while another owner holds {@code other}.
+   * The relation is symmetric.
    */
   public boolean isCompatibleWith(LockMode other) {
     return (compatibilityMask & other.bit) != 0;
   }
 
   /**
-   * Returns whether this mode is at least as restrictive as {@code other}. In other words, any mode
-   * that {@code other} blocks is also blocked by this mode.
+   * Returns whether this mode is at least as restrictive as {@code other}. In other words, this
+   * mode conflicts with every mode that {@code other} conflicts with.
    */
   public boolean includes(LockMode other) {
     return (compatibilityMask & ~other.compatibilityMask) == 0;

@@ -279,8 +279,8 @@ final class LockOperationBatch {
   }
 
   /**
-   * Records new grants. A granted lock may already have its next request queued. In that case, this
-   * node keeps watching the lock record.
+   * Records new grants. If the next request for a granted lock is already queued, this node keeps
+   * watching the lock record.
    */
   private void recordGrants(List<Grant> newGrants) {
     int first = next;

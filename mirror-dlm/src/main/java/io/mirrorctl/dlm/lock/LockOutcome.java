@@ -16,8 +16,8 @@ public sealed interface LockOutcome {
   record Cancelled() implements LockOutcome {}
 
   /**
-   * The request was refused because it would deadlock. The request would have to wait for another
-   * owner's conversion, while that conversion is waiting for this node to release its current mode.
+   * The request was refused because it would deadlock. Another owner's conversion is waiting for
+   * this node to release its current mode, and the request would have to wait for that conversion.
    * Nothing has changed.
    */
   record Deadlock() implements LockOutcome {}

@@ -15,7 +15,7 @@ record LockRecord(long generation, ValueBlock value, List<Entry> entries) {
 
   /**
    * How long a lock record is kept after its holder dies, so that later holders learn of the death.
-   * The period is counted in membership changes (node joins and departures).
+   * The value is a number of membership changes (node joins and departures).
    */
   static final long DEATH_REPORT_GENERATIONS = 1024;
 

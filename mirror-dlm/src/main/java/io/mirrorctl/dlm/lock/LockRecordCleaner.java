@@ -25,18 +25,18 @@ import java.util.Set;
  * also scans all records once.
  *
  * <p>When a record is deleted and created again, its version restarts at 0. A commit based on the
- * old record could then succeed by mistake. To prevent this, each deletion also increments the
+ * deleted record could then succeed by mistake. To prevent this, each deletion also increments the
  * version of the lockspace's view, which every lock commit checks. A deletion also changes the base
- * value from which grant numbers are computed ({@link GrantNumberOffsetCodec}). The new base warns
- * the other nodes that records in their caches may have been deleted. The cleaner deletes records
- * only if every member supports deletions ({@link Standing#awareness}). A member that does not
- * support deletions can still join later, and may then issue grant numbers that are lower than
- * earlier ones.
+ * value from which grant numbers are computed ({@link GrantNumberOffsetCodec}). When the other
+ * nodes see a new base, they know that records in their caches might have been deleted. The cleaner
+ * deletes records only if every member supports deletions ({@link Standing#awareness}). A member
+ * that does not support deletions can still join later, and might then issue grant numbers that are
+ * lower than earlier ones.
  *
  * <p>ZooKeeper compares only versions, so a commit cannot distinguish a recreated record from the
- * original. A temporary tombstone for each deleted record would make it less likely that one is
- * mistaken for the other. Tombstones would not be fully safe, however, because a paused member may
- * resume after the tombstone has expired.
+ * original. A temporary tombstone for each deleted record would make such a mix-up less likely.
+ * Tombstones would not be fully safe, however, because a paused member might resume after the
+ * tombstone has expired.
  */
 final class LockRecordCleaner {
   private static final int BATCH_SIZE = 256;
@@ -48,29 +48,28 @@ final class LockRecordCleaner {
   static final int MAX_CHANGES = 1 << 30;
 
   /**
-   * The maximum number of resource names that the cleaner remembers. If there are more names, the
+   * The maximum number of resource names that the cleaner remembers. If this limit is exceeded, the
    * cleaner checks all records instead.
    */
   private static final int MAX_NAMES = 10_000;
 
   /**
-   * The size of the range of grant numbers that is reserved for locks that this node grants from
-   * its cache. Other grants are numbered by the lock record's version, but a grant from the cache
-   * does not change that version.
+   * The number of grant numbers that are reserved for grants from this node's lock cache. A grant
+   * number is normally derived from the lock record's version, but a grant from the cache does not
+   * change that version.
    */
   private static final long RESERVED_NUMBERS = 1L << 30;
 
   /**
-   * The delay between two cleanups, per member: the actual delay is this value times the number of
-   * members. Each cleanup makes all other members reread their records, so cleanups run less often
-   * in a larger lockspace.
+   * The base delay between two cleanups. It is multiplied by the number of members. Each cleanup
+   * makes all other members reread their records, so cleanups run less often in a larger lockspace.
    */
   private static final Duration DELAY_PER_MEMBER = Duration.ofSeconds(1);
 
   /**
-   * The delay between two reservations of grant numbers, per member. The actual delay is this value
-   * times the number of members. Reservations have a shorter delay than cleanups, because an
-   * application is waiting for the grant numbers.
+   * The base delay between two reservations of grant numbers. It is multiplied by the number of
+   * members. Reservations have a shorter delay than cleanups, because an application is waiting for
+   * the grant numbers.
    */
   private static final Duration RESERVATION_DELAY_PER_MEMBER = Duration.ofMillis(100);
 
@@ -111,7 +110,8 @@ final class LockRecordCleaner {
   }
 
   /**
-   * Reports to the cleaner that a record was written. The write may have made the record removable.
+   * Reports to the cleaner that a record was written. The record might be eligible for deletion
+   * after the write.
    */
   void onRecordWritten(String resource, LockRecord record, int version) {
     if (isRemovable(record) || needsRecreation(version)) {

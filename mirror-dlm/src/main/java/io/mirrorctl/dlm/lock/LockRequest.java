@@ -36,7 +36,7 @@ public record LockRequest(
         note.size());
   }
 
-  /** Creates a request that may overtake queued lock conversions. */
+  /** Creates a request that is allowed to overtake queued lock conversions. */
   public LockRequest(LockMode mode, Optional<Bytes> value, Bytes note, boolean noQueue) {
     this(mode, value, note, noQueue, false);
   }

@@ -17,7 +17,7 @@ final class LockRequestIdFlags {
 
   /**
    * The flag for a lock request that must not wait. If the lock is in use, the requesting node
-   * withdraws the request from the queue as soon as it notices the conflict.
+   * withdraws the request from the queue as soon as it finds that the request is blocked.
    */
   private static final long NO_WAIT = 1L << 61;
 
@@ -35,7 +35,10 @@ final class LockRequestIdFlags {
     return (request & NO_WAIT) != 0;
   }
 
-  /** Returns whether the entry's exclusive (EX) lock might be cached rather than in use. */
+  /**
+   * Returns whether the entry's owner might be keeping its exclusive (EX) lock only as a cached
+   * lock, without using it.
+   */
   static boolean mayBeCached(Entry entry) {
     return (entry.request() & CACHEABLE) != 0
         && entry.state().equals(new State.Granted(LockMode.EX));

@@ -24,7 +24,8 @@ public record LockTable(LockspaceView view, List<Resource> resources) {
   }
 
   /**
-   * A mode that an owner holds. The owner may also be waiting for a conversion.
+   * A mode that an owner holds. The owner might also be waiting to convert the lock to another
+   * mode.
    *
    * @param since the time of the owner's request, or the time of the grant if the request had to
    *     wait. The time comes from the clock of the node that committed the change

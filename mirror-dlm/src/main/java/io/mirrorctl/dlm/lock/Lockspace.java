@@ -13,7 +13,7 @@ import java.util.concurrent.CompletableFuture;
  * share. Its locks follow the modes and rules of the Linux DLM.
  *
  * <p>All methods are thread-safe. In a lockspace from {@link #join}, futures complete and callbacks
- * run on the node's event loop. In a lockspace from {@code LockManager}, they do so on separate
+ * run on the node's event loop. In a lockspace from {@code LockManager}, both happen on separate
  * callback threads.
  *
  * <p>While the store is unreachable, requests wait, and locks remain held until the lease expires.
@@ -32,8 +32,8 @@ public interface Lockspace {
     /** The member leaves no unfinished work, so its slot becomes free. */
     CLEAN,
     /**
-     * The member's slot waits for a takeover, like the slot of a dead member. Unlike a death, this
-     * kind of departure does not purge locks or invoke the {@code slot} callback.
+     * The member's slot waits for a takeover, like the slot of a dead member. However, no locks are
+     * purged, and {@link LockspaceListener#slot} is not called.
      */
     NEEDS_TAKEOVER
   }
@@ -88,8 +88,9 @@ public interface Lockspace {
 
   /**
    * Submits several lock requests (steps) in order. Each step starts when the previous step has
-   * been granted. Up to 32 steps share a commit, and the same lock is allowed in several steps. The
-   * sequence stops at the first step that is not granted, and the earlier grants remain in effect.
+   * been granted. Up to 32 steps are combined into one commit. Several steps can refer to the same
+   * lock. The sequence stops at the first step that is not granted, and the earlier grants remain
+   * in effect.
    *
    * <p>Calling {@link Lock#cancel} on any of the locks stops the sequence. Cancelling the future
    * also undoes earlier upgrades, as in {@link Lock#convert(LockRequest)}. If any step is invalid,
@@ -103,7 +104,8 @@ public interface Lockspace {
 
   /**
    * Frees a slot that awaits a takeover, and resets the value blocks of the given resources in the
-   * same commit. The call also succeeds if that takeover has already been completed.
+   * same commit. The call also succeeds if the takeover identified by {@code generation} is already
+   * complete.
    *
    * @param generation identifies the takeover, as reported by {@link LockspaceListener#slot} or
    *     {@link SlotState.NeedsTakeover}

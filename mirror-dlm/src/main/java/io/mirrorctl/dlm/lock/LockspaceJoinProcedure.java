@@ -80,8 +80,8 @@ final class LockspaceJoinProcedure {
 
   /**
    * Returns the lockspace's view as it will be after this node has joined. If the node cannot join,
-   * the view is returned unchanged, so that the store can confirm that the view is up to date. An
-   * outdated view could list a member that has already left, and cause a needless refusal.
+   * this method returns the view unchanged. Committing the unchanged view verifies that it is up to
+   * date. An outdated view could list a member that has already left, and cause a needless refusal.
    */
   private Optional<LockspaceMembershipRecord> viewAfterJoin(LockspaceMembershipRecord view) {
     if (view.slotOf(incarnation).isPresent()) {

@@ -6,14 +6,14 @@ package io.mirrorctl.dlm.lock;
  * {@link #prep} and {@link #done}, no grants or blocking callbacks are delivered, and new requests
  * wait.
  *
- * <p>The order of events follows the DLM's {@code dlm_lockspace_ops}.
+ * <p>Events arrive in the same order as the {@code dlm_lockspace_ops} callbacks of the Linux DLM.
  */
 public interface LockspaceListener {
   /**
    * Returns whether the slots of dead members stay reserved until {@link Lockspace#takenOver} is
-   * called. If the result is false, a joining node may reuse a dead member's slot when no other
-   * slot is free. The joining node picks the slot that has waited longest for a takeover. This
-   * method is called once, during the join. The default implementation returns true if {@link
+   * called. If the result is false, a joining node is allowed to reuse a dead member's slot when no
+   * other slot is free. The joining node picks the slot that has waited longest for a takeover.
+   * This method is called once, during the join. The default implementation returns true if {@link
    * #slot} is overridden.
    */
   default boolean takesOver() {

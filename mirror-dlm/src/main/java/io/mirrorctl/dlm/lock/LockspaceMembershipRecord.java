@@ -15,8 +15,8 @@ import java.util.function.LongPredicate;
 import java.util.stream.IntStream;
 
 /**
- * The stored view of a lockspace: its members and its recent history. Every new view is computed by
- * a method of this record.
+ * The stored view of a lockspace: its members and its recent history. The methods of this record
+ * define all transitions from one view to the next.
  *
  * @param generation a counter that increases by one with every change to the slots
  * @param dying the slots whose members are dead and whose locks are being purged; while this set is
@@ -198,7 +198,9 @@ record LockspaceMembershipRecord(
     return new LockspaceMembershipRecord(generation, slots, dead, parameters, log);
   }
 
-  /** Returns the next view, which applies once the locks of the dead members have been purged. */
+  /**
+   * Returns the view that replaces this one after the locks of the dead members have been purged.
+   */
   LockspaceMembershipRecord finishRecovery() {
     List<SlotState> next = new ArrayList<>(slots);
     List<Event> events = new ArrayList<>();

@@ -52,8 +52,8 @@ final class LockspaceViewTracker {
   }
 
   /**
-   * Returns the base from which lock grants are numbered. The number of a grant is this base plus
-   * the version of the lock record.
+   * Returns the base from which lock grants are numbered. A grant number is this base plus the
+   * version of the lock record.
    */
   CachedStoreEntry<Long> grantBase() {
     return grantBase;
@@ -107,8 +107,8 @@ final class LockspaceViewTracker {
   }
 
   /**
-   * Updates the cached state after this node has deleted lock records. The same commit stored
-   * {@code next} as the new base value from which grant numbers are computed.
+   * Updates the cached state after this node has deleted lock records. The commit that deleted them
+   * also stored {@code next} as the new base for grant numbers.
    */
   void onRecordsRemoved(long next) {
     grantBase.onCommitted(next);

@@ -34,8 +34,8 @@ public interface Standing {
 
   /**
    * Returns the incarnation number that the next node to join will get, according to {@link #view}.
-   * An incarnation with this number or a higher one has not left. It is absent from the view only
-   * because it joined after the view was created.
+   * An incarnation with this number or a higher one is absent from the view only because it joined
+   * after the view was created. Its absence does not mean that it has left.
    */
   long nextIncarnation();
 
@@ -49,7 +49,7 @@ public interface Standing {
 
   /**
    * Returns whether this node's lease is currently valid. While the lease is invalid, other nodes
-   * may have acquired this node's locks.
+   * might have acquired this node's locks.
    */
   default boolean hasLease() {
     return true;
@@ -67,7 +67,7 @@ public interface Standing {
 
   /**
    * Returns the reason why this incarnation has ended, or empty if it is still running. Once the
-   * incarnation has ended, {@link #check} may fail.
+   * incarnation has ended, {@link #check} can fail.
    */
   default Optional<String> end() {
     return Optional.empty();

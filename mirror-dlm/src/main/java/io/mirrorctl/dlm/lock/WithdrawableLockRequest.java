@@ -70,8 +70,8 @@ final class WithdrawableLockRequest<T> {
   }
 
   /**
-   * Returns whether the step releases or downgrades a lock. These steps are never cancelled,
-   * because cancelling one would leave the lock held.
+   * Returns whether the step releases or downgrades a lock. Such a step is never cancelled, because
+   * the lock would otherwise remain held in its old mode.
    */
   private boolean isRelease(Step step) {
     LockMode held = previousModes.get(step.lock());

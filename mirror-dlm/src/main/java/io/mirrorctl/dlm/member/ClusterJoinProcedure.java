@@ -47,12 +47,12 @@ final class ClusterJoinProcedure {
 
     record Fault(String why) implements Step {}
 
-    /** The join has to wait for a condition. */
+    /** The join cannot proceed yet. The {@code what} field describes what it is waiting for. */
     record Wait(String what) implements Step {}
 
     /**
-     * This node has not joined yet. The attempt only updated the cluster view, to flag the members
-     * that this node knows to be fenced.
+     * This node has not joined yet. The attempt only recorded in the cluster view which members
+     * this node knows to be fenced.
      */
     record FencesRecorded() implements Step {}
 
@@ -163,7 +163,7 @@ final class ClusterJoinProcedure {
     }
   }
 
-  /** Records that this node is not in the view, and fails the join if it has timed out. */
+  /** Records that this node is not in the view. If the join timeout has expired, the join fails. */
   private void markNotEntered() {
     entering = false;
     timeLimit.ifPresent(this::failWithTimeout);

@@ -10,9 +10,9 @@ import java.util.Optional;
 import java.util.Set;
 
 /**
- * The rules by which the view changes. Each rule is a pure function from one view to the next, and
- * a member commits the result by compare-and-set. If a rule no longer applies, it returns the view
- * unchanged.
+ * The rules for changing the cluster view. Each rule is a pure function from one view to the next,
+ * and a member commits the result by compare-and-set. If a rule no longer applies, it returns the
+ * view unchanged.
  */
 final class ClusterViewTransitionRules {
   private static final int MAX_CAUSE_LENGTH = 200;
@@ -46,8 +46,8 @@ final class ClusterViewTransitionRules {
 
   /**
    * Postpones the regroup (the agreement on a new cluster view). The nodes resume the I/O that they
-   * paused in the HOLD stage. They keep using the previous view until the regroup is restarted. A
-   * regroup cannot be postponed once it has advanced past the HOLD stage; see {@link
+   * paused in the HOLD stage. The nodes keep using the previous view until the regroup is
+   * restarted. A regroup cannot be postponed once it has advanced past the HOLD stage; see {@link
    * ClusterView#furthestStage}.
    */
   static ClusterView postpone(ClusterView current, Set<Incarnation> quiet, String cause) {
@@ -108,8 +108,8 @@ final class ClusterViewTransitionRules {
 
   /**
    * Returns the node that the arbiter chose last time, if that decision still applies. The decision
-   * applies only if every node that has since died or become unreachable was a loser of that
-   * arbitration.
+   * no longer applies once a node other than a loser of that arbitration has died or become
+   * unreachable.
    */
   private static Optional<Incarnation> carriedOverWinner(ClusterView current, ClusterView next) {
     Set<Incarnation> missing = new HashSet<>(next.dead());
@@ -255,7 +255,7 @@ final class ClusterViewTransitionRules {
   /**
    * Records a member's report that it cannot reach another member. It is possible for two nodes to
    * report each other in the same regroup. If the arbiters have already been consulted, the second
-   * report does not start another arbitration.
+   * report does not cause another round of arbitration.
    */
   static ClusterView reportUnreachable(
       ClusterView current, Incarnation reporter, Incarnation target) {
@@ -302,8 +302,8 @@ final class ClusterViewTransitionRules {
 
   /**
    * Returns whether the given member lost the arbitration in the current regroup (the agreement on
-   * a new view). A member counts as the loser only if another member has won. In addition, either
-   * the winner or the loser must have reported the other as unreachable.
+   * a new view). A member has lost only if another member has won and one of the two has reported
+   * the other as unreachable.
    */
   static boolean hasLostArbitration(ClusterView view, Incarnation node) {
     return view.arbitrate()

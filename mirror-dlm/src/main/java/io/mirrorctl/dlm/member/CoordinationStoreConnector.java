@@ -10,8 +10,8 @@ import java.util.concurrent.CompletionStage;
 @FunctionalInterface
 public interface CoordinationStoreConnector {
   /**
-   * Opens a new session. The session completes its futures and reports its changes on the event
-   * loop of this node's membership.
+   * Opens a new session. The session's futures complete, and its change notifications are
+   * delivered, on the event loop that this node's membership layer uses.
    *
    * @param sessionTimeout the timeout to request; the timeout that the servers grant takes
    *     precedence

@@ -15,7 +15,7 @@ import java.util.stream.Collectors;
 import java.util.stream.Stream;
 
 /**
- * The component that decides when an unreachable cluster node is declared dead and may be removed
+ * The component that decides when an unreachable cluster node is declared dead and can be removed
  * from the view. A member is declared dead only after its lease has certainly expired
  * (docs/protocols/membership.md, The lease). In addition, a fence agent or an operator must have
  * confirmed that the member is fenced. This class also decides how a membership change (regroup)
@@ -32,8 +32,8 @@ final class DeathDetector {
       "fencing is required, and no node that is up has a fence agent";
 
   /**
-   * The divisor for the allowed clock drift. A value of 100 means that the clock rates of different
-   * nodes are assumed to differ by at most 1%.
+   * The reciprocal of the allowed clock drift. A value of 100 means that the clock rates of
+   * different nodes are assumed to differ by at most 1%.
    */
   private static final int CLOCK_DRIFT_DIVISOR = 100;
 
@@ -43,9 +43,9 @@ final class DeathDetector {
    * skip the delay, because they rely on fencing by the disk servers. A disk server blocks only the
    * old incarnation, so it does not harm a returning node.
    *
-   * <p>Nodes that run the first release of mirrorctl ignore the delay. They never confirm that
-   * their own earlier incarnations have stopped writing, but they accept such confirmations from
-   * other nodes.
+   * <p>Nodes that run the first release of mirrorctl ignore the delay. Those nodes never confirm
+   * that their own earlier incarnations have stopped writing, but they accept such confirmations
+   * from other nodes.
    */
   static final Duration OUTAGE_GRACE_PERIOD = Duration.ofSeconds(20);
 
@@ -79,21 +79,24 @@ final class DeathDetector {
     /** The agent has confirmed that the member can no longer write. */
     FENCED;
 
-    /** Returns whether this node has yet to decide whether to call the fence agent. */
+    /** Returns whether this node has not yet decided if it needs to call the fence agent. */
     boolean isUndecided() {
       return this == NOT_REQUESTED || this == GRACE_PERIOD;
     }
   }
 
-  /** Whether an earlier incarnation of a node in this process still has disk requests in flight. */
+  /** Whether an earlier incarnation that ran in this process still has disk requests in flight. */
   private enum LocalIo {
-    /** The incarnation is not known to have run in this process. */
+    /** This process has no record of having run the member's incarnation. */
     UNKNOWN,
 
-    /** The member is an earlier incarnation whose last requests may still reach a disk. */
+    /**
+     * The member is an earlier incarnation of this node, and its last requests may still reach a
+     * disk.
+     */
     DRAINING,
 
-    /** The member is an earlier incarnation that can no longer write. */
+    /** The member is an earlier incarnation of this node and can no longer write. */
     ENDED
   }
 
@@ -107,8 +110,8 @@ final class DeathDetector {
     LocalIo io = LocalIo.UNKNOWN;
 
     /**
-     * The reason why the fence agent's last attempt failed. The value applies in the state {@link
-     * FenceState#RETRYING}.
+     * The reason why the fence agent's last attempt failed. This field is meaningful only in the
+     * state {@link FenceState#RETRYING}.
      */
     String agentFailure = "";
 
@@ -192,11 +195,10 @@ final class DeathDetector {
 
   /**
    * Computes the next view, which accounts for the members that are unreachable or have left.
-   * Members that are declared dead are removed. The regroup continues without the remaining
-   * unreachable members if all of them have already paused their I/O. If an unreachable member may
-   * still be doing I/O, the regroup is postponed. If a fenced member has to remain in the view,
-   * {@link #withConfirmedFences} flags it as fenced. Returns the same view if there is nothing to
-   * do.
+   * Members that are declared dead are removed. If all other unreachable members have already
+   * paused their I/O, the regroup continues without them. If one of them might still be doing I/O,
+   * the regroup is postponed. If a fenced member has to remain in the view, {@link
+   * #withConfirmedFences} flags it as fenced. Returns the same view if there is nothing to do.
    */
   ClusterView nextView(ClusterView view) {
     return withConfirmedFences(nextView(view, advanceAndGetDead(view)));
@@ -206,8 +208,8 @@ final class DeathDetector {
    * Returns a copy of the view that flags nodes as fenced if they can no longer write. A member is
    * flagged when this node's fence agent has confirmed the fence. This node's own earlier
    * incarnations are flagged without a fence agent, because the node knows that they have stopped
-   * writing. The flag spares other nodes from repeating the fencing, which they cannot do if they
-   * have no fence agent.
+   * writing. Other nodes, which might have no fence agent, then do not have to fence a flagged node
+   * again.
    */
   ClusterView withConfirmedFences(ClusterView view) {
     ClusterView next = view;
@@ -244,7 +246,7 @@ final class DeathDetector {
 
   /**
    * Returns whether this node has decided to fence the member and this detector is still open. If
-   * not, the result of a fencing step for that member is no longer needed.
+   * this method returns false, the outcome of any fencing step for the member can be discarded.
    */
   private boolean isBeingFenced(Incarnation id) {
     return !closed && !fenceState(id).isUndecided();
@@ -267,8 +269,8 @@ final class DeathDetector {
 
   /**
    * Records that an earlier incarnation can no longer write. This method is called only after a
-   * safety delay that lets the incarnation's I/O drain. The delay is needed because a disk might
-   * still execute requests that were reported as failed when a path broke.
+   * safety delay that lets the incarnation's I/O drain. When a path breaks, its requests are
+   * reported as failed, but the disk might still execute them.
    */
   private void markIoEnded(Incarnation id) {
     if (localIo(id) != LocalIo.UNKNOWN) {
@@ -415,7 +417,8 @@ final class DeathDetector {
 
   /**
    * Returns whether a confirmation from this node's fence agent can be trusted. A real agent is
-   * always trusted. A placeholder agent is trusted only if the cluster does not require fencing.
+   * always trusted. The placeholder {@link FenceAgent#none} is trusted only if the cluster does not
+   * require fencing.
    */
   private boolean isAgentAuthoritative() {
     return !agent.isNone() || !fencing.isRequired();

@@ -13,9 +13,9 @@ import java.util.Optional;
  */
 final class BlkidProbe {
   /**
-   * The signature types for which libblkid's result is ignored, because libblkid's checks for them
-   * are less strict than mirrorctl's. For these types, libblkid may report an empty partition table
-   * or a coincidental match.
+   * The signature types that are ignored when libblkid reports them. For these types, libblkid
+   * might report an empty partition table or a coincidental match, so mirrorctl uses its own,
+   * stricter checks.
    */
   private static final ImmutableSet<String> UNRELIABLE_TYPES =
       ImmutableSet.of("dos partition table", "atari partition table");
@@ -37,8 +37,8 @@ final class BlkidProbe {
   /**
    * The formats that overwrite the location of the md superblock when they are written to a disk;
    * see {@link DiskContentSignature#overwritesSuperblock}. If a disk has both a valid superblock
-   * and one of these signatures, the signature must be the older of the two. In addition, some of
-   * these signatures have only two bytes and could match by coincidence.
+   * and one of these signatures, the signature was therefore written before the superblock. In
+   * addition, some of these signatures have only two bytes and could match by coincidence.
    */
   private static final ImmutableSet<String> SUPERBLOCK_OVERWRITING_TYPES =
       ImmutableSet.of(
@@ -77,7 +77,10 @@ final class BlkidProbe {
 
   private BlkidProbe() {}
 
-  /** Returns the first signature found on a disk that is not a member. */
+  /**
+   * Returns the first signature found on the disk. This method is for disks that are not members of
+   * an array.
+   */
   static Optional<String> find(AlignedReader reader) throws IOException {
     return find(UnusedMemberRanges.ofDisk(reader.deviceSectors()), reader, UNRELIABLE_TYPES);
   }

@@ -20,8 +20,8 @@ import java.util.OptionalLong;
  * <p>The detector examines only the areas that md does not write: the 4096 bytes before the
  * superblock, the gap before the data, and the space after the data. Anything within the data area
  * belongs to the array. Some formats always overwrite the md superblock when they are created on a
- * disk. If the superblock is intact, a signature of one of those formats must be older than the
- * array, so the detector ignores it. The detector also ignores a storage pool that was last written
+ * disk. If the superblock is intact, the detector ignores the signatures of such formats, because
+ * they must be older than the array. The detector also ignores a storage pool that was last written
  * before the array was created. An MBR is a sign of reuse, unless the data in its partitions shows
  * that the MBR predates the array; see {@link StaleMbrDetector}.
  */

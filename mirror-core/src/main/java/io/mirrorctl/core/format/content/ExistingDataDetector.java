@@ -82,8 +82,8 @@ public final class ExistingDataDetector {
   }
 
   /**
-   * Returns the size of the MBR at the start of the disk, or 0 if there is none. Overwriting the
-   * MBR loses nothing, because the caller has already checked that the disk has no partitions.
+   * Returns the size of the MBR at the start of the disk, or 0 if there is none. The MBR can safely
+   * be overwritten, because the caller has already checked that the disk has no partitions.
    */
   private static int mbrBytes(AlignedReader reader) throws IOException {
     return PartitionTables.isMbr(PartitionTables.readMbr(reader)) ? SectorRange.SECTOR_BYTES : 0;
@@ -93,7 +93,7 @@ public final class ExistingDataDetector {
    * Returns whether the disk has leftover member metadata but no superblock. A disk is left in this
    * state if the superblock was deliberately zeroed, or if the disk was being prepared as a member.
    * This method looks for a bitmap directly after the superblock's usual location. Not every array
-   * has a bitmap, so the method also looks for an empty bad-block log.
+   * has a bitmap, so an empty bad-block log also counts as leftover metadata.
    */
   private static boolean wasMember(AlignedReader reader) throws IOException {
     long start = Superblock.SUPER_OFFSET * SectorRange.SECTOR_BYTES;

@@ -12,8 +12,8 @@ import java.util.List;
 
 /**
  * A check that decides whether unrecognized data in a member's MBR partitions belongs to the array.
- * Such data is either part of the array's contents, or was written by other software after the disk
- * left the array. The data belongs to the array if another member contains the same data.
+ * Such data either belongs to the array or was written by other software after the disk left the
+ * array. The data belongs to the array if another member contains the same data.
  */
 public final class ForeignPartitionDataDetector {
   private static final long WINDOW_SECTORS = (1 << 20) / SectorRange.SECTOR_BYTES;

@@ -31,8 +31,8 @@ import java.util.List;
  * </ul>
  *
  * <p>If Linux created the array, a leftover partition usually begins well before the array's data.
- * Such a partition is unused if it is blank up to the start of the array's data. Anything that the
- * partition contains beyond that point belongs to the array.
+ * Such a partition is unused if it is blank up to the start of the array's data. The rest of the
+ * partition's contents belong to the array.
  */
 final class StaleMbrDetector {
   /**
@@ -44,7 +44,7 @@ final class StaleMbrDetector {
 
   /**
    * The number of leading sectors to examine when checking whether a partition is in use. Every
-   * on-disk format writes something within this many sectors of the start.
+   * on-disk format writes something within this many sectors of the start of its partition.
    */
   private static final long MIN_HEAD_SECTORS = ((1 << 20) + (64 << 10)) / SectorRange.SECTOR_BYTES;
 
@@ -89,8 +89,8 @@ final class StaleMbrDetector {
 
   /**
    * Returns whether a partition is unused. A partition is unused if it is blank at both ends. A
-   * partition that starts before the array's data area is also unused if the part that precedes the
-   * data area is blank and has at least {@link #MIN_HEAD_SECTORS} sectors.
+   * partition is also unused if it starts at least {@link #MIN_HEAD_SECTORS} sectors before the
+   * array's data area, and the part before that area is blank at both ends.
    */
   private boolean isUnused(SectorRange range, AlignedReader partition) throws IOException {
     long sectorsBeforeData = member.dataOffset() - range.start();
@@ -135,10 +135,10 @@ final class StaleMbrDetector {
 
   /**
    * Returns whether the file system is known to have been mounted only from the array, never
-   * directly from the partition. If the file system was written after the array's last update,
-   * either the array crashed or someone mounted the partition directly to rescue data. The file
-   * system's "mounted" flag distinguishes a crash from a rescue. A crash leaves the flag set,
-   * whereas unmounting the partition after a rescue clears it.
+   * directly from the partition. A write to the file system after the array's last update has two
+   * possible explanations: the array crashed, or someone mounted the partition directly to rescue
+   * data. The file system's "mounted" flag distinguishes a crash from a rescue. A crash leaves the
+   * flag set, whereas unmounting the partition after a rescue clears it.
    */
   private boolean belongsToArray(ExtTimestamps found) {
     boolean stopped = member.isClean() && !member.has(SuperblockFeature.CLUSTERED);

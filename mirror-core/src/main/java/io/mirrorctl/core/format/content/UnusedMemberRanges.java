@@ -29,7 +29,10 @@ record UnusedMemberRanges(ImmutableList<SectorRange> ranges) {
   private static final long TAIL_SECTORS = (2 << 20) / SectorRange.SECTOR_BYTES;
   private static final int STEP_SECTORS = (512 << 10) / SectorRange.SECTOR_BYTES;
 
-  /** Returns the ranges at both ends of a disk that is not a member, with nothing excluded. */
+  /**
+   * Returns the ranges at both ends of a disk that is not a member. Such a disk has no md metadata
+   * or array data to exclude.
+   */
   static UnusedMemberRanges ofDisk(long deviceSectors) {
     return nearEnds(List.of(new SectorRange(0, Math.max(0, deviceSectors))), deviceSectors);
   }

@@ -8,8 +8,8 @@ import java.nio.ByteOrder;
 import java.util.OptionalLong;
 
 /**
- * A reader for the on-disk labels of volume managers (ZFS and LVM). It provides evidence of when
- * the labels were written.
+ * A reader for the on-disk labels of volume managers (ZFS and LVM). The reader helps to determine
+ * when the labels were written.
  */
 final class VolumeManagerLabels {
   static final String ZFS_DESCRIPTION = "a member of a ZFS pool";
@@ -54,8 +54,8 @@ final class VolumeManagerLabels {
 
   /**
    * Returns whether an LVM volume group's metadata overlaps the given range. The location of the
-   * metadata is read from the LVM label in the given sector. Pass a range that is known to hold
-   * non-LVM data. An overlap then means that the LVM metadata has been overwritten.
+   * metadata is read from the LVM label in the given sector. The caller must pass a range that is
+   * known to hold non-LVM data. An overlap then means that the LVM metadata has been overwritten.
    */
   static boolean lvmMetadataOverlaps(AlignedReader reader, long sector, SectorRange range)
       throws IOException {
