@@ -230,8 +230,8 @@ final class RequestForwarder {
 
   /**
    * Copies the data of earlier writes from the request log into a read's buffer, and advances the
-   * read's position past the copied bytes. Returns the end offset of the next range that must be
-   * read from the node.
+   * read's position to the next byte that those writes do not cover. Returns the end offset of the
+   * next range that must be read from the node.
    */
   private long skipLoggedData(KernelRequest read) {
     List<KernelRequest> writes = changes.overlay(read);

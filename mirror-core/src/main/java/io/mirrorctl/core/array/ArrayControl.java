@@ -56,8 +56,8 @@ public interface ArrayControl {
   boolean mayChange(UUID device);
 
   /**
-   * Prepares for the removal of a member, which another node has started. This node releases the
-   * member later, in {@link #settle}.
+   * Prepares for a member removal that another node has started. This node releases the member
+   * later, in {@link #settle}.
    *
    * @throws IOException if the member is in use on this node
    */

@@ -144,8 +144,8 @@ public final class ArrayNote {
   }
 
   /**
-   * Returns the most recently written note, and copies it to any disks that have an older note. If
-   * the note was cleared, its text is empty.
+   * Returns the most recently written note. If the note was cleared, its text is empty. Disks that
+   * have an older note are updated in the background, unless the array is read-only.
    *
    * @return the note, or empty if none was ever written
    * @throws IOException if no in-sync disk could be read

@@ -310,7 +310,7 @@ public interface ClusterPort {
     void confirm(Set<Integer> numbers);
 
     /**
-     * Returns the disks that this change adds to the array or causes to start receiving writes.
+     * Returns the disks that join the array or start to receive writes as a result of this change.
      * Before I/O is paused, every node is asked whether it can reach these disks. If the change
      * turns out to be impossible, the list is empty and {@link #isDone} returns true.
      */

@@ -3,7 +3,7 @@ package io.mirrorctl.core.array;
 import io.mirrorctl.core.block.SectorRange;
 
 /**
- * A range of disk sectors that a node might have written after it was declared dead.
+ * A range of disk sectors that a write might have reached after the writing node was declared dead.
  *
  * @param disk the name of the disk on the writing node
  * @param sectors the sectors of the disk

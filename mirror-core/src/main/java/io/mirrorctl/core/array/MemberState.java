@@ -34,9 +34,7 @@ public sealed interface MemberState {
     /** The state that a member enters when the disk that replaces it has been fully rebuilt. */
     public static final Faulty REPLACED = new Faulty("replaced");
 
-    /**
-     * The text in a member's failure cause that indicates that its disk server was stopped cleanly.
-     */
+    /** The text that a member's failure cause contains if its disk server was stopped cleanly. */
     static final String ANNOUNCED_SHUTDOWN = "its disk server announced a shutdown";
 
     /** Returns whether the member left the array because of planned work instead of a fault. */

@@ -5,9 +5,11 @@ package io.mirrorctl.core.array;
  * other member is available.
  *
  * <p>Every policy guarantees that a read never returns older data than an earlier read did
- * (invariant I10 in docs/reference/invariants.md). Each policy relies on different information to
- * provide this guarantee. A block is <em>settled</em> when it is identical on all in-sync members.
- * A block cannot be settled while it is being written, or while any of its chunks needs a resync.
+ * (invariant I10 in docs/reference/invariants.md). The one exception is an interrupted,
+ * unacknowledged write, which can disappear if a member fails or is replaced before the resync.
+ * Each policy relies on different information to provide the guarantee. A block is <em>settled</em>
+ * when it is identical on all in-sync members. A block cannot be settled while it is being written,
+ * or while any of its chunks needs a resync.
  *
  * <p>Each policy has its own rule for choosing the source member of a resync. Changing the policy
  * of a dirty array can therefore make a resync roll back data that clients have already read. Such

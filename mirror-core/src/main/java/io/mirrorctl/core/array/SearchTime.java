@@ -10,7 +10,7 @@ import java.time.Duration;
 public interface SearchTime {
   /**
    * The default time that other nodes have to find a newly announced disk. The time is long enough
-   * for a script to react to the announcement, or for an operator who is expecting it.
+   * for a script or a waiting operator to react to the announcement.
    */
   Duration LIMIT = Duration.ofSeconds(30);
 

@@ -17,7 +17,8 @@ import java.util.TreeSet;
 
 /**
  * A check that decides whether an array is allowed to start without its missing members. A member
- * is missing if the newest superblock lists it but its disk is unavailable or unusable.
+ * is missing if the most up-to-date superblock assigns it a role but its disk is unavailable or
+ * unusable.
  *
  * @param placements the available disks
  * @param numbers the numbers of the missing members, as in {@link Superblock#devNumber}

@@ -161,8 +161,8 @@ public final class RedoAreaReservation {
   }
 
   /**
-   * Stops using the redo area. Nothing more is written to the area, and its content remains valid
-   * for the next time that the array starts.
+   * Stops using the redo area. The area's content remains valid for the next start of the array,
+   * and this node writes nothing to the area until then.
    */
   void suspendUse() {
     usable = false;
