@@ -47,10 +47,9 @@ public final class BackgroundChecksumUpdater {
   private static final long STOP_TIMEOUT_NANOS = TimeUnit.SECONDS.toNanos(10);
 
   /**
-   * The number of timer ticks to wait before recomputing an outdated checksum page if clients keep
-   * writing to the blocks that the page covers. The actual delay is at least this number of ticks,
-   * and at most twice this number. After the delay, the page is recomputed even if the writes
-   * continue.
+   * The number of timer ticks for which the recomputation of an outdated checksum page is postponed
+   * while clients keep writing to its blocks. After one to two times this delay, the page is
+   * recomputed even if the writes continue.
    */
   private static final int AGING_TICKS = 12;
 

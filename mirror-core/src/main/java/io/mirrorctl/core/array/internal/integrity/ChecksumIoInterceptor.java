@@ -231,8 +231,8 @@ public final class ChecksumIoInterceptor implements DataIntegrityHook {
   }
 
   /**
-   * Rereads blocks whose copies appear to differ, and repairs the incorrect copies. While this
-   * method runs, writes to those blocks are suspended on all nodes.
+   * Rereads blocks whose copies appear to differ, and repairs the incorrect copies. Writes to those
+   * blocks are suspended on all nodes during the reread and the repair.
    */
   private void resolveDisputed(
       ChecksumSubsystem subsystem, SectorRange disputed, long offset, ByteBuffer data)

@@ -30,7 +30,8 @@ import java.util.stream.LongStream;
  *
  * <p>Threading: may be called from any thread that has not entered the {@code MemberIoQuiesceGate}.
  * On a shared array, the caller must hold the resync permit (the exclusive right to copy data
- * between members). The checksum cache is cleared whenever this node acquires the resync permit.
+ * between members). {@link BackgroundChecksumUpdater#beginTurn} clears the checksum cache after
+ * this node has acquired the permit.
  */
 public final class ChecksumLookup {
 

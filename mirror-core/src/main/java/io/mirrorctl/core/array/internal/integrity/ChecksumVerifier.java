@@ -279,7 +279,7 @@ public final class ChecksumVerifier implements ReadRepairDataVerifier {
   }
 
   /**
-   * Overwrites a member's corrupt copy, and returns whether the write succeeded. The write is not
+   * Overwrites a member's corrupt copy, and returns whether the repair succeeded. The write is not
    * recorded in the write-intent bitmap, because the checksum still identifies the corrupt member
    * if the write is interrupted. A member that does not retain the written data is marked as
    * faulty.

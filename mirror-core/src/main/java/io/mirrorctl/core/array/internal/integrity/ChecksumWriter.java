@@ -191,8 +191,8 @@ final class ChecksumWriter {
   }
 
   /**
-   * Clears the flags for outdated checksum pages in the given slots. This node has adopted those
-   * flags into its own slot, so this method first makes the flags in its own slot durable.
+   * Clears the flags for outdated checksum pages in the given slots. The flags in this node's own
+   * slot replace them, so this method makes those flags durable first.
    */
   void clearAdoptedMarks(List<Integer> slots) throws IOException {
     writeMarks(true);

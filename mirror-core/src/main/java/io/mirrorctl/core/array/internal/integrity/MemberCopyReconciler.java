@@ -183,8 +183,8 @@ public final class MemberCopyReconciler {
   }
 
   /**
-   * Archives a rebuilding member's copy of a block if that copy matches the block's checksum and no
-   * in-sync member's copy does. The block is then listed as uncertain in the damage log. The
+   * Archives a rebuilding member's copy of a block if that copy matches the block's checksum and an
+   * in-sync member's copy does not. The block is then listed as uncertain in the damage log. The
    * archived copy must not be used for a repair, because the data on the in-sync members might be
    * newer rather than corrupt. Data that was written just before a restart can be correct and still
    * not match its stored checksum.

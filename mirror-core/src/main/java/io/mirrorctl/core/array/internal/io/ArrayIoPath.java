@@ -159,7 +159,7 @@ public final class ArrayIoPath {
     }
   }
 
-  /** Checks that a request lies within the array, and counts the request if it does. */
+  /** Counts a request, or throws an exception if the request does not lie within the array. */
   public void checkRequest(long offset, long length) throws IOException {
     checkNotInterrupted();
     gate.checkOpen();
@@ -213,8 +213,8 @@ public final class ArrayIoPath {
   }
 
   /**
-   * Reads and verifies data from the members that {@link ReadMemberSelector} selects. After a read
-   * error, this method falls back to other members.
+   * Reads data from the members that {@link ReadMemberSelector} selects, and verifies it. After a
+   * read error, this method falls back to other members.
    *
    * @param rangeHeld whether the caller already holds the lock for the {@linkplain
    *     DataIntegrityHook#rangeToLock range}

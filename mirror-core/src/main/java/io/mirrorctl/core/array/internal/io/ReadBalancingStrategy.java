@@ -72,7 +72,7 @@ public enum ReadBalancingStrategy {
       MemberSet set, long unit, boolean identical, Predicate<MirrorLeg> usable);
 
   /**
-   * Returns whether this policy needs to know whether the members hold the same data. If this
+   * Returns true if this policy needs to know whether the members hold the same data. If this
    * method returns false, the caller need not compute the {@code identical} argument of {@code
    * choose}.
    */

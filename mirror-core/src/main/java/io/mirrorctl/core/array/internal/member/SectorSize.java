@@ -58,8 +58,8 @@ public record SectorSize(int bytes, Source source) {
 
   /**
    * Returns a warning if a member's sectors are larger than the array's recorded sector size. A
-   * warning is returned only if the array currently presents the larger sector size to clients, or
-   * might have done so in the past.
+   * warning is returned only if clients currently see the larger sector size, or might have seen it
+   * when Linux used the array.
    */
   public Optional<String> warning(String array, int memberBytes, boolean shared) {
     if (memberBytes <= bytes) {

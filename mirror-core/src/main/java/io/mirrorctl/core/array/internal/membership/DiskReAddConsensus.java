@@ -12,8 +12,8 @@ import java.util.function.UnaryOperator;
 /**
  * The protocol by which all nodes of an array agree to re-add a disk automatically. The agreement
  * is stored in the {@link DiskFailureRecord}. Each node adds itself to that record if it has
- * automatic re-add enabled. Once a disk has been reachable for long enough, each node that has
- * automatic re-add enabled also records that it is ready to re-add the disk.
+ * automatic re-add enabled. Once a disk has been reachable for long enough, each of these nodes
+ * also records that it is ready to re-add the disk.
  *
  * <p>A node that runs an earlier release never adds itself to the record. While such a node uses
  * the array, no disk is re-added automatically. Earlier releases do not record an operator's {@code

@@ -25,8 +25,8 @@ import java.util.function.Supplier;
  *
  * <p>The server keeps serving while the array fails the member, so no request times out or is
  * abandoned. The handler fails the member only if another disk with a complete copy of the data is
- * responding. A second condition is that the array can later re-add the member automatically, using
- * the bitmap. If the member cannot be marked as failed, the array waits for the server to restart.
+ * responding, and if the array can later use the bitmap to re-add the member automatically. If the
+ * member cannot be marked as failed, the array waits for the server to restart.
  *
  * <p>Threading: any thread. Members are failed one at a time.
  */

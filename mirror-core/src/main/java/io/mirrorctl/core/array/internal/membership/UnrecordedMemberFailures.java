@@ -137,7 +137,7 @@ final class UnrecordedMemberFailures {
 
   /**
    * Removes failures from the pending list after they have been written to the superblocks. A
-   * member stays in the list if the member has failed again in the meantime.
+   * member stays in the list if it has failed again in the meantime.
    */
   void remove(FailureBatch recorded) {
     recorded.verdicts().forEach(verdicts::remove);

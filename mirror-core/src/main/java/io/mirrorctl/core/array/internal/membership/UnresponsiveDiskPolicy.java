@@ -73,8 +73,8 @@ public final class UnresponsiveDiskPolicy {
   /**
    * Marks an unresponsive disk as failed.
    *
-   * @return false if the member is the last in-sync member or all other members are known to be
-   *     unreachable; the member then remains in the array, but other nodes are not kept waiting for
+   * @return false if the member is the last in-sync member or all other in-sync members have a
+   *     known fault; the member then remains in the array, but other nodes are not kept waiting for
    *     it
    */
   private boolean fail(AbandonableDevice device, String cause) {
@@ -140,10 +140,10 @@ public final class UnresponsiveDiskPolicy {
   }
 
   /**
-   * Returns whether this member is the last usable one, because all other in-sync members are known
-   * to be unreachable. The last in-sync member cannot be marked as failed, because no disk would be
-   * left on which to record the failure. If the result is true, this method also notifies the
-   * cluster that all members have failed.
+   * Returns whether this member is the last usable one, because all other in-sync members have a
+   * known fault, such as a lost connection. The last in-sync member cannot be marked as failed,
+   * because no disk would be left on which to record the failure. If the result is true, this
+   * method also notifies the cluster that all members have failed.
    */
   private boolean areAllOthersGone(MirrorLeg leg) {
     Member member = leg.member();

@@ -334,8 +334,8 @@ public final class BitmapSlotStorage implements BitmapStorage {
 
   /**
    * Raises {@code events_cleared} in this node's slot to the highest value in any slot. That field
-   * holds the event count at which a bit was last cleared. The copy ensures that the highest value
-   * is not lost when another node's slot is cleared.
+   * holds the event count at which a bit was last cleared. Without this update, the highest value
+   * could be lost when another node's slot is cleared.
    */
   public void raiseEventsCleared(WriteIntentBitmap bitmap) throws IOException {
     long cleared = maxEventsCleared();

@@ -18,21 +18,20 @@ import java.util.OptionalLong;
 import java.util.UUID;
 
 /**
- * A check that verifies that a node uses the same disks as the other nodes of its cluster. A cloned
- * disk has the same superblock as the original, so without this check two nodes could write to
- * different disks and not notice. The other nodes continually renew their ownership records
- * (claims) on the shared disks. A disk on which those ownership records never change must therefore
- * be a clone.
+ * Verifies that a node uses the same disks as the other nodes of its cluster. A cloned disk has the
+ * same superblock as the original, so without this check two nodes could write to different disks
+ * and not notice. The other nodes continually renew their ownership records (claims) on the shared
+ * disks. A disk on which those ownership records never change must therefore be a clone.
  */
 public final class ClonedDiskDetector {
   /** The time within which a node must renew its claim, provided that the node can write. */
   private static final long TIMEOUT_MILLIS = 3L * OwnershipClaimManager.RENEWAL_INTERVAL_MILLIS;
 
   /**
-   * The number of polls that must find the ownership records unchanged before the disk is treated
-   * as a clone. If {@code TIMEOUT_MILLIS} passes without that many polls, this node's I/O must have
-   * been paused. In that case, I/O on the other nodes was paused too, so they could not renew their
-   * ownership records.
+   * A threshold on the number of polls. A disk is treated as a clone only after more polls than
+   * this have found an ownership record unchanged. If {@code TIMEOUT_MILLIS} passes without that
+   * many polls, this node's I/O must have been paused. In that case, I/O on the other nodes was
+   * paused too, so they could not renew their ownership records.
    */
   private static final long MIN_POLLS =
       TIMEOUT_MILLIS / OwnerLivenessMonitor.POLL_INTERVAL.toMillis();

@@ -152,7 +152,10 @@ final class OwnerLivenessMonitor {
         || block.isHeld();
   }
 
-  /** Returns the maximum time, in milliseconds, between two renewals of a live owner's claim. */
+  /**
+   * Returns the time, in milliseconds, for which a claim can go without renewal before its owner is
+   * considered dead.
+   */
   static long silenceTimeoutMillis(OwnershipClaimReadResult read) {
     return 3L * intervalMillis(read) + MARGIN_MILLIS;
   }

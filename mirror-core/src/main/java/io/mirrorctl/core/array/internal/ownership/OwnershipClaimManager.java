@@ -45,9 +45,9 @@ import org.jspecify.annotations.Nullable;
  * <p>The protection has limits. If two nodes both check for claims before either writes its own,
  * the conflict goes undetected until the next renewal. When a node takes the array from an inactive
  * owner, the old owner may still have writes in flight. The old owner can also keep writing until
- * it next checks the claims. A start on cloned disks can be detected only if another node is using
- * the array at that time. A member has no claims if its sectors are larger than 4096 bytes or if it
- * has no space for the record. Spares carry no claims, because a hung spare must not delay a
+ * it next checks the claims. A node that was started on cloned disks is detected only while another
+ * node is using the array. A member has no claims if its sectors are larger than 4096 bytes or if
+ * it has no space for the record. Spares carry no claims, because a hung spare must not delay a
  * takeover.
  *
  * <p>Threading: {@link #acquire}, {@link #startRenewing} and {@link #release} must be called
