@@ -16,7 +16,7 @@ import java.util.Arrays;
 public final class GatheringWriteBuffer implements Closeable {
   private static final int STAGING_BYTES = 32 << 10;
 
-  /** The maximum number of buffers, which is roughly what the kernel accepts in one write. */
+  /** The maximum number of buffers in one write. It is below Linux's limit of 1024 (IOV_MAX). */
   private static final int MAX_PARTS = 192;
 
   /**

@@ -425,7 +425,7 @@ public final class MultiConnectionReader
     }
   }
 
-  /** Delivers all completions of a batch. The calling thread must have no other work to do. */
+  /** Delivers all completions of a batch. Called by a thread that has no other work to do. */
   private void deliverAllCompletions(Batch batch) {
     boolean more = true;
     while (more) {

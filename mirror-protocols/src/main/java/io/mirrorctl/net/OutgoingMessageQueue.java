@@ -26,7 +26,7 @@ public final class OutgoingMessageQueue<R> {
    * time.
    */
   public interface BatchEncoder<R> extends Closeable {
-    /** Returns whether the queue has room for another reply of the maximum size. */
+    /** Returns whether the batch has room for another reply of the maximum size. */
     boolean hasRoom();
 
     void add(R reply);

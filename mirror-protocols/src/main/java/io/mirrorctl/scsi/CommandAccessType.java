@@ -15,8 +15,8 @@ enum CommandAccessType {
   /** Commands that report on the unit: REPORT SUPPORTED OPERATION CODES, LOG SENSE. */
   NONE,
   /**
-   * Commands that eject or load the medium: START STOP UNIT. The handler of START STOP UNIT
-   * performs its own reservation check.
+   * Commands that eject or load the medium: START STOP UNIT. Its handler performs its own
+   * reservation check.
    */
   REMOVAL,
   /**

@@ -59,8 +59,9 @@ final class ExtendedCopy {
   private static final int PIECE_BYTES = 1 << 20;
 
   /**
-   * The COPY ABORTED sense for an unreachable unit or block. It is reported if the unit or block is
-   * not visible to the initiator, or if this head does not currently serve the unit.
+   * The COPY ABORTED sense for an unreachable unit or block. It is reported if the initiator cannot
+   * see the unit, if a block is outside the unit, or if this head does not currently serve the
+   * unit.
    */
   private static final Sense NOT_REACHABLE = new Sense(0xa, 0x0d02);
 

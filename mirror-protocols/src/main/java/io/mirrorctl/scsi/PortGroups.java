@@ -78,11 +78,10 @@ public interface PortGroups {
   /**
    * Returns a LUN record that makes the head (node) of the given port group the master. An
    * initiator requests a new master with SET TARGET PORT GROUPS. For the returned record, {@link
-   * #groupsFor} must show the new master. The preferred head, which the operator chooses, is left
-   * unchanged. If this method changed the preferred head, Linux would keep overriding the
-   * operator's choice, because it sends SET TARGET PORT GROUPS at every path switch. This method is
-   * called only when no head is executing a command on the unit. The new record takes effect on all
-   * heads simultaneously.
+   * #groupsFor} must show the new master. The operator's choice of preferred head is left
+   * unchanged. Otherwise Linux, which sends SET TARGET PORT GROUPS at every path switch, would keep
+   * overriding that choice. This method is called only when no head is executing a command on the
+   * unit. The new record takes effect on all heads simultaneously.
    *
    * @param group a group returned by {@link #groupsFor}
    * @return the same record if the group's head is already the master, or empty if that head cannot

@@ -43,8 +43,9 @@ final class RemovableMediumCommands {
   private RemovableMediumCommands() {}
 
   /**
-   * Executes START STOP UNIT. A mirror has nothing to start or stop, so the command can only load
-   * or eject the medium.
+   * Executes START STOP UNIT. A mirror has nothing to start or stop, so the only state that the
+   * command can change is whether the medium is loaded. A stop request also flushes the unit,
+   * unless NO_FLUSH is set.
    */
   private static ScsiResult startOrStop(ScsiTask task) throws ScsiStatusException, IOException {
     Cdb cdb = task.cdb();

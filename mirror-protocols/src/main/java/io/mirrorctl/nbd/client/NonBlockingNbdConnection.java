@@ -35,7 +35,8 @@ public final class NonBlockingNbdConnection implements Closeable {
 
   /**
    * The number of bytes to read from the socket after a large payload. The next payload is probably
-   * large too, so reading only a few bytes lets most of that payload bypass the receive buffer.
+   * large too, so limiting the read to this size lets most of that payload bypass the receive
+   * buffer.
    */
   private static final int SHORT_READ_BYTES = 8 << 10;
 

@@ -14,9 +14,9 @@ import java.nio.ByteBuffer;
  * A parser that decodes a server's stream of replies and validates every field.
  *
  * <p>The parser accepts input in fragments of any size. Completed replies are reported to {@link
- * Requests}. The parser validates every length field against the request before using the field. A
- * length field never determines how much memory is allocated. After an exception the stream is
- * unusable.
+ * Requests}. The parser validates every length field before using it. The only buffer that it sizes
+ * from a length field holds the text of an error, which is limited to {@link
+ * NbdProtocolConstants#MAX_STRING} bytes. After an exception the stream is unusable.
  *
  * <p>Threading: confined to one thread.
  */

@@ -77,8 +77,8 @@ final class RequestBatchWriter {
   }
 
   /**
-   * Records which request will be sent next. This method must be called before the reader thread
-   * can look up that request by the cookie in a reply.
+   * Records which request will be sent next. Call this method before it becomes possible to match a
+   * reply to that request.
    */
   void markSending(NbdRequest request) {
     sending = request;

@@ -7,7 +7,8 @@ import java.util.Map;
 import java.util.Optional;
 
 /**
- * A unit's persistent reservation and the initiators that are registered with the unit.
+ * A unit's persistent reservation and the nexuses that are registered with the unit (its
+ * registrants).
  *
  * @param generation a 32-bit count of the changes to the registrations
  * @param keys the registrants' keys in registration order; no key is 0

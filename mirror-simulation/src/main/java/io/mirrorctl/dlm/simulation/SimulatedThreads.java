@@ -8,7 +8,8 @@ import java.util.concurrent.TimeUnit;
 /**
  * An executor that provides the threads of a simulated node, for code that blocks. Each thread is a
  * virtual thread. The simulation resumes these threads one at a time on its own thread, in an order
- * that the seed determines. Locks, conditions and futures work unchanged.
+ * that the seed determines. Because the threads are virtual threads, locks, conditions and futures
+ * work unchanged.
  *
  * <p>Code that runs on these threads must read the time from {@link io.mirrorctl.core.env.Env},
  * because JDK timeouts use the real clock. The code must also never wait while it holds a monitor.

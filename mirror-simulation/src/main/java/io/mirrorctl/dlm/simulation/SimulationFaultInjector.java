@@ -171,8 +171,8 @@ final class SimulationFaultInjector {
 
   /**
    * Runs a recovery action after a random delay. This method also picks one of the profile's fault
-   * injection points at random. If nodes reach that point only rarely, it also triggers the action:
-   * the action runs as soon as a node reaches the point or the delay ends.
+   * injection points at random. If that point is not a frequent one, the action also runs when a
+   * node reaches it, so the action can run twice.
    */
   private void scheduleRecovery(Runnable recovery) {
     afterRandomDelay(recovery);
