@@ -36,17 +36,17 @@ import java.util.function.Consumer;
  *
  * <p>A process can run several nodes, which share nothing but threads. If a node has a control
  * socket ({@link NodeConfig#withSocket}), {@code mirrorctl} commands can reach the node, for
- * example to monitor it. If an error message recommends {@code --force}, call the variant of the
- * method whose name contains "Force".
+ * example to monitor it. If an error message recommends {@code --force}, use the corresponding
+ * method that has "Force" in its name, such as {@link #addWithForce}.
  *
  * <p>Threading: all methods are thread-safe and block. The message of an {@link IOException} says
- * in one sentence what failed, why, and what to do. A method that throws has changed nothing,
- * unless its documentation says otherwise. Run the process with {@code
+ * in one sentence what failed, why, and what to do. A method that throws this exception has changed
+ * nothing, unless its documentation says otherwise. Run the process with {@code
  * --enable-native-access=ALL-UNNAMED}, because disks are read and written through the C library.
  *
- * <p>Nodes log through SLF4J and {@link System.Logger}; the program chooses where the log goes. A
- * program that uses TLS before it starts any node must call {@link io.mirrorctl.net.TlsKeys#keep}
- * before it first uses TLS.
+ * <p>Nodes log through SLF4J and {@link System.Logger}; the program chooses where the log goes. If
+ * a program uses TLS before it starts its first node, it must call {@link
+ * io.mirrorctl.net.TlsKeys#keep} ahead of that use.
  */
 public final class MirrorNode implements Closeable {
   private final NodeDaemon node;

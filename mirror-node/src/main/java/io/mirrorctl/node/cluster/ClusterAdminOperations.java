@@ -35,7 +35,8 @@ public final class ClusterAdminOperations {
 
   /**
    * Ejects a node, and records that the cluster no longer expects it to return. If the node is
-   * already down, this method only records that the node is not expected to return.
+   * already down, there is nothing to eject, but the cluster still stops waiting for the node,
+   * including for its vote on a degraded start.
    *
    * @param nameOrNumber the name or number of the node
    * @param fenced whether the operator asserts that the node can no longer write

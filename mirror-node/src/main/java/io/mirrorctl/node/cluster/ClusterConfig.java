@@ -139,8 +139,8 @@ public record ClusterConfig(
   }
 
   /**
-   * Returns heartbeat settings whose session timeout is as close as possible to the configured
-   * session timeout.
+   * Returns the heartbeat settings for the configured session timeout, which is rounded up to a
+   * whole number of ticks.
    */
   Heartbeat heartbeat() {
     return heartbeat(sessionTimeout);

@@ -208,8 +208,8 @@ final class NodeIncarnationStarter {
 
   /**
    * Leaves the cluster cleanly, so that this node is not declared dead. Being declared dead is
-   * dangerous if this node's number has been reassigned. The other nodes identify a dead node by
-   * its number, so they would fence the number's new owner.
+   * dangerous if this node's number has been reassigned. To fence a dead node, the other nodes look
+   * up its name by its number, so they would fence the number's new owner.
    */
   private void leaveImmediately(ClusterNode node) {
     try (var _ = ClusterLeaveTimeoutWatchdog.start(node, config.node(), env)) {

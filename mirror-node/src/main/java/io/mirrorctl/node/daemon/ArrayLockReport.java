@@ -15,8 +15,8 @@ import java.util.OptionalLong;
 import java.util.function.IntFunction;
 
 /**
- * A report of an array's cluster locks, which the nodes use to share the array. The report shows
- * the locks that are stored in ZooKeeper. The component names are the JSON keys.
+ * A report of an array's cluster locks, as stored in ZooKeeper. The nodes use these locks to share
+ * the array. The component names are the JSON keys.
  *
  * @param generation a counter that increases when a node starts or stops using the array
  * @param locks the locks, grouped by resource: first the holders, then the waiters in queue order

@@ -21,8 +21,7 @@ import java.util.function.Consumer;
  * @param name the name of the node
  * @param socket the control socket through which {@code mirrorctl} commands reach the node; if it
  *     is empty, commands cannot reach the node
- * @param nbd the addresses at which the arrays are exported over NBD; empty if the node has no NBD
- *     address
+ * @param nbd the addresses at which the arrays are exported over NBD; the list can be empty
  * @param tls the TLS settings of the NBD server
  * @param diskTls the certificates for disks at {@code nbds://} URLs
  * @param cluster the cluster that the node belongs to, if any

@@ -28,13 +28,14 @@ import java.util.function.Function;
 
 /**
  * The lock that determines which client has attached a clustered array. The lock is named {@code
- * attached} in the array's lockspace. While a client has the array attached, the client's node
- * holds the lock in protected write (PW) mode. Before switching to PW mode, a node acquires the
- * lock in exclusive (EX) mode. EX mode is granted only when the previous client's node has released
- * the lock or can no longer write. The lock's value block records the last client: its ID (16
- * bytes), its name, and the sequence number of its claim on the array (8 bytes). If a node dies
- * while holding the lock in PW mode, the lockspace marks the value block as invalid. This class
- * reads the value block anyway, because it still contains the last value that the dead node wrote.
+ * attached} in the array's lockspace. While a client has the array attached, the node that serves
+ * the client holds the lock in protected write (PW) mode. Before switching to PW mode, a node
+ * acquires the lock in exclusive (EX) mode. EX mode is granted only when the previous client's node
+ * has released the lock or can no longer write. The lock's value block records the last client: its
+ * ID (16 bytes), its name, and the sequence number of its claim on the array (8 bytes). If a node
+ * dies while holding the lock in PW mode, the lockspace marks the value block as invalid. This
+ * class reads the value block anyway, because it still contains the last value that the dead node
+ * wrote.
  */
 final class ClusterWideAttachmentLock implements ExclusiveClientAttachLock {
   private static final int NAME_BYTES = ValueBlock.BYTES - 3 * Long.BYTES;

@@ -109,8 +109,7 @@ public final class RunningArray {
 
   /**
    * Returns how many times the array might have lost unflushed client writes. The result is 0 if
-   * this node has lost access to the disks, because the disks themselves are still working and the
-   * other nodes continue to use them.
+   * this node has lost access to the disks, because the other nodes continue to use them.
    */
   long losses() {
     return lost ? 0 : clientDevice.losses();

@@ -450,7 +450,8 @@ public final class AssemblyDiskSelector {
    * failed disk's own superblock does not show the failure, because nothing is written to a failed
    * disk. A failed disk can still be up to date in one case: only this node lost access to the
    * disk, and the other nodes kept the array running on that disk alone. In that case, the disk's
-   * superblock lists no other members, and this check is skipped.
+   * superblock shows it as the only member and lists no other disk as missing, so the caller skips
+   * this check.
    */
   private void refuseFailedMembers(UUID array) throws ArrayException {
     Optional<LastKnownDisks.ArrayDisks> last =
@@ -486,8 +487,9 @@ public final class AssemblyDiskSelector {
 
   /**
    * Refuses to start the array if a disk that the request names cannot be a member. The advice in
-   * the error message never suggests using a disk that has been replaced. This method does not
-   * check for missing members; the assembly does that later.
+   * the error message never suggests using a disk that has been replaced. This method also refuses
+   * the start if it finds members that the request omits in the same directories as the named
+   * disks. Members that are merely missing are handled later, when the array is assembled.
    *
    * @param isOutdated whether the request names disks that no longer belong to the array
    */

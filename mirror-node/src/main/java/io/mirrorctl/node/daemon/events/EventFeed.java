@@ -58,8 +58,9 @@ public final class EventFeed implements AutoCloseable {
   }
 
   /**
-   * Publishes an event and logs it. An INFO event that belongs in the incident log is written
-   * there, and any other event is written to {@code log}.
+   * Publishes an event and logs it. If {@code level} is INFO and the event belongs in the incident
+   * log, the event is written there. Otherwise it is written to {@code log}, the log of the
+   * reporting component.
    */
   public void publish(NodeEvent event, System.Logger log, Level level) {
     System.Logger target = level == Level.INFO && belongsInIncidentLog(event) ? INCIDENTS : log;

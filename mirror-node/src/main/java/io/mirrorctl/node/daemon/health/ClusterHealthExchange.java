@@ -30,8 +30,8 @@ import tools.jackson.databind.json.JsonMapper;
 /**
  * Exchanges health reports between the nodes of a cluster. Each node keeps its own problems in an
  * ephemeral ZooKeeper entry (docs/reference/formats.md). Entries are written and read only after a
- * change, so no ZooKeeper requests are sent while the problems stay the same. The entries are
- * informational: no decision depends on them.
+ * change, so this class sends no ZooKeeper requests while the problems and the cluster membership
+ * stay the same. The entries are informational: no decision depends on them.
  *
  * <p>Threading: one thread at a time. {@link #exchange} blocks while ZooKeeper does not respond.
  */

@@ -39,8 +39,8 @@ final class NbdIscsiExclusionLock implements ExportWriteAccessLock {
   private static final Duration RELEASE_TIMEOUT = Duration.ofSeconds(2);
 
   /**
-   * The timeout for querying the lock's holders. The query can be slow, for example while the
-   * cluster handles a node's death.
+   * The timeout for querying the lock's holders, and for repeating that query in {@link
+   * #awaitReserved}. The query can be slow, for example while the cluster handles a node's death.
    */
   private static final Duration CLUSTER_TIMEOUT = Duration.ofSeconds(60);
 

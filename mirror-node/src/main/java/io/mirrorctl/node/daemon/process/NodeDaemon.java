@@ -400,10 +400,10 @@ public final class NodeDaemon implements Closeable {
   }
 
   /**
-   * Stops the node. The node first completes the requests of clients and initiators. The node then
-   * stops the arrays and records the stop in their superblocks. Finally, the node leaves its
-   * cluster and closes all components. If ZooKeeper is unreachable, the attempt to leave delays
-   * this method by at most about a minute.
+   * Stops the node. The node first completes the requests of clients and initiators. It then stops
+   * the arrays and records the stop in their superblocks. Finally, it leaves its cluster and closes
+   * all components. If ZooKeeper is unreachable, the attempt to leave delays this method by at most
+   * about a minute.
    */
   @Override
   public synchronized void close() throws IOException {
