@@ -23,9 +23,10 @@ final class ChecksumComputeAction implements SyncThread.Action {
   static final String NAME = "checksums";
 
   /**
-   * The maximum time for which this node holds the cluster's resync lock to compute checksums.
-   * Other nodes need the resync lock to compute their own checksums, and cannot preempt this node.
-   * Without a limit, those nodes would starve.
+   * The time after which this node stops computing checksums and releases the cluster's resync
+   * lock, provided that it has completed a checksum page. Other nodes need the resync lock to
+   * compute their own checksums, and cannot preempt this node. Without a limit, those nodes would
+   * starve.
    */
   private static final long MAX_TURN_NANOS = TimeUnit.SECONDS.toNanos(10);
 

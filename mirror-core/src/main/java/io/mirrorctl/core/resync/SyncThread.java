@@ -498,8 +498,9 @@ public final class SyncThread implements AutoCloseable {
 
   /**
    * Sleeps for the time that the rate limiter requires. If the operator has paused the action, the
-   * sleep lasts until the operator resumes it. The sleep ends early if other work, such as a
-   * repair, is waiting for this action.
+   * sleep lasts until the operator resumes it. On a clustered array, a pause ends the sleep
+   * instead; see {@link #mustYieldForPause}. The sleep ends early if other work, such as a repair,
+   * is waiting for this action.
    *
    * @param limits the speed limits that were used to compute the sleep time; the sleep ends if the
    *     limits change

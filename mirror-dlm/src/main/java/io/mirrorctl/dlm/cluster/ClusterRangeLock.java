@@ -35,8 +35,8 @@ import java.util.function.Function;
  *
  * <p>When the lock is granted, the range might contain an atomic write that a dead node left
  * unfinished. Threads are allowed to access the range only after any unfinished atomic write has
- * been recovered. If another node requests the lock during the recovery, this node releases the
- * lock without waiting, so the recovery does not delay other nodes.
+ * been recovered. If another node requests the lock, this node releases the lock without waiting
+ * for the recovery.
  *
  * <p>The lock is never upgraded from PR to PW; it is released and requested again. If locks were
  * upgraded, two readers on different nodes would deadlock when both wanted to write. Upgrades could

@@ -29,8 +29,8 @@ import java.util.concurrent.locks.ReentrantLock;
  * members. A permit also lets the node announce the ranges that it is copying
  * (docs/protocols/array.md, Copying). A permit is implemented as the cluster lock named {@code
  * resync}. A resync takes the lock in protected write (PW) mode, whereas a read-error repair takes
- * it in exclusive (EX) mode. A resyncing node can therefore recognize a waiting repair by the mode
- * that it requests.
+ * it in exclusive (EX) mode. A resyncing node can therefore recognize a waiting repair by the
+ * requested mode.
  *
  * <p>Threading: may be called from any thread except the event loop.
  */

@@ -26,8 +26,8 @@ import java.util.UUID;
  *       cluster.
  *   <li>A vote among the nodes detects whether ZooKeeper was restored from a backup. Each node
  *       votes by publishing its local {@linkplain LocalInSyncRecordStore copy} of the record. The
- *       vote passes if a majority of the copies confirm the record that is stored in ZooKeeper, and
- *       none of them is newer.
+ *       vote passes if a majority of the nodes that are entitled to vote confirm the record that is
+ *       stored in ZooKeeper, and no copy is newer.
  *   <li>If an operator has stopped the array, the check assumes that the disks have since been used
  *       outside the cluster.
  * </ul>

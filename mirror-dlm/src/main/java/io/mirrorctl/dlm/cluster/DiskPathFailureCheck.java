@@ -124,8 +124,8 @@ final class DiskPathFailureCheck {
   }
 
   /**
-   * Returns whether this node has stopped using the array, or is about to stop, because it lost a
-   * path to a disk.
+   * Returns whether this node is abandoning the array or has abandoned it; see {@link
+   * #abandonArray}.
    */
   boolean isAbandoned() {
     synchronized (lock) {

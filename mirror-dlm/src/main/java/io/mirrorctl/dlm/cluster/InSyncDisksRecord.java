@@ -51,7 +51,7 @@ record InSyncDisksRecord(
   private static final String KIND = "mirrorctl-in-sync";
   private static final int VERSION = 1;
 
-  /** Returns the initial record for an array that has no record yet. */
+  /** Returns an initial record, which lists the given members and no dropped disks. */
   static InSyncDisksRecord of(InSyncMembers members) {
     return new InSyncDisksRecord(
         members, ImmutableMap.of(), members.events(), OptionalLong.empty());

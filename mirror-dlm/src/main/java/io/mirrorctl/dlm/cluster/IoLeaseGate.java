@@ -52,8 +52,8 @@ final class IoLeaseGate implements IoLease {
   private final CompletableFuture<Void> quiescent = new CompletableFuture<>();
 
   /**
-   * The futures that complete when no request is in flight. The thread that finds no request in
-   * flight completes and removes them. Guarded by {@link #lock}.
+   * The futures that complete when no request is in flight. The thread that sees the in-flight
+   * count at zero completes and removes the futures. Guarded by {@link #lock}.
    */
   private final List<CompletableFuture<Void>> drainWaiters = new ArrayList<>();
 

@@ -40,7 +40,7 @@ final class CachedExclusiveLockGrant {
   private long releasedMillis;
 
   /**
-   * The version of the lock record, saved each time that this node obtains the lock or releases a
+   * The version that the lock record had just after this node last obtained the lock or released a
    * cached grant.
    */
   private long version = NO_VERSION;

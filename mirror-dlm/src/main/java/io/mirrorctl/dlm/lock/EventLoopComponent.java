@@ -36,8 +36,8 @@ abstract class EventLoopComponent {
   abstract void halt(String reason);
 
   /**
-   * Ends the component because a check has shown that this node's cluster membership is no longer
-   * valid.
+   * Ends the component because a check of this node's membership in the cluster or in a lockspace
+   * has failed.
    */
   abstract void onMembershipRevoked(String reason);
 

@@ -6,7 +6,10 @@ import java.util.HashSet;
 import java.util.Optional;
 import java.util.Set;
 
-/** Functions that determine, for a lock record, which owners are blocking a waiting request. */
+/**
+ * Functions that determine, for a lock record, which owners block a waiting request and which
+ * requests an owner blocks.
+ */
 final class LockConflicts {
   private LockConflicts() {}
 

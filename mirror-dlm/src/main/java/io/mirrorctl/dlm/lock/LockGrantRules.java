@@ -97,8 +97,7 @@ final class LockGrantRules {
 
   /**
    * Returns whether a conversion between the given modes stores the value block that is supplied
-   * with the request. The result follows the conversion table of the Linux distributed lock manager
-   * (DLM).
+   * with the request. The result follows the conversion table of the Linux DLM.
    */
   static boolean writesValueBlock(LockMode held, LockMode granted) {
     return isWriteMode(held) && !(held == LockMode.PW && granted == LockMode.EX);

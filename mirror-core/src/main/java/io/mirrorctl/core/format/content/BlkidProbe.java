@@ -37,8 +37,8 @@ final class BlkidProbe {
   /**
    * The formats that overwrite the location of the md superblock when they are written to a disk;
    * see {@link DiskContentSignature#overwritesSuperblock}. If a disk has both a valid superblock
-   * and one of these signatures, the signature was therefore written before the superblock. In
-   * addition, some of these signatures have only two bytes and could match by coincidence.
+   * and one of these signatures, the signature must be older than the superblock. In addition, some
+   * of these signatures have only two bytes and could match by coincidence.
    */
   private static final ImmutableSet<String> SUPERBLOCK_OVERWRITING_TYPES =
       ImmutableSet.of(
