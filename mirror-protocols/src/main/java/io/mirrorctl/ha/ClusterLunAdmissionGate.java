@@ -215,9 +215,9 @@ public final class ClusterLunAdmissionGate implements LunAdmissionGate {
   }
 
   /**
-   * Starts the LUN as its first head: updates the stored LUN record to reflect a restart of the
-   * LUN, and returns the new record. Returns empty if another head is serving the LUN or if the
-   * deadline passes.
+   * Updates the stored LUN record to reflect a restart if this head is the first to serve the LUN,
+   * and returns the new record. Returns empty if another head is serving the LUN or if the deadline
+   * passes.
    */
   private Optional<LunRecord> startAsFirstHead(long deadline) throws IOException {
     if (!lock.acquireTurn(deadline)) {

@@ -71,7 +71,7 @@ final class ClusterLunRecordStore implements LunRecordStore {
 
   /**
    * Loads a LUN record that must exist. If the record is missing, this method waits briefly,
-   * because another head might be about to restore the record from a copy.
+   * because another head might be about to restore the record from its own copy.
    *
    * @throws RecordLostException if no head restores the record
    */

@@ -391,9 +391,8 @@ final class ForwardedCommandSender {
     }
 
     /**
-     * Notifies the other head whether the initiator is still waiting for the command. For an
-     * aborted command, the message reports the abort. For any other command that modifies the LUN,
-     * the message reports how much longer the initiator is guaranteed to wait.
+     * Notifies the other head if the command has been aborted. Otherwise, if the command modifies
+     * the LUN and is still valid, reports how much longer the initiator is guaranteed to wait.
      */
     void sendInitiatorState() {
       if (forwarded.isAborted()) {

@@ -191,7 +191,7 @@ public final class IscsiHeadGroupMembership implements Closeable {
   /**
    * Returns the timeout for acquiring a LUN's cluster lock (the gate), in nanoseconds. When the
    * timeout expires, the head continues without the lock. If a wait for any LUN's lock has timed
-   * out recently, this method returns a much shorter timeout. Otherwise, a dead head would cause a
+   * out recently, this method returns a much shorter timeout, so that a dead head does not cause a
    * full timeout on each of its LUNs.
    */
   long gateTimeoutNanos() {

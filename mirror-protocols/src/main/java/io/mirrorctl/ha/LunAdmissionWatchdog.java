@@ -33,8 +33,8 @@ final class LunAdmissionWatchdog {
   private static final long EJECT_TIMEOUT_NANOS = TimeUnit.SECONDS.toNanos(35);
 
   /**
-   * The maximum gap between two waits for the lock that are added together. After a longer gap, the
-   * total waiting time restarts from zero.
+   * The longest gap after which a wait for the lock is still added to the previous waits. After a
+   * longer gap, the total waiting time restarts from zero.
    */
   private static final long IDLE_RESET_NANOS = TimeUnit.SECONDS.toNanos(10);
 

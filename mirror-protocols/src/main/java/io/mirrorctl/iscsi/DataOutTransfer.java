@@ -20,9 +20,9 @@ final class DataOutTransfer {
   private long end;
 
   /**
-   * Whether the last PDU of the current sequence has arrived. A thread must write this field after
-   * the other fields of this class, and must read it before them. This ordering keeps the reader
-   * thread from accepting a PDU for a sequence that is only partly initialized.
+   * Whether the last PDU of the current sequence has arrived. {@link #solicit} writes this field
+   * after the other fields, and the reader thread reads it before them. This ordering keeps the
+   * reader thread from accepting a PDU for a sequence that is only partly initialized.
    */
   private volatile boolean sequenceComplete;
 

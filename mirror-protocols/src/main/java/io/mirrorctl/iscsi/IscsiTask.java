@@ -65,8 +65,9 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
   private volatile boolean aborted;
 
   /**
-   * Whether the command has started modifying data or is about to. Once this flag is set, the
-   * command must be allowed to continue.
+   * Whether the command has started modifying data or is about to. While this flag is set, the
+   * command is allowed to continue even if its maximum waiting time has passed. Each call to {@link
+   * #execute} clears the flag.
    */
   private volatile boolean begun;
 

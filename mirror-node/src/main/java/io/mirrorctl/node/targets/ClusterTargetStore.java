@@ -209,8 +209,8 @@ public final class ClusterTargetStore implements TargetStore {
   // The active head of the failover targets
 
   /**
-   * Returns whether this node was the last to serve the targets and did not stop cleanly, because
-   * it crashed or lost its lease.
+   * Returns whether this node was the last to serve the targets and did not stop cleanly. An
+   * unclean stop means that the node crashed or lost its lease.
    */
   public boolean wasInterrupted(String name) throws IOException {
     return activeHead().filter(last -> last.name().equals(name)).isPresent();

@@ -46,8 +46,8 @@ public final class IscsiHaAdminOperations {
   }
 
   /**
-   * Runs an operation on all LUNs concurrently, because each LUN can block the operation with disk
-   * I/O. Returns the reasons for any failures, by array.
+   * Runs an operation on all LUNs concurrently, because each call might block on disk I/O. Returns
+   * the reasons for any failures, by array.
    */
   private Map<String, String> forEachLun(LunOperation operation) {
     var reasons = new ConcurrentHashMap<String, String>();

@@ -125,7 +125,10 @@ final class LunMasterElection {
     /** The LUN has a master, or its master has only just been appointed. */
     record Present() implements MasterPresence {}
 
-    /** The LUN has no master. {@code since} is the ticker time from which it has had none. */
+    /**
+     * The LUN has no master. {@code since} is the ticker reading at which this head first noticed
+     * the vacancy.
+     */
     record Vacant(long since) implements MasterPresence {}
   }
 

@@ -328,8 +328,8 @@ public final class NodeTargetManager implements Closeable {
 
   /**
    * Makes an array read-only for this node's NBD clients if any node exports the array as a LUN.
-   * Targets that only this node serves are skipped, because their logical units already
-   * write-protect the arrays.
+   * Targets that only this node serves are skipped, because their logical units already protect the
+   * arrays from NBD writes.
    */
   private void updateNbdWriteProtection() {
     var luns = new HashSet<UUID>();

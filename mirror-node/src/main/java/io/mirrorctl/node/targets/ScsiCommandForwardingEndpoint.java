@@ -126,8 +126,8 @@ public final class ScsiCommandForwardingEndpoint implements LinkView, Closeable 
   }
 
   /**
-   * If the interlink already connects two other heads, the returned status says that this head is
-   * not connected for that reason. An interlink connects at most two heads.
+   * Adds an explanation to the status if this head is disconnected because the interlink already
+   * connects two other heads. An interlink connects at most two heads.
    */
   private InterlinkStatus explainIfInReserve(InterlinkStatus status) {
     IscsiHeadsSnapshot now = heads.get();

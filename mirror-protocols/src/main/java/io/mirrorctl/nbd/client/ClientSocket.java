@@ -408,8 +408,8 @@ final class ClientSocket implements Closeable {
   // ---- closing -----------------------------------------------------------------------------
 
   /**
-   * Closes the socket immediately. Data that is still in the send buffer is discarded instead of
-   * being delivered to the server.
+   * Closes the socket immediately. On a TCP connection, unsent data is discarded, so that the
+   * server receives as little of it as possible.
    */
   void abort() {
     try {

@@ -19,7 +19,7 @@ import java.util.Optional;
 /**
  * A client for the administrative calls that a node makes to a disk server. These calls fence dead
  * nodes, or terminate the session of a node that has lost its connection to the server. Each call
- * uses its own connection. A slow call can delay the whole cluster.
+ * uses its own connection. The whole cluster might be waiting for a call to complete.
  *
  * <p>Threading: thread-safe.
  */

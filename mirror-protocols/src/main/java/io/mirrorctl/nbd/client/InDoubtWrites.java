@@ -13,10 +13,10 @@ import java.util.concurrent.TimeUnit;
 final class InDoubtWrites {
   /**
    * The period during which a server might still execute requests that were in flight when their
-   * connection broke. The period starts when the server first responds after the connection broke.
-   * After this period, the client assumes that the server has executed or dropped the old requests.
-   * The assumption is reasonable because a stalled server reads its backlog of requests as soon as
-   * it recovers.
+   * connection broke. The period starts when the client reconnects, and starts again after each
+   * further reconnection. After this period, the client assumes that the server has executed or
+   * dropped the old requests. The assumption is reasonable because a stalled server reads its
+   * backlog of requests as soon as it recovers.
    */
   private static final long SETTLE_NANOS = TimeUnit.SECONDS.toNanos(10);
 

@@ -39,10 +39,9 @@ import java.util.concurrent.locks.ReentrantLock;
  *
  * <p>At most {@value #MAX_CONNECTIONS} connections are open at a time. At the connection limit, the
  * server makes room by closing the oldest connection that is waiting for its client. Idle or
- * streaming clients therefore cannot lock out other clients. The JDK's own HTTP server cannot do
- * this; it rejects new connections when it reaches its connection limit. A client has {@value
- * #CLIENT_TIMEOUT_SECONDS} s after connecting to send its request, and the same time to read the
- * response.
+ * streaming clients therefore cannot lock out other clients. In contrast, the JDK's own HTTP server
+ * can only reject new connections at its limit. A client has {@value #CLIENT_TIMEOUT_SECONDS} s
+ * after connecting to send its request, and the same time to read the response.
  *
  * <p>Threading: thread-safe; each connection runs on its own thread from {@link Env#io}.
  */
