@@ -9,7 +9,7 @@ import java.util.Optional;
  *
  * @param mode the requested mode
  * @param value the value block to write. A value is permitted only in conversions from PW or EX,
- *     except from PW to EX. These conversions are always granted immediately.
+ *     except from PW to EX. A conversion that permits a value is always granted immediately.
  * @param note up to {@link #NOTE_BYTES} bytes that other owners receive with their grants, until
  *     this owner's next request
  * @param noQueue whether the request is refused if it cannot be granted immediately

@@ -5,7 +5,7 @@ import java.util.Optional;
 import java.util.Set;
 
 /**
- * The information about this node's cluster membership that the lock manager needs. The membership
+ * The information that the lock manager needs about this node's cluster membership. The membership
  * layer provides this interface to the node's lockspaces. One instance represents one incarnation.
  */
 public interface Standing {

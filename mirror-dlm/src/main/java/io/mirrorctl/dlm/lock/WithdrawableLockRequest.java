@@ -70,8 +70,8 @@ final class WithdrawableLockRequest<T> {
   }
 
   /**
-   * Returns whether the step releases or downgrades a lock. Such a step is never cancelled, because
-   * the lock would otherwise remain held in its old mode.
+   * Returns whether the step releases or downgrades a lock. A request that consists only of such
+   * steps is never cancelled, because cancelling it would leave the locks held in their old modes.
    */
   private boolean isRelease(Step step) {
     LockMode held = previousModes.get(step.lock());

@@ -29,8 +29,9 @@ public interface Arbiter {
 
   /**
    * Decides whether this node wins the arbitration. If the arbiters of several nodes return true,
-   * the node that answers first becomes the winner. A losing node halts if it is cut off from the
-   * winner. If no node wins, all nodes halt.
+   * the first node to record its result in the view becomes the winner. The quorum owner, if there
+   * is one, gets a head start. A losing node halts if it is cut off from the winner. If no node
+   * wins, all nodes halt.
    *
    * <p>This method is called on the event loop, and the result may be completed on any thread. An
    * exception means that this node loses. If further failures occur in the cluster before the

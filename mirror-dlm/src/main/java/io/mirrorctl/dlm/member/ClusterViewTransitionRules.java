@@ -108,8 +108,9 @@ final class ClusterViewTransitionRules {
 
   /**
    * Returns the node that the arbiter chose last time, if that decision still applies. The decision
-   * no longer applies once a node other than a loser of that arbitration has died or become
-   * unreachable.
+   * applies only if the winner is still participating, and all newly missing nodes (at least one)
+   * lost that arbitration. A node is missing if it is dead or in the state {@link
+   * MembershipViewEntry.State#QUIET}.
    */
   private static Optional<Incarnation> carriedOverWinner(ClusterView current, ClusterView next) {
     Set<Incarnation> missing = new HashSet<>(next.dead());
@@ -302,8 +303,8 @@ final class ClusterViewTransitionRules {
 
   /**
    * Returns whether the given member lost the arbitration in the current regroup (the agreement on
-   * a new view). A member has lost only if another member has won and one of the two has reported
-   * the other as unreachable.
+   * a new view). A member counts as a loser only if another member has won, and one of the two has
+   * reported the other as unreachable.
    */
   static boolean hasLostArbitration(ClusterView view, Incarnation node) {
     return view.arbitrate()

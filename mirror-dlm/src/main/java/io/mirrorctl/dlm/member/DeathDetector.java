@@ -79,7 +79,7 @@ final class DeathDetector {
     /** The agent has confirmed that the member can no longer write. */
     FENCED;
 
-    /** Returns whether this node has not yet decided if it needs to call the fence agent. */
+    /** Returns whether the decision to call the fence agent is still pending on this node. */
     boolean isUndecided() {
       return this == NOT_REQUESTED || this == GRACE_PERIOD;
     }
@@ -536,7 +536,7 @@ final class DeathDetector {
 
   /**
    * Describes what must happen before the member is removed from the view. Returns empty if the
-   * member is reachable.
+   * member is reachable or has announced its departure.
    */
   Optional<String> describeWait(MembershipViewEntry member) {
     if (!peers.isUnableToRenew(member.id()) || member.hasDeparted()) {

@@ -46,8 +46,8 @@ final class FailStopEventLoop implements Executor {
   }
 
   /**
-   * Runs {@code next} when {@code stage} completes. If {@code stage} completes exceptionally, the
-   * failure is treated as a bug.
+   * Runs {@code next} when {@code stage} completes. {@code stage} must not complete exceptionally;
+   * such a failure is treated as a bug.
    */
   <T> void whenComplete(CompletionStage<T> stage, Consumer<T> next) {
     whenComplete(

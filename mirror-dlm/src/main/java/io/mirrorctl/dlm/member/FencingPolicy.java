@@ -11,8 +11,8 @@ import java.util.function.Consumer;
  * This node's copy of the cluster-wide setting that determines whether fencing is required. If
  * fencing is required, a node is declared dead only after a fence agent or an operator confirms
  * that the node can no longer write. Changing the setting also rewrites the cluster's membership
- * record (the view). If a node's copy of the setting is outdated, its view is therefore outdated
- * too, and the node cannot commit a membership change.
+ * record (the view). A node with an outdated copy of the setting therefore also has an outdated
+ * view, and cannot commit a membership change.
  *
  * <p>Nodes that run the first release of mirrorctl ignore the fencing setting. A first-release node
  * waits for fencing only if it has a fence agent of its own. First-release nodes are listed in the

@@ -93,8 +93,8 @@ public interface MembershipListener {
    *
    * <p>A stage callback that is still running might be waiting for a member that has died. The
    * listener must complete any waiting callback immediately, because the next stage cannot begin
-   * until that callback has completed. It does not matter whether the callback completes normally
-   * or exceptionally.
+   * until that callback has completed. The callback can complete normally or exceptionally; a
+   * failure is ignored.
    */
   default void regroupRestarted(long epoch) {}
 

@@ -84,8 +84,8 @@ final class MembershipSession {
 
   /**
    * Starts watching the cluster's entries. The returned future completes once the watch is
-   * registered; from then on, no change can be missed. Once the watch is registered, this method
-   * also starts to read the membership view.
+   * registered; from then on, no change can be missed. At that point, this method also starts to
+   * read the membership view.
    */
   CompletableFuture<Void> open() {
     return store

@@ -230,8 +230,8 @@ final class PeerLivenessTracker {
   /**
    * Returns whether the given member might have died in an outage that also affected other nodes.
    * An outage is assumed if any other node has also missed lease renewals since the given member's
-   * last renewal. Renewals that this node has missed also indicate an outage. An outage is also
-   * assumed if this node has seen no renewal from the member since this node joined or reconnected.
+   * last renewal. This node's own missed renewals count too. An outage is also assumed if this node
+   * has seen no renewal from the member since this node joined or reconnected.
    */
   boolean isOutage(Incarnation id) {
     PeerState dead = peers.get(id);

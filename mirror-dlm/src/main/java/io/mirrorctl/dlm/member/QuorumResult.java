@@ -2,7 +2,7 @@ package io.mirrorctl.dlm.member;
 
 import java.util.Optional;
 
-/** The result of a request to query or change the arbitration winner or the quorum owner. */
+/** The result of a request to query the arbitration winner or to change the quorum owner. */
 public sealed interface QuorumResult {
 
   /** Returns the result code, which determines the exit status of a program. */

@@ -115,8 +115,8 @@ public sealed interface Answer {
   byte FAILING = 1;
 
   /**
-   * The first byte of an encoded answer that reports a write that did not reach every member disk.
-   * Such an answer also contains the list of failing members, which can be empty.
+   * The first byte of an encoded answer if a write did not reach every member disk. Such an answer
+   * also contains the list of failing members, which can be empty.
    */
   byte MISSED = 2;
 }

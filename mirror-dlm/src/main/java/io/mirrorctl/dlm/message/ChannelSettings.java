@@ -16,8 +16,8 @@ import java.util.function.Function;
  * @param limit the time limit for a member's answer to a message
  * @param first an action that loads this node's initial state before the first message arrives, for
  *     example the state that later messages will modify. The action runs on the event loop as part
- *     of the join transaction, during which no other node sends messages. The transaction ends when
- *     the stage that the action returns completes.
+ *     of the join transaction, during which no other node sends messages. The action returns a
+ *     stage, and the transaction ends when that stage completes.
  */
 public record ChannelSettings(
     LockspaceSettings lockspace, Duration limit, Function<Transaction, CompletionStage<?>> first) {

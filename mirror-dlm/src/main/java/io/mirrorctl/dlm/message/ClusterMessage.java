@@ -225,8 +225,8 @@ public sealed interface ClusterMessage {
      */
     OTHER,
     /**
-     * The change makes the superblocks consistent again after a node died while changing the set of
-     * member disks.
+     * A change that makes the superblocks consistent again after a node died while changing the set
+     * of member disks.
      */
     REGROUPED
   }

@@ -26,9 +26,8 @@ import org.apache.zookeeper.util.ServiceUtils;
  * <p>The server has no authentication and no TLS. Any client that can reach the port has full
  * access, so the server listens on the loopback address unless configured otherwise.
  *
- * <p>This class disables ZooKeeper's admin server for the whole process. This class also prevents
- * ZooKeeper from terminating the process when a disk fails. {@link #ended} reports a disk failure
- * instead.
+ * <p>This class disables ZooKeeper's admin server for the whole process. It also prevents ZooKeeper
+ * from terminating the process when a disk fails; {@link #ended} reports the failure instead.
  *
  * <p>Threading: {@code start} and {@code close} block. All methods are safe to call from any
  * thread.

@@ -13,8 +13,8 @@ import org.apache.zookeeper.data.ACL;
 import org.apache.zookeeper.data.Stat;
 
 /**
- * The root znode of a store, which keeps all its entries below this znode. The root's data
- * identifies it as a mirrorctl store.
+ * The znode below which a store keeps all its entries. The znode's data identifies it as the root
+ * of a mirrorctl store.
  */
 record RootZnode(String path) {
   private static final String MAGIC = "mirrorctl store";

@@ -35,7 +35,7 @@ import java.util.concurrent.FutureTask;
 
 /**
  * The steps that the demo scenarios share. The steps set up a mirror and its nodes. Some scenarios
- * kill the first node; the last node always keeps running.
+ * kill the first node; no scenario kills the last node.
  */
 final class DemoSteps {
   static final List<String> NODES = List.of("n1", "n2");
