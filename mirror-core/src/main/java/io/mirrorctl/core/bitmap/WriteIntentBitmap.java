@@ -42,7 +42,7 @@ import java.util.function.UnaryOperator;
  * Only {@link #startWrite}, {@link #markNeeded}, {@link #markMissed}, {@link #onFlushCompleted},
  * {@link #sweep}, {@link #flushClean}, {@link #updateHeader}, {@link #rewriteAll} and {@link
  * #resize} perform I/O. A thread that is interrupted while it waits for bitmap I/O receives {@link
- * InterruptedIOException} and its interrupt status is set. Page writes in flight still run to
+ * InterruptedIOException}, and its interrupt status is set. Page writes in flight still run to
  * completion after an interrupt.
  *
  * <p>Failure: if a page write fails, the waiting threads get an {@link IOException}. The next
@@ -310,8 +310,8 @@ public final class WriteIntentBitmap {
 
   /**
    * Returns whether the in-sync members might hold different data in the given chunk, which is
-   * marked for copying. If they might, the chunk has to be copied between the in-sync members, and
-   * also to any members that are being rebuilt.
+   * marked for copying. If they might, the chunk has to be copied between the in-sync members.
+   * Otherwise, it has to be copied only to the members that are being rebuilt.
    */
   public boolean mayDiffer(long chunk) {
     return untrackedChunks.get(chunk) || extendedChunks.get(chunk);

@@ -85,8 +85,8 @@ final class AioBatch implements Batch {
   private AioContext context;
 
   /**
-   * The number of system calls so far. {@link #isBlocked} uses this count to detect a lack of
-   * progress.
+   * A counter that increases before each group of requests is submitted to the kernel. {@link
+   * #isBlocked} uses this count to detect a lack of progress.
    */
   @GuardedBy("this")
   private int submitCalls;

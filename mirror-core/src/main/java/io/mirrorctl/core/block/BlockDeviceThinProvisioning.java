@@ -46,9 +46,9 @@ final class BlockDeviceThinProvisioning implements ThinProvisioningOperations {
   /**
    * Selects the discard and zeroing operations that match the capabilities of a device's request
    * queue. A range can also be zeroed by trimming it and then overwriting any data that is still
-   * not zero. That method takes many system calls. If a node stalled between two of those calls, it
-   * could later overwrite data that other nodes had written in the meantime. Zeroing by trimming is
-   * therefore used only with exclusive access to the disk.
+   * not zero. Zeroing in this way takes many system calls. If a node stalled between two of those
+   * calls, it could later overwrite data that other nodes had written in the meantime. Zeroing by
+   * trimming is therefore used only with exclusive access to the disk.
    */
   static ThinProvisioningOperations of(
       DiskDiscardCapabilities capabilities, DeviceAccess access, BooleanSupplier readsZeroes) {

@@ -3,16 +3,16 @@ package io.mirrorctl.core.block;
 import static com.google.common.base.Preconditions.checkArgument;
 
 /**
- * The mode in which a file or block device is opened. The mode determines which other processes are
- * allowed to use the device at the same time.
+ * The mode in which a file or block device is opened. The mode determines which other users of the
+ * device, in this process or another, are allowed to have it open at the same time.
  *
  * <p>Opening a device for writing places a lock on it, called a claim. Every local process that
  * uses this class sees the lock, even through another path to the file. On network file systems
  * with locking, other hosts see the lock too. The lock is released when the device is closed or
  * when the process that opened it dies. Closing another descriptor of the same file does not
  * release the lock. A block device is locked through its device file. One device can have several
- * device files, for example if a container has its own {@code /dev}. Exclusive access is the only
- * mode that also protects the device from being opened through its other device files.
+ * device files, for example if a container has its own {@code /dev}. Only an exclusive claim
+ * applies to all device files of the device, because it also opens the device with O_EXCL.
  *
  * <p>This class also detects QEMU programs that are writing to an image. QEMU, in turn, sees a
  * locked file as being in use.

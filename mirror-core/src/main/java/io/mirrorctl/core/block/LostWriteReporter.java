@@ -14,8 +14,8 @@ import java.util.concurrent.atomic.AtomicLong;
  */
 public final class LostWriteReporter {
   /**
-   * The kinds of flush failure that can indicate lost writes. The set has several elements, because
-   * an array can report lost writes with more than one kind of failure.
+   * The kinds of flush failure that can indicate lost writes. Arrays have no dedicated failure kind
+   * for lost writes, so the set includes general kinds.
    */
   private static final Set<IoFailure> LOSS_FAILURES =
       Sets.immutableEnumSet(IoFailure.VOLATILE_LOSS, IoFailure.MEDIUM, IoFailure.OTHER);

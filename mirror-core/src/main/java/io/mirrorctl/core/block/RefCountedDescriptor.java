@@ -64,9 +64,10 @@ class RefCountedDescriptor {
   }
 
   /**
-   * Records the end of a system call. If a thread is waiting in {@link #close}, that thread closes
-   * the file instead of this method. Closing can block for a long time on a failing disk, and this
-   * method can run on the I/O completion thread, which must never block.
+   * Records the end of a system call. Even after the last call, this method leaves closing the file
+   * to the thread that is waiting in {@link #close}. Closing can block for a long time on a failing
+   * disk, and this method can run on the I/O completion thread, which must never block. This method
+   * closes the file itself only if the waiting thread was interrupted.
    */
   void leave() {
     if (refCount.decrementAndGet() == CLOSED) {

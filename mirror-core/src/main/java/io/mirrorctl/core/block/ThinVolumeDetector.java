@@ -18,8 +18,8 @@ final class ThinVolumeDetector {
 
   /**
    * The index of the first feature argument in a thin pool's device-mapper table. In the table, the
-   * feature arguments come after the metadata device, the data device, the block size and the low
-   * water mark.
+   * feature arguments come after the metadata device, the data device, the block size, the low
+   * water mark and the number of feature arguments.
    */
   private static final int FIRST_FEATURE_INDEX = 5;
 

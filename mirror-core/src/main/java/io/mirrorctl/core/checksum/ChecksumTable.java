@@ -52,9 +52,9 @@ import org.jspecify.annotations.Nullable;
  */
 public final class ChecksumTable {
   /**
-   * The largest gap, in blocks, that a single read spans. When missing checksums are computed, two
-   * ranges that are at most this far apart are read together. The blocks between the ranges are
-   * read although they are not needed.
+   * The maximum difference between the indexes of two consecutive stale blocks that are read
+   * together to compute their missing checksums. The read includes the blocks in between, although
+   * they are not needed.
    */
   private static final int MAX_GAP_BLOCKS = 32;
 
@@ -369,8 +369,8 @@ public final class ChecksumTable {
   }
 
   /**
-   * Returns whether the checksum page that precedes the range's first page is cached. If it is,
-   * that suggests that a client is reading sequentially.
+   * Returns whether the checksum page that precedes the range's first page is cached, which
+   * suggests that a client is reading sequentially.
    */
   public synchronized boolean isPreviousPageCached(SectorRange range) {
     return cache.containsKey(area.firstPage(range) - 1);

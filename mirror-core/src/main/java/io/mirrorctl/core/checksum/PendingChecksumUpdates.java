@@ -133,8 +133,8 @@ final class PendingChecksumUpdates {
 
   /**
    * Returns whether the checksum page should be stored now. A page is ready to be stored only if it
-   * is {@linkplain #isComplete complete}. Stale blocks do not prevent that, unless marking blocks
-   * as stale is the only change to the page.
+   * is {@linkplain #isComplete complete}. The page can be stored while some of its blocks are stale
+   * and have no checksum, but not if marking blocks as stale is its only change.
    */
   boolean isReadyToStore() {
     return isComplete() && (count > 0 || stale == null);

@@ -36,9 +36,9 @@ public final class Timeouts {
   private static final Duration MEMBER_CHANGE = Duration.ofSeconds(6);
 
   /**
-   * The time for which a disk server delays its shutdown, so that the nodes can stop using its
-   * disk. During this delay, the nodes check that another copy of the data is reachable, and mark
-   * the server's disk as failed.
+   * The maximum time for which a disk server delays its shutdown, so that the nodes can stop using
+   * its disk. During this delay, the nodes check that another copy of the data is reachable, and
+   * mark the server's disk as failed.
    */
   public static final Duration DISK_RELEASE = PATH_PROBE.plus(MEMBER_CHANGE);
 

@@ -71,7 +71,8 @@ public record BitmapHeader(
   }
 
   /**
-   * Returns whether the header marks the bitmap as stale, which means that its bits are unreliable.
+   * Returns whether the header marks the bits as unreliable, because the bitmap either missed
+   * updates or could not be written.
    */
   public boolean isStale() {
     return (state & (STATE_STALE | STATE_WRITE_ERROR)) != 0;

@@ -36,7 +36,7 @@ public final class ChecksumCodec {
   private ChecksumCodec() {}
 
   /**
-   * The label block of a checksum area. An array has checksums enabled if this block is present.
+   * The label block of a checksum area. An array has checksums enabled if a valid label is present.
    *
    * @param verifiesAll whether every read is verified, regardless of the cost
    */

@@ -8,8 +8,8 @@ import java.util.stream.LongStream;
 
 /**
  * The on-disk layout of a new member with version 1.2 metadata. The layout follows mdadm's rules,
- * with one exception: the data offset is increased if the bitmap needs more room, which can happen
- * with many slots or small chunks.
+ * with one exception: the data offset is increased if the bitmap and the metadata after it need
+ * more room, which can happen with many slots or small chunks.
  *
  * @param deviceSectors the size of the device
  * @param dataOffset the first data sector

@@ -261,8 +261,8 @@ public final class SyncCopyPass {
    * Resolves mismatches in the neighboring sectors that share a checksum page with the current
    * chunk. Checksums are discarded a whole page at a time, so the checksums of the neighboring
    * sectors cannot be used after this step. A shared array skips this step, because those sectors
-   * lie outside the resync window and other nodes may be writing to them. On a shared array, the
-   * mismatches are reported later instead of being resolved.
+   * lie outside the resync window and other nodes may be writing to them. Mismatches in those
+   * sectors are then reported later instead of being resolved.
    */
   private void reconcileRestOfPages() throws IOException {
     ChecksumSubsystem subsystem = checksums.subsystem().orElse(null);
@@ -295,7 +295,8 @@ public final class SyncCopyPass {
 
   /**
    * Returns whether the members and their states are unchanged since the resync pass began. The
-   * result is false if a member has lost writes, even though that member's state appears unchanged.
+   * result is also false if a member has lost writes, even if that member's state appears
+   * unchanged.
    */
   private boolean hasSameLegs(MemberSet current) {
     if (current.legs().size() != initialSet.legs().size()
