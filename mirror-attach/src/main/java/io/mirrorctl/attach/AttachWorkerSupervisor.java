@@ -127,7 +127,8 @@ final class AttachWorkerSupervisor implements Closeable {
         long start = env.millis();
         int status = currentWorker().serve(state.node(), detachRequested, this::handle);
         if (!firstReport.isDone()) {
-          firstReport.completeExceptionally(new IOException("the process exited with status " + status));
+          firstReport.completeExceptionally(
+              new IOException("the process exited with status " + status));
           return;
         }
         if (env.millis() - start >= STABLE_MILLIS) {

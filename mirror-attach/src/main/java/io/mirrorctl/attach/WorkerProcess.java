@@ -3,8 +3,8 @@ package io.mirrorctl.attach;
 import static java.nio.charset.StandardCharsets.UTF_8;
 
 import com.google.common.base.Splitter;
-import io.mirrorctl.attach.worker.SupervisorWorkerChannel;
 import io.mirrorctl.attach.worker.AttachWorkerMain;
+import io.mirrorctl.attach.worker.SupervisorWorkerChannel;
 import io.mirrorctl.attach.worker.WorkerConfig;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.BackgroundTasks;

@@ -49,7 +49,8 @@ final class LunNexusState {
     acknowledgedLosses =
         unit.losses()
             .reportedTo(
-                nexus.session().registrant(), nexus.kind() == InitiatorTargetNexus.Kind.FORWARDED_RESUMED);
+                nexus.session().registrant(),
+                nexus.kind() == InitiatorTargetNexus.Kind.FORWARDED_RESUMED);
     lostWrites = new LostWriteReporter(unit.device(), acknowledgedLosses);
     unit.addNexus(this);
   }

@@ -104,6 +104,8 @@ public final class ScsiTarget {
         new InitiatorTargetNexus(
             this,
             session,
-            resumed ? InitiatorTargetNexus.Kind.FORWARDED_RESUMED : InitiatorTargetNexus.Kind.FORWARDED));
+            resumed
+                ? InitiatorTargetNexus.Kind.FORWARDED_RESUMED
+                : InitiatorTargetNexus.Kind.FORWARDED));
   }
 }

@@ -100,7 +100,8 @@ final class TaskSet {
       long left = ABORT_TIMEOUT_NANOS;
       while (!condition.getAsBoolean()) {
         if (left <= 0) {
-          throw new TimeoutException("timed out waiting for the device to complete an outstanding command");
+          throw new TimeoutException(
+              "timed out waiting for the device to complete an outstanding command");
         }
         left = progress.awaitNanos(left);
       }

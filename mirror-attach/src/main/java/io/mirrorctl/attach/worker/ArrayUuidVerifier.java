@@ -29,8 +29,8 @@ final class ArrayUuidVerifier {
       throw new DeviceException(
           IoFailure.GONE,
           ("the node now serves a different array under this name (UUID %s instead of "
-+ "%s); restore the original array on the node, or detach the device and attach"
-+ " the new array")
+                  + "%s); restore the original array on the node, or detach the device and attach"
+                  + " the new array")
               .formatted(uuid, expectedUuid));
     }
     expectedUuid = uuid;

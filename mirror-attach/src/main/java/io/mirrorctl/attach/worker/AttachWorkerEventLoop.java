@@ -50,7 +50,8 @@ final class AttachWorkerEventLoop {
   private boolean closeReported;
   private boolean stopped;
 
-  AttachWorkerEventLoop(WorkerConfig config, RequestLog log, SupervisorWorkerChannel supervisor, Env env)
+  AttachWorkerEventLoop(
+      WorkerConfig config, RequestLog log, SupervisorWorkerChannel supervisor, Env env)
       throws IOException {
     KernelBlockRequestChannel kernel =
         config.fuse()

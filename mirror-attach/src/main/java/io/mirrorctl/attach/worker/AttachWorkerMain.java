@@ -94,7 +94,8 @@ public final class AttachWorkerMain {
     return files;
   }
 
-  private static void receiveCommands(SupervisorWorkerChannel supervisor, AttachWorkerEventLoop loop) {
+  private static void receiveCommands(
+      SupervisorWorkerChannel supervisor, AttachWorkerEventLoop loop) {
     try {
       while (true) {
         switch (supervisor.receive().type()) {

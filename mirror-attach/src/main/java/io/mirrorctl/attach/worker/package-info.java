@@ -5,7 +5,8 @@
  * the {@code RequestLog} open, and the next worker continues from that log.
  *
  * <ul>
- *   <li>{@code AttachWorkerMain} is the process, and {@code AttachWorkerEventLoop} is its I/O thread.
+ *   <li>{@code AttachWorkerMain} is the process, and {@code AttachWorkerEventLoop} is its I/O
+ *       thread.
  *   <li>{@code FuseChannel} and {@code NbdChannel} exchange messages with the kernel.
  *   <li>{@code RequestForwarder} decides what is sent and retried, using {@code
  *       UnflushedWriteQueue}, {@code FlushCoordinator} and {@code KernelReplyQueue}.

@@ -45,7 +45,8 @@ final class HostConfigInstaller {
   private final boolean dryRun;
   private final Consumer<Step> steps;
 
-  HostConfigInstaller(HostSystem host, Optional<SetupState> previous, boolean dryRun, Consumer<Step> steps) {
+  HostConfigInstaller(
+      HostSystem host, Optional<SetupState> previous, boolean dryRun, Consumer<Step> steps) {
     this.host = host;
     this.previous = previous;
     this.generated = previous.map(SetupState::files).orElse(Map.of());

@@ -118,7 +118,8 @@ public final class SetupCommand extends Subcommand {
     return new NodeClient(host.path("/run/mirrorctl/node.sock"));
   }
 
-  private List<String> uninstall(Optional<HostSetupSettings> previous, HostConfigInstaller installer)
+  private List<String> uninstall(
+      Optional<HostSetupSettings> previous, HostConfigInstaller installer)
       throws IOException, InterruptedException {
     checkArgument(
         requireNonNull(spec().mixins().get("options")).options().stream()

@@ -3,8 +3,8 @@
  * units.
  *
  * <p>{@code SetupPlanner} validates the request and returns the desired {@code HostSetupSettings}.
- * {@code HostConfigFileGenerator} renders those settings as files, and {@code HostConfigInstaller} applies
- * the difference to the host.
+ * {@code HostConfigFileGenerator} renders those settings as files, and {@code HostConfigInstaller}
+ * applies the difference to the host.
  *
  * <p>Not API: may change in any release.
  */

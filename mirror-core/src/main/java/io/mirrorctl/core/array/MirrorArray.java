@@ -61,8 +61,8 @@ import io.mirrorctl.core.array.internal.membership.UnreachableDiskHandler;
 import io.mirrorctl.core.array.internal.membership.UnresponsiveDiskPolicy;
 import io.mirrorctl.core.array.internal.metadata.BitmapSlotStorage;
 import io.mirrorctl.core.array.internal.metadata.DiskIdentityMonitor;
-import io.mirrorctl.core.array.internal.metadata.MemberSetChangeApplier;
 import io.mirrorctl.core.array.internal.metadata.MemberMetadataVerifier;
+import io.mirrorctl.core.array.internal.metadata.MemberSetChangeApplier;
 import io.mirrorctl.core.array.internal.metadata.MetadataAreaLocator;
 import io.mirrorctl.core.array.internal.metadata.SuperblockWriter;
 import io.mirrorctl.core.array.internal.peer.PeerRequestHandler;
@@ -401,7 +401,8 @@ public final class MirrorArray implements Closeable {
     var recordUpdater =
         new DiskFailureRecordUpdater(
             members,
-            MissingMemberCheck.of(assembly.plan().placements(), assembly.plan().freshest()).numbers(),
+            MissingMemberCheck.of(assembly.plan().placements(), assembly.plan().freshest())
+                .numbers(),
             cluster.otherSlots().isEmpty(),
             options.run() && options.force());
     this.reAdd =

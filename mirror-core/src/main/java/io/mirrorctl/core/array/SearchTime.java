@@ -45,7 +45,8 @@ public interface SearchTime {
       env.sleep(REST);
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
-      throw new InterruptedIOException("interrupted while waiting for the other nodes to find the new disk");
+      throw new InterruptedIOException(
+          "interrupted while waiting for the other nodes to find the new disk");
     }
   }
 }

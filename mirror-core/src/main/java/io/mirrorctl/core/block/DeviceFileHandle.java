@@ -171,8 +171,8 @@ record DeviceFileHandle(
         fd, file, size, minBlockBytes, preferredBlockBytes, memoryAlign, direct, direct, true);
   }
 
-  private static DeviceFileHandle ofRegularFile(int fd, String name, FileStatus file, boolean direct)
-      throws DeviceException {
+  private static DeviceFileHandle ofRegularFile(
+      int fd, String name, FileStatus file, boolean direct) throws DeviceException {
     FileSystem system = FileSystem.of(Libc.fileSystemMagic(fd));
     int minBlockBytes = SECTOR_BYTES;
     int memoryAlign = 1;

@@ -125,9 +125,9 @@ final class DiskReservations {
     return new DeviceException(
         IoFailure.BUSY,
         ("%s: the disk already holds the reservation key of another node (%s) for this"
-+ " host, so it cannot fence the two nodes separately. If this host is a clone,"
-+ " give it its own %s and reconnect the disk. If the other node ran on this "
-+ "host and has stopped, remove its key: %s=0x%x %s")
+                + " host, so it cannot fence the two nodes separately. If this host is a clone,"
+                + " give it its own %s and reconnect the disk. If the other node ran on this "
+                + "host and has stopped, remove its key: %s=0x%x %s")
             .formatted(name, other, identity, removal, other.encode(), ShellQuoter.quote(name)));
   }
 

@@ -19,11 +19,11 @@
  *       completion is delivered in an {@code IoCompletionGroup}. {@code AioEngine} creates each
  *       {@code AioBatch}, which is submitted to a Linux {@code AioContext}, and tracks requests in
  *       {@code AioRequestTable}. A {@code DefaultIoBatch} does not use the kernel.
- *   <li><b>Local files and disks.</b> {@code FileDevice} accesses an {@code DeviceFileHandle} through
- *       its {@code RefCountedDescriptor} and {@code BlockingFileIo}. {@code FileStatus} describes
- *       the file, {@code TruncationDetector} detects truncation, and {@code SparseFileSpaceUsage}
- *       describes the file's space. {@code DevicePathVerifier} checks that the path still leads to
- *       the file, and {@code DiskPathCheckCache} holds the result.
+ *   <li><b>Local files and disks.</b> {@code FileDevice} accesses an {@code DeviceFileHandle}
+ *       through its {@code RefCountedDescriptor} and {@code BlockingFileIo}. {@code FileStatus}
+ *       describes the file, {@code TruncationDetector} detects truncation, and {@code
+ *       SparseFileSpaceUsage} describes the file's space. {@code DevicePathVerifier} checks that
+ *       the path still leads to the file, and {@code DiskPathCheckCache} holds the result.
  *   <li><b>Mutual exclusion.</b> {@code FileLocks} enforces the {@code DeviceAccess}. {@code
  *       DeviceUserFinder} and {@code FileLockHolderFinder} identify the other users.
  *   <li><b>Trim and zeroing.</b> A {@code ThinProvisioningOperations} is a {@code
@@ -44,8 +44,8 @@
  *       {@code SharedRanges}.
  *   <li><b>Linux bindings.</b> {@code Libc}, {@code AioSystemCalls} and {@code Errno}. {@code
  *       LibblkidBinding} identifies the contents of a {@code PartialDiskImage}.
- *   <li><b>Utilities.</b> {@code SizeLimitedFileIo}, {@code PreallocatedAtomicFile}, {@code LockFile} and
- *       {@code ShellQuoter}.
+ *   <li><b>Utilities.</b> {@code SizeLimitedFileIo}, {@code PreallocatedAtomicFile}, {@code
+ *       LockFile} and {@code ShellQuoter}.
  *   <li><b>Embedding.</b> {@code DeviceChannel} connects a device to Java I/O, and {@code
  *       SparseFileInitializer} prepares a new disk file.
  * </ul>

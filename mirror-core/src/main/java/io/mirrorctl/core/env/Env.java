@@ -124,7 +124,10 @@ public record Env(
           } catch (RejectedExecutionException | OutOfMemoryError noThread) {
             // Throwing would cancel all further runs.
             LOG.log(
-                Level.WARNING, "cannot start a thread for the periodic task \"{0}\"; will retry: {1}", purpose, noThread);
+                Level.WARNING,
+                "cannot start a thread for the periodic task \"{0}\"; will retry: {1}",
+                purpose,
+                noThread);
           }
         };
     return timer.scheduleWithFixedDelay(

@@ -23,8 +23,7 @@ final class ArrayLockspaceListener implements LockspaceListener {
   private volatile Optional<DeadNodeTakeover> takeover = Optional.empty();
   private volatile Runnable onSlotFreed = () -> {};
 
-  ArrayLockspaceListener(
-      NodeDeathCounter pendingTakeovers, ArrayMessageHandler messageHandler) {
+  ArrayLockspaceListener(NodeDeathCounter pendingTakeovers, ArrayMessageHandler messageHandler) {
     this.pendingTakeovers = pendingTakeovers;
     this.messageHandler = messageHandler;
   }

@@ -252,11 +252,15 @@ final class ArrayTokenLock {
     return switch (Await.uninterruptibly(sent, "notifying the other nodes")) {
       case Delivery.Delivered(var losses) -> losses;
       case Delivery.Refused(int slot, var reason) ->
-          throw new IOException("the node in bitmap slot %d refused the %s request: %s".formatted(slot, name, reason));
+          throw new IOException(
+              "the node in bitmap slot %d refused the %s request: %s"
+                  .formatted(slot, name, reason));
       case Delivery.NotSent(var reason) ->
-          throw new IOException("the %s request was not sent to the other nodes: %s".formatted(name, reason));
+          throw new IOException(
+              "the %s request was not sent to the other nodes: %s".formatted(name, reason));
       case Delivery.Lost(var reason) ->
-          throw new IOException("not all nodes have responded to the %s request: %s".formatted(name, reason));
+          throw new IOException(
+              "not all nodes have responded to the %s request: %s".formatted(name, reason));
     };
   }
 }

@@ -27,8 +27,8 @@ record ClusterRedoAreaCoordinator(
         "checking which nodes have the array in use")) {
       throw ArrayException.failed(
           "the redo area for atomic writes cannot be created or released while other "
-+ "nodes are using the array; stop it on those nodes first, and assemble it "
-+ "again afterwards");
+              + "nodes are using the array; stop it on those nodes first, and assemble it "
+              + "again afterwards");
     }
     if (use == RedoUse.CHANGING && pendingTakeovers.value() < 0) {
       // The takeover also covers a node that has just stopped the array with bitmap bits still set.

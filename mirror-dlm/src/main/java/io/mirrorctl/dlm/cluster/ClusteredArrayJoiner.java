@@ -456,7 +456,7 @@ final class ClusteredArrayJoiner {
     LOG.log(
         Level.WARNING,
         "{0}: the other nodes have rewritten the metadata, because this node may have"
-+ " damaged it with writes that completed after its lease had expired",
+            + " damaged it with writes that completed after its lease had expired",
         name);
   }
 

@@ -8,8 +8,8 @@ import java.util.concurrent.CompletableFuture;
 import java.util.function.Consumer;
 
 /**
- * The wrapper through which an application uses a lock of an {@link CallbackDispatchingLockspace}. The
- * wrapper runs callbacks outside the event loop.
+ * The wrapper through which an application uses a lock of an {@link CallbackDispatchingLockspace}.
+ * The wrapper runs callbacks outside the event loop.
  */
 final class CallbackDispatchingLock implements Lock {
   private final DefaultLockspace lockspace;

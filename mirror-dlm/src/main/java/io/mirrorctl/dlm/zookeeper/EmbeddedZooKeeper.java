@@ -167,7 +167,8 @@ public final class EmbeddedZooKeeper implements AutoCloseable {
           e);
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
-      throw new StoreException("interrupted while starting ZooKeeper in %s".formatted(directory), e);
+      throw new StoreException(
+          "interrupted while starting ZooKeeper in %s".formatted(directory), e);
     }
     purge.start();
   }

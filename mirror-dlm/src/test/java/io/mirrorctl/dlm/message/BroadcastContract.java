@@ -175,8 +175,7 @@ abstract class BroadcastContract {
   void memberFailuresAreMergedFromAllResponses() {
     var sender = cluster.joined();
     cluster.joined().answers = _ -> new Answer.Lost(new DiskFailureReport(Bits256.of(2), true));
-    cluster.joined().answers =
-        _ -> new Answer.Lost(new DiskFailureReport(Bits256.of(2, 7), false));
+    cluster.joined().answers = _ -> new Answer.Lost(new DiskFailureReport(Bits256.of(2, 7), false));
     cluster.joined();
 
     assertThat(cluster.awaitResult(sender.send(new Hold(Change.FAILED, 8, Bits256.of(1)))))

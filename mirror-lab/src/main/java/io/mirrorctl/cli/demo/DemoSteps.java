@@ -68,7 +68,8 @@ final class DemoSteps {
    *
    * @param logs the directory for the nodes' logs
    */
-  DemoSteps(TestArrayMemberFiles disks, LocalTestServers servers, Path logs, Console console, Env env) {
+  DemoSteps(
+      TestArrayMemberFiles disks, LocalTestServers servers, Path logs, Console console, Env env) {
     this.disks = disks;
     this.servers = servers;
     this.logs = logs;

@@ -62,7 +62,11 @@ record ClusterJoiner(
     Loop loop =
         Loop.start(
             "mirror-claim",
-            (_, e) -> LOG.log(Level.ERROR, "a callback failed while looking up this node's number in ZooKeeper", e));
+            (_, e) ->
+                LOG.log(
+                    Level.ERROR,
+                    "a callback failed while looking up this node's number in ZooKeeper",
+                    e));
     try (loop) {
       CompletableFuture<ZooKeeperStore> connecting = ZooKeeperStore.connect(sessionOptions(), loop);
       try (Store store = connecting.get()) {

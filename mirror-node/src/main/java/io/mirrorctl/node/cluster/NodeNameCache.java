@@ -54,7 +54,8 @@ final class NodeNameCache {
       try {
         return readNameOf(node);
       } catch (IOException e) {
-        LOG.log(Level.WARNING, "cannot look up the name of node number {0}: {1}", node, e.getMessage());
+        LOG.log(
+            Level.WARNING, "cannot look up the name of node number {0}: {1}", node, e.getMessage());
       }
     }
     return known.nameOf(node);

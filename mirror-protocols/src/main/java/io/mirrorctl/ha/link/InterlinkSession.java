@@ -64,7 +64,8 @@ public final class InterlinkSession implements ConnectionWatchdog.Watched {
   private final InterlinkPeer peer;
   private final InterlinkMessageListener listener;
   private final PingTracker pings;
-  private final PeerAccessibleBufferRegistry buffers = new PeerAccessibleBufferRegistry(MAX_BUFFERS, MAX_BUFFER_BYTES);
+  private final PeerAccessibleBufferRegistry buffers =
+      new PeerAccessibleBufferRegistry(MAX_BUFFERS, MAX_BUFFER_BYTES);
   private final InterlinkSendQueue queue;
   private final InterlinkFrameReader reader;
   private final boolean acceptsInline;

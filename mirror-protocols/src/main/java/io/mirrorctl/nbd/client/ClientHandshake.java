@@ -214,7 +214,8 @@ final class ClientHandshake {
             NbdProtocolConstants.OPT_CUT, new SessionId(lost.device(), lost.number()).toBytes());
     if (!reply.isAck()) {
       throw new DeviceException(
-          IoFailure.OTHER, "the server did not terminate the previous session" + reply.messageSuffix());
+          IoFailure.OTHER,
+          "the server did not terminate the previous session" + reply.messageSuffix());
     }
     server.abort();
   }

@@ -55,7 +55,8 @@ final class ReadOnlyExportView implements BlockDevice {
     }
     NbdRequest request = NbdRequest.read(offset, into);
     if (!connection.submit(request)) {
-      throw new DeviceException(IoFailure.GONE, "the connection was lost immediately after it was opened");
+      throw new DeviceException(
+          IoFailure.GONE, "the connection was lost immediately after it was opened");
     }
     request.await(this::abandon, name);
     into.position(into.limit());

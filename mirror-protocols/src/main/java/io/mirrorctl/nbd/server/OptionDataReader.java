@@ -109,7 +109,8 @@ final class OptionDataReader {
   DiskClientIdentity.Attached attachedClient() throws MalformedOptionException {
     DiskClientIdentity.Standalone client = singleClient();
     if (!client.writes()) {
-      throw new MalformedOptionException("a client that attaches an array must request write access");
+      throw new MalformedOptionException(
+          "a client that attaches an array must request write access");
     }
     return new DiskClientIdentity.Attached(client.id(), client.reconnecting(), client.name());
   }

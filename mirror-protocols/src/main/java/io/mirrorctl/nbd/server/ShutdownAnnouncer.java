@@ -98,7 +98,7 @@ final class ShutdownAnnouncer {
         LOG.log(
             Level.WARNING,
             "the disk server is stopping, although at least one node has not released the"
-+ " disk in time; the clients of that node may stall briefly");
+                + " disk in time; the clients of that node may stall briefly");
         return;
       }
       wait(RECHECK_MILLIS);

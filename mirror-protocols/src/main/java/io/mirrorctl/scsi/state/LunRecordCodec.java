@@ -191,7 +191,8 @@ public final class LunRecordCodec {
     List<String> words = lines.words(RESERVATION);
     ReservationType type = ReservationType.of(Integer.parseInt(words.getFirst()));
     if (type == null) {
-      throw new IllegalArgumentException("the record has a reservation of unknown type " + words.getFirst());
+      throw new IllegalArgumentException(
+          "the record has a reservation of unknown type " + words.getFirst());
     }
     return new Reservation(
         type,

@@ -306,7 +306,8 @@ class InterlinkConnectionManagerTest {
   @Test
   void anUnresponsiveLinkGoesDownAndReconnects() {
     InterlinkSession before = first.connected();
-    PeerAccessibleBuffer loan = second.connected().lend(ByteBuffer.allocate(32 << 20), Access.WRITE);
+    PeerAccessibleBuffer loan =
+        second.connected().lend(ByteBuffer.allocate(32 << 20), Access.WRITE);
     Queue<InterlinkRequestResult> ended = new ConcurrentLinkedQueue<>();
 
     wire.hold(); // More data is in flight than the sockets can buffer.

@@ -122,7 +122,8 @@ class DryRunTest {
   @Test
   void aGrowthThatIsRefusedInPartIsRefusedAsAWhole() throws IOException {
     Map<String, Object> before = snapshot();
-    assertThat(rig.run("grow", "m", "--members", "3", "--size", "1T").err()).contains("cannot be resized to");
+    assertThat(rig.run("grow", "m", "--members", "3", "--size", "1T").err())
+        .contains("cannot be resized to");
     assertThat(rig.run("grow", "m", "--members", "3", "--size", "1M").code()).isEqualTo(4);
     assertThat(snapshot()).isEqualTo(before);
   }

@@ -247,7 +247,9 @@ public final class PeerAddedDiskLocator {
     ImmutableList<AnnouncedDisk> found =
         pending.stream().filter(one -> Objects.equals(one.array, array)).collect(toImmutableList());
     if (found.isEmpty()) {
-      throw ArrayException.failed("no disk that is being added to %s is waiting for confirmation on this node".formatted(array));
+      throw ArrayException.failed(
+          "no disk that is being added to %s is waiting for confirmation on this node"
+              .formatted(array));
     }
     return found;
   }

@@ -461,8 +461,8 @@ public final class AssemblyDiskSelector {
       refuseStaleMembers(array); // This refusal names the correct disks, if they are present.
       throw ArrayException.refused(
               ("%s had failed when this node last used the array, which kept running on %s; "
-+ "start the array with one of those disks. If all of them are permanently "
-+ "lost, use --run --force; all writes that the stale disk missed are then lost")
+                      + "start the array with one of those disks. If all of them are permanently "
+                      + "lost, use --run --force; all writes that the stale disk missed are then lost")
                   .formatted(
                       members.joinedNames(), String.join(" and ", last.get().displayNames())))
           .withRemedy(ArrayException.Remedy.OPERATOR);

@@ -201,7 +201,8 @@ public final class LastKnownDisks {
                 .toList());
     try {
       Files.createDirectories(to.getParent());
-      new PreallocatedAtomicFile(to).replace(ControlSocketJsonSettings.MAPPER.writeValueAsBytes(content));
+      new PreallocatedAtomicFile(to)
+          .replace(ControlSocketJsonSettings.MAPPER.writeValueAsBytes(content));
       return true;
     } catch (IOException e) {
       LOG.log(

@@ -185,9 +185,11 @@ class PeerAddedDiskLocatorTest {
     PeerAddedDiskLocator node = locator();
     assertThatThrownBy(() -> node.confirm("m", disk.toString()))
         .hasMessageContaining("no disk that is being added to m is waiting for confirmation");
-    assertThatThrownBy(() -> node.markMissing("m")).hasMessageContaining("no disk that is being added to m");
+    assertThatThrownBy(() -> node.markMissing("m"))
+        .hasMessageContaining("no disk that is being added to m");
     assertThat(find(node, disk)).isInstanceOf(PeerAddedDiskFinder.Found.class);
-    assertThatThrownBy(() -> node.markMissing("m")).hasMessageContaining("no disk that is being added to m");
+    assertThatThrownBy(() -> node.markMissing("m"))
+        .hasMessageContaining("no disk that is being added to m");
   }
 
   @Test

@@ -211,8 +211,7 @@ class AssemblyDiskSelectorTest {
     assertThatThrownBy(() -> catalog.selectDisks(request, Optional.empty(), Set.of()))
         .isInstanceOf(ArrayException.class)
         .hasMessageContaining("had failed when this node last used the array")
-        .hasMessageContaining(
-            "which kept running on " + disks.get(1));
+        .hasMessageContaining("which kept running on " + disks.get(1));
   }
 
   /** Another node may have re-added the disk. */

@@ -214,7 +214,7 @@ public final class RedoAreaReservation {
     if (!cluster.ordersRequests()) {
       throw ArrayException.failed(
           "atomic writes on a clustered array require coherent mode; stop the array on "
-+ "all nodes, and assemble it with --coherent");
+              + "all nodes, and assemble it with --coherent");
     }
     int slots = slotsNeeded();
     long bytes = ioPath.fullSizeBytes();

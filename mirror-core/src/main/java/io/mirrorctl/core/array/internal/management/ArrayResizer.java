@@ -136,7 +136,8 @@ public final class ArrayResizer {
     redo.checkNotReserved();
     if (sectors > largest) {
       throw ArrayException.failed(
-          "the array cannot be resized to %d sectors: %s".formatted(sectors, capacityAdvice(smallest.leg(), largest)));
+          "the array cannot be resized to %d sectors: %s"
+              .formatted(sectors, capacityAdvice(smallest.leg(), largest)));
     }
     if (sectors < set.sizeSectors() && !force) {
       throw ArrayException.refused(

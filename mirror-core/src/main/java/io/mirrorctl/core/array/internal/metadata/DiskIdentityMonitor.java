@@ -29,9 +29,9 @@ import org.jspecify.annotations.Nullable;
 
 /**
  * Verifies that each member device of an array still refers to the expected disk. After a
- * reconnection, the disk that responds must pass an {@linkplain MemberMetadataVerifier identity check}. A
- * disk that fails the check is treated as offline. Local disks never reconnect, so they are
- * {@linkplain #check checked} periodically instead. A local disk can change its identity if its
+ * reconnection, the disk that responds must pass an {@linkplain MemberMetadataVerifier identity
+ * check}. A disk that fails the check is treated as offline. Local disks never reconnect, so they
+ * are {@linkplain #check checked} periodically instead. A local disk can change its identity if its
  * file is overwritten with another file, or if its volume is mapped to different storage.
  *
  * <p>Threading: safe to call from any thread. No lock is held while a disk is read.
@@ -179,7 +179,8 @@ public final class DiskIdentityMonitor {
     var cause =
         new DeviceException(
             IoFailure.GONE,
-            "a different disk has appeared at this address; the new disk has " + mismatch.description());
+            "a different disk has appeared at this address; the new disk has "
+                + mismatch.description());
     String reason = "%s has %s".formatted(leg.member(), mismatch.description());
     if (mismatch.isUsedElsewhere()) {
       onForeignOwner.accept(reason);
