@@ -386,7 +386,7 @@ public record AttachmentStateRecord(
         }
         throw new CommandException(
             ExitCode.PROTECTED,
-            "%s: %s. If you detach the array with --force, all data that has not been written is lost"
+            "%s: %s. If you detach the array with --force, all data that has not reached the array is lost"
                 .formatted(name, obstacle));
       }
       env.sleep(POLL_INTERVAL);

@@ -49,8 +49,9 @@ public final class AttachmentWritebackWaiter {
       if (!WritebackRequestSocket.request(socket, HEARTBEAT_TIMEOUT, env)) {
         LOG.log(
             Level.WARNING,
-            "{0}: the attachment does not respond and may hold unwritten data; start this server"
-                + " again and detach the array before you shut down the host",
+            "{0}: this server is stopping, but the attached device does not respond and "
++ "may still have cached writes; before you shut down the host, start this "
++ "server again and detach the array",
             name);
       }
     } catch (IOException e) {

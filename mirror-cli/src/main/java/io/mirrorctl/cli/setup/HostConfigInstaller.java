@@ -118,7 +118,7 @@ final class HostConfigInstaller {
       if (unit != null) {
         throw new CommandException(
             ExitCode.PROTECTED,
-            "this host already has the manually configured node %1$s, which needs no setup; to replace it, first run systemctl disable --now %1$s"
+            "this host already has the manually configured node %1$s; either keep using it without setup, or first run systemctl disable --now %1$s"
                 .formatted(unit.getFileName()));
       }
     }

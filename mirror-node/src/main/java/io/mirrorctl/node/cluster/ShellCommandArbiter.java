@@ -58,7 +58,7 @@ final class ShellCommandArbiter implements Arbiter {
           Optional<String> refusal = refusal(incident);
           refusal.ifPresentOrElse(
               why -> LOG.log(Level.WARNING, "node {0} did not win the arbitration: {1}", node, why),
-              () -> LOG.log(Level.INFO, "the arbiter chose node {0}", node));
+              () -> LOG.log(Level.INFO, "the arbiter chose node {0} to keep running", node));
           return refusal.isEmpty();
         },
         io);

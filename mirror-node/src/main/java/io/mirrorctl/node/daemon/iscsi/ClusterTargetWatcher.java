@@ -56,7 +56,7 @@ final class ClusterTargetWatcher implements ClusterMembership.MembershipListener
   private static void logReadFailure(IOException failure) {
     LOG.log(
         Level.WARNING,
-        "cannot read the iSCSI targets of the cluster on this node: {0}",
+        "this node cannot read the cluster''s iSCSI targets: {0}",
         failure.getMessage());
   }
 

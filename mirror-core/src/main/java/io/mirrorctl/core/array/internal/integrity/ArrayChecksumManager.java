@@ -588,7 +588,7 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
             label
                 .orElseThrow(() ->
                     ArrayException.failed(
-                        "another node has turned checksums on, but this node cannot read their label"))
+                        "another node has turned checksums on, but this node cannot read the checksum label on the disks"))
                 .area());
       }
     }

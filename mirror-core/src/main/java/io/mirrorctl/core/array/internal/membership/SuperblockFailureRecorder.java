@@ -162,7 +162,7 @@ final class SuperblockFailureRecorder {
       }
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
-      throw new InterruptedIOException("interrupted while a member is being failed");
+      throw new InterruptedIOException("interrupted while marking a member as faulty");
     } finally {
       lock.unlock();
     }
