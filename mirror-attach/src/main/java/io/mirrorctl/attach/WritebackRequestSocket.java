@@ -20,7 +20,8 @@ import java.util.function.BooleanSupplier;
 import java.util.function.Supplier;
 
 /**
- * The Unix socket on which a stopping server asks an attached device to write back its cached data.
+ * The Unix socket on which a server that is shutting down requests the writeback of an attached
+ * device's cached data.
  *
  * <p>The server requests a writeback simply by connecting. The attach process sends one byte per
  * second as a heartbeat, and closes the connection when the writeback has finished or stalled. The

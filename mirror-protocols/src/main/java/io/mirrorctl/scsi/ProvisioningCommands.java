@@ -145,7 +145,7 @@ final class ProvisioningCommands {
       add(offset / blockSize, true);
     }
 
-    /** Adds the whole blocks between two byte offsets as a deallocated extent. */
+    /** Adds a deallocated extent for the blocks that lie entirely between two byte offsets. */
     void addHole(long from, long to) {
       add(Math.ceilDiv(from, blockSize), true);
       add(to / blockSize, false);

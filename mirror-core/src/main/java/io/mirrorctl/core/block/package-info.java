@@ -19,7 +19,7 @@
  *       completion is delivered in an {@code IoCompletionGroup}. {@code AioEngine} creates each
  *       {@code AioBatch}, which is submitted to a Linux {@code AioContext}, and tracks requests in
  *       {@code AioRequestTable}. A {@code DefaultIoBatch} does not use the kernel.
- *   <li><b>Local files and disks.</b> {@code FileDevice} accesses an {@code DeviceFileHandle}
+ *   <li><b>Local files and disks.</b> {@code FileDevice} accesses a {@code DeviceFileHandle}
  *       through its {@code RefCountedDescriptor} and {@code BlockingFileIo}. {@code FileStatus}
  *       describes the file, {@code TruncationDetector} detects truncation, and {@code
  *       SparseFileSpaceUsage} describes the file's space. {@code DevicePathVerifier} checks that

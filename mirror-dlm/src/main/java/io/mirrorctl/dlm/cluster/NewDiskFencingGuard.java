@@ -47,8 +47,8 @@ final class NewDiskFencingGuard {
   private final PeerAddedDiskFinder finder;
 
   /**
-   * The disk searches that exceeded their timeout. Each is either still running or has a result
-   * that has not been collected yet. The key is the disk's UUID.
+   * The disk searches that exceeded their timeout. Such a search is still running, or its result
+   * has not been collected yet. The key is the disk's UUID.
    */
   private final ConcurrentMap<UUID, CompletableFuture<PeerAddedDiskFinder.Result>> searches =
       new ConcurrentHashMap<>();

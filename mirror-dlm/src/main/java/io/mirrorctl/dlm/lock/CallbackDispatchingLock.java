@@ -8,7 +8,7 @@ import java.util.concurrent.CompletableFuture;
 import java.util.function.Consumer;
 
 /**
- * The wrapper through which an application uses a lock of an {@link CallbackDispatchingLockspace}.
+ * The wrapper through which an application uses a lock of a {@link CallbackDispatchingLockspace}.
  * The wrapper runs callbacks outside the event loop.
  */
 final class CallbackDispatchingLock implements Lock {

@@ -280,7 +280,7 @@ public final class MessageCodec {
     /** A valid message. */
     record Valid(Envelope envelope) implements DecodeResult {}
 
-    /** No message has ever been sent. */
+    /** The result of decoding a value block to which no message has been written yet. */
     record None() implements DecodeResult {}
 
     /**

@@ -35,7 +35,9 @@ public final class MemberCopyReconciler {
     Optional<MirrorLeg> of(SectorRange range) throws IOException;
   }
 
-  /** Receives the selected data, which is valid only during the call. */
+  /**
+   * Receives the copy of the data that was selected. The buffer must not be used after the call.
+   */
   public interface ChosenDataConsumer {
     void accept(long offset, ByteBuffer data);
   }

@@ -22,9 +22,9 @@ final class SpaceAllocationProbe {
 
   /**
    * Tests whether the disk can allocate space. This method reads the first hole (unallocated range)
-   * of the data area and writes the same bytes back. If the data area has no hole, this method
-   * rewrites the start of the area instead. On copy-on-write storage, even overwriting existing
-   * data needs new space. The caller must ensure that no node re-adds the disk during this call.
+   * of the data area and writes the same bytes back. If the data area has no hole, this method does
+   * the same at the start of the area. On copy-on-write storage, even overwriting existing data
+   * needs new space. The caller must ensure that no node re-adds the disk during this call.
    */
   static void run(BlockDevice disk, Superblock superblock) throws IOException {
     long start = superblock.dataOffset() * SectorRange.SECTOR_BYTES;
