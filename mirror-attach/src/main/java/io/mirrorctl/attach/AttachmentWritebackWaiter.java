@@ -50,8 +50,8 @@ public final class AttachmentWritebackWaiter {
         LOG.log(
             Level.WARNING,
             "{0}: this server is stopping, but the attached device does not respond and "
-+ "may still have cached writes; before you shut down the host, start this "
-+ "server again and detach the array",
+                + "may still have cached writes; before you shut down the host, start this "
+                + "server again and detach the array",
             name);
       }
     } catch (IOException e) {

@@ -94,7 +94,7 @@ public final class TlsContexts {
    * @throws IOException if the file is unusable; the message names the file and the problem
    */
   public static X509Certificate certificate(Path file) throws IOException {
-    return Pem.certificates(file).getFirst();
+    return PemFileReader.certificates(file).getFirst();
   }
 
   /**
@@ -103,7 +103,7 @@ public final class TlsContexts {
    * certificates have expired, because the list can include authorities that are no longer in use.
    */
   public static Instant expiry(Path file) throws IOException {
-    List<X509Certificate> all = Pem.certificates(file);
+    List<X509Certificate> all = PemFileReader.certificates(file);
     List<Instant> expiries =
         all.stream().map(one -> one.getNotAfter().toInstant()).sorted().toList();
     return all.getFirst().getBasicConstraints() < 0 ? expiries.getFirst() : expiries.getLast();
@@ -112,9 +112,9 @@ public final class TlsContexts {
   /** Returns key managers that present the given certificate chain to the peer. */
   public static KeyManager[] keyManagers(Path certificates, Path key)
       throws IOException, GeneralSecurityException {
-    List<X509Certificate> chain = Pem.certificates(certificates);
-    PrivateKey privateKey = Pem.privateKey(key);
-    Pem.checkPair(certificates, chain.getFirst(), key, privateKey);
+    List<X509Certificate> chain = PemFileReader.certificates(certificates);
+    PrivateKey privateKey = PemFileReader.privateKey(key);
+    PemFileReader.checkPair(certificates, chain.getFirst(), key, privateKey);
     // This store never leaves memory. PKCS12 would spend 0.1 s per connection on deriving a key
     // from the empty password.
     KeyStore store = KeyStore.getInstance("JKS");
@@ -135,7 +135,7 @@ public final class TlsContexts {
     KeyStore store = KeyStore.getInstance("PKCS12");
     store.load(null, null);
     int index = 0;
-    for (X509Certificate authority : Pem.certificates(file)) {
+    for (X509Certificate authority : PemFileReader.certificates(file)) {
       store.setCertificateEntry("authority" + index++, authority);
     }
     TrustManagerFactory factory =

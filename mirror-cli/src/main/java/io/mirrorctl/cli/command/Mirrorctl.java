@@ -117,7 +117,7 @@ public final class Mirrorctl implements Callable<Integer>, Subcommand.Root {
     sections.put(UsageMessageSpec.SECTION_KEY_COMMAND_LIST_HEADING, _ -> "");
     sections.put(UsageMessageSpec.SECTION_KEY_COMMAND_LIST, CommandGroup::list);
     commandLine.setCaseInsensitiveEnumValuesAllowed(true);
-    UsageErrors.registerConverters(commandLine);
+    UsageErrorFormatter.registerConverters(commandLine);
     commandLine.setParameterExceptionHandler((e, _) -> root.reportUsageError(e));
     commandLine.setExecutionExceptionHandler((e, failed, _) -> root.reportFailure(e, failed));
     commandLine.setExecutionStrategy(parsed -> {
@@ -155,7 +155,7 @@ public final class Mirrorctl implements Callable<Integer>, Subcommand.Root {
 
   private int reportUsageError(ParameterException e) {
     console(e.getCommandLine())
-        .printFailure(new CommandFailure(ExitCode.USAGE, UsageErrors.message(e)));
+        .printFailure(new CommandFailure(ExitCode.USAGE, UsageErrorFormatter.message(e)));
     return ExitCode.USAGE.code();
   }
 

@@ -125,7 +125,7 @@ class MirrorctlTest {
   @Test
   void numbersAreDecimalRegardlessOfTheirPrefix() {
     var grow = new CommandLine(new GrowCommand());
-    UsageErrors.registerConverters(grow);
+    UsageErrorFormatter.registerConverters(grow);
 
     for (String number : List.of("8", "08", "010")) {
       Integer parsed = grow.parseArgs("v", "--members", number).matchedOptionValue("--members", 0);

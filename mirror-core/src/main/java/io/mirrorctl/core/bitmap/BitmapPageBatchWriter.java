@@ -150,7 +150,7 @@ final class BitmapPageBatchWriter {
    * written. Once all scheduled bitmap pages are on disk, {@code durable} must return true. The
    * caller must also call {@link #requestWrite} to have the pages written.
    */
-  void whenDurable(BooleanSupplier durable, BitmapWaiter write) {
+  void whenDurable(BooleanSupplier durable, WriteAwaitingBitmap write) {
     asyncWaiters.add(durable, write);
   }
 

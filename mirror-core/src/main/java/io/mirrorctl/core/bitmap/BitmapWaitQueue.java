@@ -21,7 +21,7 @@ import java.util.function.Consumer;
 final class BitmapWaitQueue {
   private static final System.Logger LOG = System.getLogger(BitmapWaitQueue.class.getName());
 
-  private record WaitingWrite(BooleanSupplier durable, BitmapWaiter write) {}
+  private record WaitingWrite(BooleanSupplier durable, WriteAwaitingBitmap write) {}
 
   private final Env env;
   private final List<WaitingWrite> waiting = new ArrayList<>();
@@ -33,7 +33,7 @@ final class BitmapWaitQueue {
     this.env = env;
   }
 
-  void add(BooleanSupplier durable, BitmapWaiter write) {
+  void add(BooleanSupplier durable, WriteAwaitingBitmap write) {
     waiting.add(new WaitingWrite(durable, write));
   }
 

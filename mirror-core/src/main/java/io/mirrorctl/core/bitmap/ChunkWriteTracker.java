@@ -112,7 +112,7 @@ final class ChunkWriteTracker {
    * @return false if the write has to wait for something other than its bits; this method has then
    *     changed nothing
    */
-  boolean tryStartAsync(long first, long last, Batch batch, BitmapWaiter write) {
+  boolean tryStartAsync(long first, long last, Batch batch, WriteAwaitingBitmap write) {
     boolean mayBeSequential = predictor.mayAdvanceSequence(last);
     if (!lock.tryLock()) { // The lock may be held while pages are written to a hung disk.
       return false;

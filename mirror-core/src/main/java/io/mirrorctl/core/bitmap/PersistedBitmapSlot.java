@@ -226,7 +226,7 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
    * Notifies the given write when the bits of the chunk range are durable. Unlike {@link
    * #awaitDurable}, this method does not block; see {@link BitmapPageBatchWriter#whenDurable}.
    */
-  void whenDurable(long first, long last, BitmapWaiter write) {
+  void whenDurable(long first, long last, WriteAwaitingBitmap write) {
     pageWriter.whenDurable(() -> bits.areStable(first, last), write);
   }
 

@@ -227,7 +227,7 @@ public final class WriteIntentBitmap {
    * @return false if the write need not wait at all, or would have to wait for something other than
    *     its bits. A call that returns false has no effect
    */
-  public boolean tryStartWriteAsync(SectorRange range, Batch batch, BitmapWaiter write) {
+  public boolean tryStartWriteAsync(SectorRange range, Batch batch, WriteAwaitingBitmap write) {
     BitmapGeometry current = geometry;
     return !range.isEmpty()
         && writeTracker.tryStartAsync(

@@ -100,7 +100,7 @@ record DeviceFileHandle(
   static int openExclusively(Path path, FileStatus disk, int flags, Runnable pause) {
     int fd = Libc.open(path, flags | Libc.O_EXCL);
     for (int left = MAX_ATTEMPTS;
-        Errno.EBUSY.is(fd) && left > 0 && !DeviceUserFinder.isMountedOrHeld(disk);
+        Errno.EBUSY.is(fd) && left > 0 && !DeviceHolderFinder.isMountedOrHeld(disk);
         left--) {
       pause.run();
       fd = Libc.open(path, flags | Libc.O_EXCL);
@@ -112,7 +112,7 @@ record DeviceFileHandle(
       Path path, FileStatus file, DeviceAccess access, int result) {
     if (Errno.EBUSY.is(result) && file.isBlockDevice()) {
       return new DeviceException(
-          IoFailure.BUSY, DeviceUserFinder.deviceInUseMessage(file, path.toString()));
+          IoFailure.BUSY, DeviceHolderFinder.deviceInUseMessage(file, path.toString()));
     }
     String purpose = access instanceof DeviceAccess.ReadOnly ? "reading" : "writing";
     return Errno.exception(result, "opening %s for %s".formatted(path, purpose));
@@ -138,7 +138,7 @@ record DeviceFileHandle(
   }
 
   private static void checkNotLoopBacking(Path path) throws DeviceException {
-    Optional<String> loop = DeviceUserFinder.findLoopDevice(path);
+    Optional<String> loop = DeviceHolderFinder.findLoopDevice(path);
     if (loop.isPresent()) {
       throw new DeviceException(
           IoFailure.BUSY,

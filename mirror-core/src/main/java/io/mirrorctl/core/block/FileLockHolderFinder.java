@@ -44,14 +44,14 @@ final class FileLockHolderFinder {
    * true if {@code /proc/locks} is empty or unavailable.
    */
   private boolean isLocked() {
-    String locks = DeviceUserFinder.readOrEmpty(proc.resolve("locks"));
+    String locks = DeviceHolderFinder.readOrEmpty(proc.resolve("locks"));
     return locks.isEmpty() || locks.lines().anyMatch(this::isClaim);
   }
 
   private List<String> find() {
     List<String> likely = new ArrayList<>();
     List<String> others = new ArrayList<>();
-    for (String pid : DeviceUserFinder.listNames(proc)) {
+    for (String pid : DeviceHolderFinder.listNames(proc)) {
       if (Character.isDigit(pid.charAt(0))) {
         (isKnownLocker(program(pid)) ? likely : others).add(pid);
       }
@@ -75,14 +75,14 @@ final class FileLockHolderFinder {
   }
 
   private String program(String pid) {
-    return DeviceUserFinder.readOrEmpty(proc.resolve(pid).resolve("comm")).strip();
+    return DeviceHolderFinder.readOrEmpty(proc.resolve(pid).resolve("comm")).strip();
   }
 
   private boolean holdsLock(String pid) {
     Path process = proc.resolve(pid);
-    for (String file : DeviceUserFinder.listNames(process.resolve("fd"))) {
+    for (String file : DeviceHolderFinder.listNames(process.resolve("fd"))) {
       if (hasPath(process.resolve("fd").resolve(file))
-          && DeviceUserFinder.readOrEmpty(process.resolve("fdinfo").resolve(file))
+          && DeviceHolderFinder.readOrEmpty(process.resolve("fdinfo").resolve(file))
               .lines()
               .anyMatch(line -> line.startsWith("lock:") && isClaim(line.substring(5)))) {
         return true;

@@ -25,7 +25,7 @@
  *       SparseFileSpaceUsage} describes the file's space. {@code DevicePathVerifier} checks that
  *       the path still leads to the file, and {@code DiskPathCheckCache} holds the result.
  *   <li><b>Mutual exclusion.</b> {@code FileLocks} enforces the {@code DeviceAccess}. {@code
- *       DeviceUserFinder} and {@code FileLockHolderFinder} identify the other users.
+ *       DeviceHolderFinder} and {@code FileLockHolderFinder} identify the other users.
  *   <li><b>Trim and zeroing.</b> A {@code ThinProvisioningOperations} is a {@code
  *       FileThinProvisioning}, {@code BlockDeviceThinProvisioning} or {@code
  *       DiscardBasedThinProvisioning}. {@code DiskDiscardCapabilities}, {@code ThinVolumeDetector},

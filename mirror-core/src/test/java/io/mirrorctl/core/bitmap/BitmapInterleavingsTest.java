@@ -139,7 +139,7 @@ class BitmapInterleavingsTest {
     private void begin(WriteIntentBitmap bitmap) throws Exception {
       Batch batch = Batch.withoutFiles();
       var write =
-          new BitmapWaiter() {
+          new WriteAwaitingBitmap() {
             @Override
             public void onMarked(Batch next) {
               durableAtBeginning = onDisk;

@@ -308,9 +308,9 @@ class DeviceAccessTest {
 
   @Test
   void theAdviceForAKernelArrayIsToStopItAndDisableAutoAssembly() {
-    assertThat(DeviceUserFinder.releaseAdvice(List.of("md127")))
+    assertThat(DeviceHolderFinder.releaseAdvice(List.of("md127")))
         .contains("mdadm --stop /dev/md127", "ARRAY <ignore> UUID=");
-    assertThat(DeviceUserFinder.releaseAdvice(List.of("dm-0"))).startsWith("release it first");
+    assertThat(DeviceHolderFinder.releaseAdvice(List.of("dm-0"))).startsWith("release it first");
   }
 
   @Test

@@ -61,7 +61,7 @@ public record LoopDevice(Path path) implements Closeable {
 
   /** Returns the backing file, or an empty string if there is none. */
   private String attachedFile() {
-    return DeviceUserFinder.readOrEmpty(
+    return DeviceHolderFinder.readOrEmpty(
         Path.of("/sys/block", path.getFileName().toString(), "loop/backing_file"));
   }
 }

@@ -431,7 +431,7 @@ final class ClusterJoinProcedure {
         first && !own.equals(clusterSettings)
             ? new StoreOp.Put(MembershipZnodes.CLUSTER, own.encode(), clusterVersion)
             : new StoreOp.Check(MembershipZnodes.CLUSTER, clusterVersion));
-    var record = MemberRecord.of(id, timeoutMillis, settings, ports);
+    var record = NodeMembershipRecord.of(id, timeoutMillis, settings, ports);
     guards.add(
         new StoreOp.Create(MembershipZnodes.node(id), record.encode(), StoreOp.Lifetime.EPHEMERAL));
     guards.add(

@@ -66,7 +66,7 @@ public record ClusterRoster(
         .thenApply(entry ->
             entry
                 .flatMap(e -> PeerLivenessTracker.record(path, e))
-                .filter(MemberRecord::supportsCut)
+                .filter(NodeMembershipRecord::supportsCut)
                 .isPresent());
   }
 

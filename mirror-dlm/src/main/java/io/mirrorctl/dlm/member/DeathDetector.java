@@ -429,7 +429,11 @@ final class DeathDetector {
     return !fencing.isKnown()
         || peers.liveMembers().stream()
             .anyMatch(id ->
-                peers.record(id).map(MemberRecord::fenceAgent).filter(Agent.NO::equals).isEmpty());
+                peers
+                    .record(id)
+                    .map(NodeMembershipRecord::fenceAgent)
+                    .filter(Agent.NO::equals)
+                    .isEmpty());
   }
 
   private void reportUnfenced(Incarnation id, String why) {

@@ -242,12 +242,12 @@ final class MembershipOperations {
       StoreEntry entry,
       String why,
       CompletableFuture<ServiceResult> result) {
-    MemberRecord record;
+    NodeMembershipRecord record;
     try {
-      record = MemberRecord.decode(MembershipZnodes.node(victim), entry.data());
+      record = NodeMembershipRecord.decode(MembershipZnodes.node(victim), entry.data());
     } catch (UnreadableRecordException e) {
       // The entry is unreadable, so replacing it with a readable one cannot harm its owner.
-      record = new MemberRecord(victim, 1, new TreeMap<>(), Optional.of(e.getMessage()));
+      record = new NodeMembershipRecord(victim, 1, new TreeMap<>(), Optional.of(e.getMessage()));
     }
     loop.whenComplete(
         store.commit(
@@ -382,9 +382,13 @@ final class MembershipOperations {
                       session
                           .peers()
                           .record(m.id())
-                          .map(MemberRecord::fenceAgent)
+                          .map(NodeMembershipRecord::fenceAgent)
                           .orElse(NOT_KNOWN),
-                      session.peers().record(m.id()).map(MemberRecord::arbiter).orElse(NOT_KNOWN)))
+                      session
+                          .peers()
+                          .record(m.id())
+                          .map(NodeMembershipRecord::arbiter)
+                          .orElse(NOT_KNOWN)))
               .toList();
     }
     String state =

@@ -46,7 +46,7 @@ final class PeerLivenessTracker {
     private boolean readRequested;
     private boolean sessionEnded;
     private Optional<String> ejectionReason = Optional.empty();
-    private Optional<MemberRecord> record = Optional.empty();
+    private Optional<NodeMembershipRecord> record = Optional.empty();
   }
 
   private final Store store;
@@ -185,9 +185,9 @@ final class PeerLivenessTracker {
     }
   }
 
-  static Optional<MemberRecord> record(String path, StoreEntry entry) {
+  static Optional<NodeMembershipRecord> record(String path, StoreEntry entry) {
     try {
-      return Optional.of(MemberRecord.decode(path, entry.data()));
+      return Optional.of(NodeMembershipRecord.decode(path, entry.data()));
     } catch (UnreadableRecordException _) {
       return Optional.empty();
     }
@@ -204,7 +204,9 @@ final class PeerLivenessTracker {
     }
     try {
       return Optional.of(
-          MemberRecord.decode(path, entry.data()).ejectionReason().orElse("its entry was changed"));
+          NodeMembershipRecord.decode(path, entry.data())
+              .ejectionReason()
+              .orElse("its entry was changed"));
     } catch (UnreadableRecordException e) {
       return Optional.of(e.getMessage());
     }
@@ -272,7 +274,7 @@ final class PeerLivenessTracker {
    * Returns the record that the member published about itself, or empty if the record has not been
    * read yet.
    */
-  Optional<MemberRecord> record(Incarnation id) {
+  Optional<NodeMembershipRecord> record(Incarnation id) {
     return Optional.ofNullable(peers.get(id)).flatMap(peer -> peer.record);
   }
 

@@ -321,12 +321,12 @@ class FencingPolicyTest {
   @Test
   void aMemberOfTheFirstReleaseDoesNotReportWhetherItHasAnAgent() throws Exception {
     var record =
-        new MemberRecord(
+        new NodeMembershipRecord(
             new Incarnation(1, 1),
             9_000,
             MemberSettings.of(1).sharedParameters(),
             Optional.empty());
-    assertThat(MemberRecord.decode("m", record.encode()).fenceAgent())
+    assertThat(NodeMembershipRecord.decode("m", record.encode()).fenceAgent())
         .isEqualTo(Diagnostics.Agent.NOT_TOLD);
   }
 }

@@ -137,7 +137,7 @@ final class MemberChecks {
   private void ejected(Incarnation victim, StoreOp.Put poisoned) {
     try {
       String why =
-          MemberRecord.decode(poisoned.path(), poisoned.data())
+          NodeMembershipRecord.decode(poisoned.path(), poisoned.data())
               .ejectionReason()
               .orElse("no reason");
       check(slowness.justifies(why, victim), "%s kept up: %s".formatted(victim, why));

@@ -29,7 +29,7 @@ class MemberFuzzTest {
   }
 
   static void memberRecord(byte[] input) {
-    check(input, bytes -> MemberRecord.decode("p", bytes).encode());
+    check(input, bytes -> NodeMembershipRecord.decode("p", bytes).encode());
   }
 
   /** Checks that each value has exactly one encoding. */

@@ -33,7 +33,7 @@ class MembershipDocumentsTest {
     Bytes fencing = example("fencing");
     assertThat(FencingPolicyRecord.decode("f", fencing).encode()).isEqualTo(fencing);
     Bytes member = example("member");
-    assertThat(MemberRecord.decode("m", member).encode()).isEqualTo(member);
+    assertThat(NodeMembershipRecord.decode("m", member).encode()).isEqualTo(member);
   }
 
   @Test

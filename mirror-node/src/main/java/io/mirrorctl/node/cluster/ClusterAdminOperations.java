@@ -152,8 +152,8 @@ public final class ClusterAdminOperations {
    * Returns a report on whether the cluster requires fencing. If fencing is required, a node is not
    * declared dead until a fence command has succeeded.
    */
-  public FencingReport fencing() throws IOException {
-    return FencingReport.of(
+  public FencingPolicyStatus fencing() throws IOException {
+    return FencingPolicyStatus.of(
         Await.response(membership.diagnostics(), "the rule for fencing"), names::nameOf);
   }
 

@@ -243,7 +243,7 @@ final class NodeIncarnationStarter {
    */
   private void logClusterSettings(Diagnostics joined) {
     logTimeout(joined.sessionTimeout());
-    logFencing(FencingReport.of(joined, names::nameOf));
+    logFencing(FencingPolicyStatus.of(joined, names::nameOf));
     QuorumReport.of(joined, names::nameOf)
         .warning()
         .ifPresent(
@@ -271,7 +271,7 @@ final class NodeIncarnationStarter {
     }
   }
 
-  private void logFencing(FencingReport fencing) {
+  private void logFencing(FencingPolicyStatus fencing) {
     if (fencing.required() && config.fence().isEmpty()) {
       LOG.log(
           Level.WARNING,

@@ -10,7 +10,7 @@ import com.fasterxml.jackson.annotation.JsonTypeName;
 import io.mirrorctl.core.array.Checksums;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.node.cluster.ClusterMembers;
-import io.mirrorctl.node.cluster.FencingReport;
+import io.mirrorctl.node.cluster.FencingPolicyStatus;
 import io.mirrorctl.node.cluster.OfflineNode;
 import io.mirrorctl.node.cluster.QuorumReport;
 import io.mirrorctl.node.targets.IscsiHeadsStatus;
@@ -497,7 +497,7 @@ public sealed interface NodeRequest<A> {
 
   /** Reports how dead nodes are fenced. Nodes of the first release do not support this request. */
   @JsonTypeName("fencing")
-  record Fencing() implements Query<FencingReport> {}
+  record Fencing() implements Query<FencingPolicyStatus> {}
 
   /**
    * Reports the quorum owner, the arbiters and the latest membership change. Nodes of the first

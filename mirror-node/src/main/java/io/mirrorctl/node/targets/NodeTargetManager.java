@@ -351,8 +351,8 @@ public final class NodeTargetManager implements Closeable {
         LOG.log(
             Level.WARNING,
             "array {0} is exported as a LUN, but NBD clients of this node still write to "
-+ "it and ignore SCSI reservations. The LUN may be unavailable until you "
-+ "disconnect these clients: {1}",
+                + "it and ignore SCSI reservations. The LUN may be unavailable until you "
+                + "disconnect these clients: {1}",
             MdUuid.format(array),
             String.join(", ", writers));
       }

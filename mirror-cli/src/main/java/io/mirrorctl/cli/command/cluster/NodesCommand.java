@@ -7,7 +7,7 @@ import io.mirrorctl.dlm.member.Stage;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.cluster.ClusterMembers;
-import io.mirrorctl.node.cluster.FencingReport;
+import io.mirrorctl.node.cluster.FencingPolicyStatus;
 import io.mirrorctl.node.cluster.OfflineNode;
 import io.mirrorctl.node.cluster.QuorumReport;
 import io.mirrorctl.node.daemon.NodeRequest;
@@ -56,7 +56,7 @@ public class NodesCommand extends NodeSubcommand {
    */
   private static CommandOutputReport report(
       ClusterMembers members,
-      Optional<FencingReport> fencing,
+      Optional<FencingPolicyStatus> fencing,
       Optional<QuorumReport> quorum,
       Optional<List<OfflineNode>> offlineNodes) {
     CommandOutputReport.Builder report =
@@ -124,7 +124,7 @@ public class NodesCommand extends NodeSubcommand {
                 .build());
   }
 
-  private static CommandOutputReport fencing(FencingReport fencing) {
+  private static CommandOutputReport fencing(FencingPolicyStatus fencing) {
     return CommandOutputReport.builder()
         .data("required", fencing.required())
         .data("nodes", fencing.nodes())

@@ -55,11 +55,11 @@ public final class CompareCommand extends DiskSubcommand {
     List<String> names = distinctDisks(disks);
     DiskOpener opener = disks();
     try (var closer = Closer.create()) {
-      List<ComparedMember> members = new ArrayList<>();
+      List<ComparisonInputDisk> members = new ArrayList<>();
       for (String name : names) {
-        members.add(ComparedMember.read(closer.register(open(opener, name, console))));
+        members.add(ComparisonInputDisk.read(closer.register(open(opener, name, console))));
       }
-      ComparedMember.checkSameArray(members);
+      ComparisonInputDisk.checkSameArray(members);
       printWarnings(members, console);
       return compare(members, console);
     }
@@ -84,9 +84,9 @@ public final class CompareCommand extends DiskSubcommand {
     }
   }
 
-  private static void printWarnings(List<ComparedMember> members, Console console) {
+  private static void printWarnings(List<ComparisonInputDisk> members, Console console) {
     Superblock first = members.getFirst().superblock();
-    for (ComparedMember member : members) {
+    for (ComparisonInputDisk member : members) {
       Superblock s = member.superblock();
       if (member.isRecovering()) {
         console.note(
@@ -112,17 +112,18 @@ public final class CompareCommand extends DiskSubcommand {
     }
   }
 
-  private static ExitCode compare(List<ComparedMember> members, Console console)
+  private static ExitCode compare(List<ComparisonInputDisk> members, Console console)
       throws IOException {
     long sectors = members.stream().mapToLong(m -> m.superblock().size()).min().orElseThrow();
     long bytes = sectors * SectorRange.SECTOR_BYTES;
     RangeSet<Long> dirty = TreeRangeSet.create();
-    for (ComparedMember member : members) {
+    for (ComparisonInputDisk member : members) {
       addDirtySectors(member, dirty, console);
     }
     Env env = Env.system();
     var comparison =
-        new DiskComparison(members.stream().map(ComparedMember::data).toList(), bytes, env.io());
+        new DiskComparison(
+            members.stream().map(ComparisonInputDisk::data).toList(), bytes, env.io());
     DiskComparison.Result result;
     try (ByteProgressDisplay progress = console.progress("compare", bytes, env)) {
       result = comparison.run(progress::update);
@@ -131,8 +132,8 @@ public final class CompareCommand extends DiskSubcommand {
     return result.identical() ? ExitCode.DONE : ExitCode.FAILED;
   }
 
-  private static void addDirtySectors(ComparedMember member, RangeSet<Long> dirty, Console console)
-      throws IOException {
+  private static void addDirtySectors(
+      ComparisonInputDisk member, RangeSet<Long> dirty, Console console) throws IOException {
     try {
       member.addDirtySectors(dirty);
     } catch (DeviceException e) {

@@ -17,7 +17,10 @@ import java.util.stream.Collectors;
  * @param dirty the array sectors that are marked dirty in some bitmap, and may therefore differ
  */
 record ComparisonReport(
-    List<ComparedMember> members, long bytes, DiskComparison.Result result, RangeSet<Long> dirty) {
+    List<ComparisonInputDisk> members,
+    long bytes,
+    DiskComparison.Result result,
+    RangeSet<Long> dirty) {
 
   CommandOutputReport build() {
     long differing = result.differingSectors() * SectorRange.SECTOR_BYTES;
@@ -131,7 +134,7 @@ record ComparisonReport(
 
   private List<CommandOutputReport> memberRows() {
     List<CommandOutputReport> rows = new ArrayList<>();
-    for (ComparedMember member : members) {
+    for (ComparisonInputDisk member : members) {
       rows.add(
           CommandOutputReport.builder()
               .data("path", member.device().name())

@@ -8,7 +8,7 @@ import io.mirrorctl.core.array.internal.member.ParallelMemberIo;
 import io.mirrorctl.core.array.internal.membership.MemberIoQuiesceGate;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
 import io.mirrorctl.core.array.internal.membership.MemberSetManager;
-import io.mirrorctl.core.bitmap.BitmapWaiter;
+import io.mirrorctl.core.bitmap.WriteAwaitingBitmap;
 import io.mirrorctl.core.block.Batch;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
@@ -115,7 +115,8 @@ public final class AsyncArrayIoPath {
   }
 
   /** A write in flight, together with the resources that it holds. */
-  private final class Write implements MirroredWriteOperation.CompletionCallback, BitmapWaiter {
+  private final class Write
+      implements MirroredWriteOperation.CompletionCallback, WriteAwaitingBitmap {
     private final RangeLock.Hold rangeHold;
     private final BitmapTrackedWrite tracked;
     private final ParallelMemberIo.Write write;

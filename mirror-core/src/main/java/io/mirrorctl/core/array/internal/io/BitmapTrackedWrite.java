@@ -1,7 +1,7 @@
 package io.mirrorctl.core.array.internal.io;
 
 import io.mirrorctl.core.array.ArrayEvent;
-import io.mirrorctl.core.bitmap.BitmapWaiter;
+import io.mirrorctl.core.bitmap.WriteAwaitingBitmap;
 import io.mirrorctl.core.bitmap.WriteIntentBitmap;
 import io.mirrorctl.core.block.Batch;
 import io.mirrorctl.core.block.SectorRange;
@@ -69,7 +69,7 @@ public final class BitmapTrackedWrite {
    * Registers a write whose bitmap bits are not durable yet; see {@link
    * WriteIntentBitmap#tryStartWriteAsync}.
    */
-  boolean startFirstWrite(Batch batch, BitmapWaiter waiter) {
+  boolean startFirstWrite(Batch batch, WriteAwaitingBitmap waiter) {
     return bitmap.tryStartWriteAsync(range, batch, waiter);
   }
 

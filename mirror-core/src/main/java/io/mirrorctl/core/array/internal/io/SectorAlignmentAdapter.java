@@ -160,7 +160,9 @@ public final class SectorAlignmentAdapter {
     ioPath.checkRequest(offset, length);
     if (options.contains(WriteOption.FAST_ONLY)
         && !ioPath.everyMemberHas(DeviceFeature.FAST_ZEROES)) {
-      throw new DeviceException(IoFailure.NOT_SUPPORTED, "fast zeroing was requested, but at least one member does not support it");
+      throw new DeviceException(
+          IoFailure.NOT_SUPPORTED,
+          "fast zeroing was requested, but at least one member does not support it");
     }
     Set<WriteOption> memberOptions = new HashSet<>(options);
     memberOptions.remove(WriteOption.FAST_ONLY);

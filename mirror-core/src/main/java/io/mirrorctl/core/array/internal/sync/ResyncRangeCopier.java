@@ -417,7 +417,8 @@ public final class ResyncRangeCopier {
     }
     for (MirrorLeg leg : targets) {
       if (leg.isInSync() && !leg.member().isFullyLogged(lost)) {
-        throw new DeviceException(IoFailure.MEDIUM, "no member has a readable copy of sectors " + lost.ranges());
+        throw new DeviceException(
+            IoFailure.MEDIUM, "no member has a readable copy of sectors " + lost.ranges());
       }
     }
     return logBadBlocks(lost, targets) ? Result.DONE : Result.MEMBERS_CHANGED;

@@ -21,10 +21,10 @@ import java.io.IOException;
 import java.util.List;
 
 /** A disk whose data can be compared with that of the other members of its array. */
-record ComparedMember(BlockDevice device, MemberMetadata metadata, Superblock superblock) {
+record ComparisonInputDisk(BlockDevice device, MemberMetadata metadata, Superblock superblock) {
 
   /** Reads the superblock, and rejects a disk that has no current array data. */
-  static ComparedMember read(BlockDevice device) throws IOException {
+  static ComparisonInputDisk read(BlockDevice device) throws IOException {
     MemberMetadata metadata = MemberMetadata.read(device);
     String name = device.name();
     Superblock superblock =
@@ -41,13 +41,13 @@ record ComparedMember(BlockDevice device, MemberMetadata metadata, Superblock su
       throw failed(
           "%s: a spare or faulty disk has no current data to compare; omit this disk", name);
     }
-    return new ComparedMember(device, metadata, superblock);
+    return new ComparisonInputDisk(device, metadata, superblock);
   }
 
   /** Rejects members that belong to different arrays. */
-  static void checkSameArray(List<ComparedMember> members) throws CommandException {
-    ComparedMember first = members.getFirst();
-    for (ComparedMember member : members) {
+  static void checkSameArray(List<ComparisonInputDisk> members) throws CommandException {
+    ComparisonInputDisk first = members.getFirst();
+    for (ComparisonInputDisk member : members) {
       if (!member.superblock.setUuid().equals(first.superblock.setUuid())) {
         throw failed(
             "%s is a member of array %s, but %s belongs to array %s; specify members of the"

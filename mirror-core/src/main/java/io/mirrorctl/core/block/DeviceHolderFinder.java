@@ -19,11 +19,11 @@ import java.util.Optional;
  * account and container are permitted to see. A file or disk can therefore be in use even if this
  * class finds nothing that uses it.
  */
-final class DeviceUserFinder {
+final class DeviceHolderFinder {
   private static final Path PROC = Path.of("/proc");
   private static final Splitter FIELDS = Splitter.on(' ').trimResults().omitEmptyStrings();
 
-  private DeviceUserFinder() {}
+  private DeviceHolderFinder() {}
 
   /**
    * Returns the error message for a file that cannot be opened for writing because another user

@@ -17,7 +17,7 @@ import picocli.CommandLine.UnmatchedArgumentException;
  * Builds human-readable messages that explain what is wrong with a command line and how to correct
  * it.
  */
-final class UsageErrors {
+final class UsageErrorFormatter {
   /** A map from the command names of other programs to the equivalent mirrorctl commands. */
   private static final ImmutableMap<String, String> FOREIGN_COMMAND_NAMES =
       ImmutableMap.of(
@@ -36,7 +36,7 @@ final class UsageErrors {
   private static final ImmutableSet<String> MEMBER_COMMANDS =
       ImmutableSet.of("add", "re-add", "fail", "remove");
 
-  private UsageErrors() {}
+  private UsageErrorFormatter() {}
 
   /** Registers converters that report invalid values without Java terminology. */
   static void registerConverters(CommandLine commandLine) {

@@ -16,14 +16,14 @@ import java.util.function.IntFunction;
  *     nodes of the first release. Such a node waits for fencing only if it has a fence command of
  *     its own
  */
-public record FencingReport(boolean required, List<String> nodes, List<String> unknown) {
-  public FencingReport {
+public record FencingPolicyStatus(boolean required, List<String> nodes, List<String> unknown) {
+  public FencingPolicyStatus {
     nodes = ImmutableList.copyOf(nodes);
     unknown = ImmutableList.copyOf(unknown);
   }
 
-  static FencingReport of(Diagnostics diagnostics, IntFunction<String> names) {
-    return new FencingReport(
+  static FencingPolicyStatus of(Diagnostics diagnostics, IntFunction<String> names) {
+    return new FencingPolicyStatus(
         diagnostics.fencingRequired(),
         diagnostics.living(names, peer -> peer.fenceAgent() == Agent.YES),
         diagnostics.living(names, peer -> peer.fenceAgent() == Agent.NOT_TOLD));

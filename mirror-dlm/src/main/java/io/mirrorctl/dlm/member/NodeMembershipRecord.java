@@ -15,7 +15,7 @@ import java.util.SortedMap;
  * @param ejectionReason which node ejected the member and why; empty if the member has not been
  *     ejected
  */
-record MemberRecord(
+record NodeMembershipRecord(
     Incarnation id,
     long timeoutMillis,
     SortedMap<String, String> parameters,
@@ -27,13 +27,13 @@ record MemberRecord(
   private static final String CUT = "mirrorctl.cut";
 
   /** Returns the record of a member that has not been ejected. */
-  static MemberRecord of(
+  static NodeMembershipRecord of(
       Incarnation id, long timeoutMillis, MemberSettings settings, MemberPorts ports) {
     var parameters = settings.sharedParameters();
     parameters.put(FENCE_AGENT, ports.fence().isNone() ? "no" : "yes");
     parameters.put(ARBITER, ports.arbiter().isNone() ? "no" : "yes");
     parameters.put(CUT, "yes");
-    return new MemberRecord(id, timeoutMillis, parameters, Optional.empty());
+    return new NodeMembershipRecord(id, timeoutMillis, parameters, Optional.empty());
   }
 
   Bytes encode() {
@@ -46,11 +46,11 @@ record MemberRecord(
     return Bytes.utf8(text.toString());
   }
 
-  static MemberRecord decode(String path, Bytes data) throws UnreadableRecordException {
-    return MembershipRecordFormat.read(path, data, KIND, VERSION, MemberRecord::read);
+  static NodeMembershipRecord decode(String path, Bytes data) throws UnreadableRecordException {
+    return MembershipRecordFormat.read(path, data, KIND, VERSION, NodeMembershipRecord::read);
   }
 
-  private static MemberRecord read(TextRecordReader lines) {
+  private static NodeMembershipRecord read(TextRecordReader lines) {
     Incarnation id = MembershipRecordFormat.parseIncarnation(lines, lines.value("id"));
     long timeout = lines.number("session-timeout-millis", 1, Integer.MAX_VALUE);
     long lease = MembershipViewEntry.leaseLength(timeout).toMillis();
@@ -58,7 +58,7 @@ record MemberRecord(
     SortedMap<String, String> parameters = MembershipRecordFormat.readParameters(lines);
     Optional<String> ejectionReason =
         lines.nextKeyIs("poison") ? Optional.of(lines.value("poison")) : Optional.empty();
-    return new MemberRecord(id, timeout, parameters, ejectionReason);
+    return new NodeMembershipRecord(id, timeout, parameters, ejectionReason);
   }
 
   Agent fenceAgent() {
@@ -81,7 +81,7 @@ record MemberRecord(
     return value.equals("yes") ? Agent.YES : Agent.NO;
   }
 
-  MemberRecord withEjectionReason(String why) {
-    return new MemberRecord(id, timeoutMillis, parameters, Optional.of(why));
+  NodeMembershipRecord withEjectionReason(String why) {
+    return new NodeMembershipRecord(id, timeoutMillis, parameters, Optional.of(why));
   }
 }

@@ -23,7 +23,7 @@ import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 
 /** Reads certificates and private keys from PEM files. */
-final class Pem {
+final class PemFileReader {
   private static final Pattern BLOCK =
       Pattern.compile("-----BEGIN ([A-Z0-9 ]+)-----([^-]*)-----END \\1-----");
 
@@ -31,7 +31,7 @@ final class Pem {
 
   private record Block(String label, ByteSource content) {}
 
-  private Pem() {}
+  private PemFileReader() {}
 
   /**
    * Reads the certificates in a file, in order.

@@ -10,7 +10,7 @@ import java.util.List;
 import org.junit.jupiter.api.Test;
 
 /** Tests the messages for operators while dead nodes await a fence command. */
-class FencingReportTest {
+class FencingPolicyStatusTest {
   private final List<ClusterEvent> events = new ArrayList<>();
   private final MembershipEventForwarder forwarder =
       new MembershipEventForwarder(
@@ -24,12 +24,13 @@ class FencingReportTest {
 
   @Test
   void theReportNamesNodesWithAFenceCommandAndNodesThatWillNotWait() {
-    assertThat(new FencingReport(false, List.of(), List.of("n3")).text()).isEqualTo("not required");
-    assertThat(new FencingReport(true, List.of("n1", "n2"), List.of()).text())
+    assertThat(new FencingPolicyStatus(false, List.of(), List.of("n3")).text())
+        .isEqualTo("not required");
+    assertThat(new FencingPolicyStatus(true, List.of("n1", "n2"), List.of()).text())
         .isEqualTo("required, by the fence command of n1, n2");
-    assertThat(new FencingReport(true, List.of("n1"), List.of("n3")).text())
+    assertThat(new FencingPolicyStatus(true, List.of("n1"), List.of("n3")).text())
         .contains("nodes of an older release (n3) will not wait for fencing without --fence");
-    assertThat(new FencingReport(true, List.of(), List.of()).text())
+    assertThat(new FencingPolicyStatus(true, List.of(), List.of()).text())
         .contains(
             "power it off so that it cannot corrupt data, and then run mirrorctl eject NODE --fenced");
   }

@@ -7,7 +7,7 @@ import io.mirrorctl.core.block.Batch;
  * bitmap. The bitmap already counts the write as in flight. The waiter is notified of the outcome
  * exactly once. The methods of this interface must not block.
  */
-public interface BitmapWaiter {
+public interface WriteAwaitingBitmap {
   /**
    * Called when the bits are durable, so that the data may be written to the members.
    *
