@@ -102,13 +102,13 @@ class SharedAtomicWritesTest {
     try (var rig = rig()) {
       ClusterRig.Node first = rig.node(1);
       ClusterRig.Node second = rig.node(2);
-      assertThatThrownBy(() -> create(first)).hasMessageContaining("no other node has the array");
+      assertThatThrownBy(() -> create(first)).hasMessageContaining("other nodes are using the array");
       second.leave();
       create(first);
       long size = first.array().device().sizeBytes();
       ClusterRig.Node third = rig.node(3);
       assertThatThrownBy(() -> first.array().array().redo().erase())
-          .hasMessageContaining("no other node has the array");
+          .hasMessageContaining("other nodes are using the array");
       assertThat(third.array().device().sizeBytes()).isEqualTo(size);
       writeAtomically(first, AT, 1);
       assertThat(values(third.read(AT, BYTES))).containsExactly((byte) 1);

@@ -58,7 +58,7 @@ class MembershipDocumentsTest {
   @CsvSource(
       delimiter = '|',
       value = {
-        "mirrorctl-view 1 | mirrorctl-view 2 | version 2 of mirrorctl-view",
+        "mirrorctl-view 1 | mirrorctl-view 2 | version 2 of the format mirrorctl-view",
         "mirrorctl-view 1 | mirrorctl-cluster 1 | line 1 should be \"mirrorctl-view\"",
         "epoch 12 | epoch 012 | in plain decimal notation",
         "epoch 12 | epoch -1 | it must be 0 to",

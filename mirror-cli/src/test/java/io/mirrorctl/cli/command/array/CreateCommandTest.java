@@ -88,7 +88,7 @@ class CreateCommandTest {
   void anArrayNeedsADisk() {
     var run = Cli.run("create", "vol0", "missing", "missing");
     assertThat(run.code()).isEqualTo(2);
-    assertThat(run.err()).contains("needs a disk");
+    assertThat(run.err()).contains("needs at least one disk");
   }
 
   @Test

@@ -207,7 +207,7 @@ class ReplacedMemberFileTest {
     }
     simulateIdlePeriod();
     copyOver(empty, first);
-    assertThatThrownBy(() -> write(mirror, 0, 2, LENGTH)).hasMessageContaining("another disk");
+    assertThatThrownBy(() -> write(mirror, 0, 2, LENGTH)).hasMessageContaining("a different disk");
     assertThatThrownBy(() -> read(mirror, 0, LENGTH))
         .hasMessageContaining(first + " has no md superblock");
     mirror.close();
