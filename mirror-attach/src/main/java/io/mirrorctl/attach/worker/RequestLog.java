@@ -81,7 +81,7 @@ public final class RequestLog {
     this.afterTransition = afterTransition;
     if (memory.capacity() != BYTES || memory.getLong(0) != MAGIC) {
       throw new IOException(
-          "the request log has an unknown layout; reinstall the mirrorctl release that was installed when the array was attached");
+          "the request log has an unknown layout; reinstall the release that was running when the array was attached");
     }
   }
 
