@@ -102,7 +102,8 @@ class SharedAtomicWritesTest {
     try (var rig = rig()) {
       ClusterRig.Node first = rig.node(1);
       ClusterRig.Node second = rig.node(2);
-      assertThatThrownBy(() -> create(first)).hasMessageContaining("other nodes are using the array");
+      assertThatThrownBy(() -> create(first))
+          .hasMessageContaining("other nodes are using the array");
       second.leave();
       create(first);
       long size = first.array().device().sizeBytes();
