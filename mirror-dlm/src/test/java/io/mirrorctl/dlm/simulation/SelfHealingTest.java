@@ -17,6 +17,7 @@ import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.stream.LongStream;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.Tag;
+import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.ExtendWith;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.Arguments;
@@ -160,6 +161,15 @@ class SelfHealingTest {
     assertThat(simulation.runUntil(injected::get, LIMIT)).as("the disk is re-added").isTrue();
     simulation.run(upTo(40));
     world.recoverAndVerify();
+  }
+
+  /**
+   * With this seed, the power fails when only the rebuilt member has the new superblock, and the
+   * members lose different unflushed writes.
+   */
+  @Test
+  void redundancyReturnsAfterAPowerCutAtTheEndOfTheRebuild() throws IOException {
+    redundancyReturnsAfterASecondFailureDuringTheReAdd(SecondFailure.BLACKOUT, 22_610_252);
   }
 
   private void inject(SecondFailure failure, SimulatedHost initiator, SimulatedSharedDisk target) {

@@ -22,6 +22,7 @@ import java.util.Optional;
 import java.util.Set;
 import java.util.function.Predicate;
 import java.util.stream.IntStream;
+import java.util.stream.Stream;
 
 /**
  * A checker that verifies the data and bitmap invariants (I1 and I2) against the disk contents each
@@ -73,6 +74,12 @@ final class BitmapInvariantChecker {
   private List<SimulatedSharedDisk> previouslyInSync = List.of();
 
   /**
+   * The sectors that were identical on all members when a power cut followed the end of the latest
+   * rebuild. A later difference in such a sector is not a fault of that rebuild.
+   */
+  private final BitSet equalBeforePowerCut = new BitSet();
+
+  /**
    * Creates a checker for the given disks.
    *
    * @param onChange called when a superblock records a different set of members
@@ -113,6 +120,25 @@ final class BitmapInvariantChecker {
         int start = (int) Math.max(0, range.start() - data);
         int end = (int) Math.min(SimulatedCluster.ARRAY_SECTORS, range.end() - data);
         compare(inSync, start, end);
+      }
+    }
+  }
+
+  /**
+   * Records which sectors are identical before the disks lose their unflushed writes. A rebuilt
+   * member is compared with each other member only once both have the same event count. If a power
+   * cut interrupts the superblock writes, that comparison takes place after the restart.
+   */
+  void beforePowerCut() {
+    if (!inSyncSinceEvents.containsValue(newestEvents)) {
+      return;
+    }
+    List<SimulatedSharedDisk> members =
+        Stream.concat(previouslyInSync.stream(), inSync().stream()).distinct().toList();
+    for (int sector = 0; sector < SimulatedCluster.ARRAY_SECTORS; sector++) {
+      if (copies(members, sector).stream().map(RebuiltMemberChecker.Copy::data).distinct().count()
+          <= 1) {
+        equalBeforePowerCut.set(sector);
       }
     }
   }
@@ -160,6 +186,7 @@ final class BitmapInvariantChecker {
     if (isInSync(after) && before.filter(BitmapInvariantChecker::isInSync).isEmpty()) {
       disk.onRecovered();
       inSyncSinceEvents.put(disk, after.events());
+      equalBeforePowerCut.clear();
     }
     if (before.filter(own -> isAnyMemberRemoved(own, after)).isPresent()) {
       oracle.onMemberLost();
@@ -186,7 +213,9 @@ final class BitmapInvariantChecker {
         inSync().stream()
             .filter(one -> written.events() == inSyncSinceEvents.getOrDefault(one, -1L))
             .toList();
-    if (rebuilt.isEmpty() || differing.isEmpty()) {
+    var unequal = (BitSet) differing.clone();
+    unequal.andNot(equalBeforePowerCut);
+    if (rebuilt.isEmpty() || unequal.isEmpty()) {
       return;
     }
     // Without checksums, a rebuild also resyncs the dirty chunks of all nodes.
@@ -194,9 +223,9 @@ final class BitmapInvariantChecker {
         written.keepsChecksums(),
         "I11: a member becomes in sync while it differs in sectors %s, or while its"
             + " I/O is not held",
-        differing);
+        unequal);
     onChange.onMembersChanged("a member becomes in sync", excludedBy(written));
-    differing.stream()
+    unequal.stream()
         .forEach(sector ->
             RebuiltMemberChecker.check(
                 sector, copies(previouslyInSync, sector), copies(rebuilt, sector)));

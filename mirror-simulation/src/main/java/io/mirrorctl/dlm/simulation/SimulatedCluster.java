@@ -279,6 +279,7 @@ final class SimulatedCluster {
         failedFlushSectors.put(disk, disk.storage().failedFlushSectors());
       }
     }
+    bitmapChecker.beforePowerCut();
     disks.forEach(SimulatedSharedDisk::powerCut);
     oracle.onPowerCut();
     contendedSectors.forEach(SectorLinearizabilityChecker::onPowerCut);
