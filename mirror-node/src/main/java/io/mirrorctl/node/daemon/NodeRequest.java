@@ -211,12 +211,24 @@ public sealed interface NodeRequest<A> {
     }
   }
 
-  /** Re-adds a former member. */
+  /**
+   * Re-adds a former member.
+   *
+   * @param force whether to re-add the disk even if it may hold the only readable copy of some
+   *     data; nodes of earlier releases reject this key
+   */
   @JsonTypeName("re-add")
-  record ReAdd(String array, String disk) implements Previewable<ArrayDetail> {
+  record ReAdd(
+      String array, String disk, @JsonInclude(JsonInclude.Include.NON_DEFAULT) boolean force)
+      implements Previewable<ArrayDetail> {
     public ReAdd {
       ArrayNameValidator.check(array);
       checkDisk(disk);
+    }
+
+    /** Creates a request that overrides no safety check. */
+    public ReAdd(String array, String disk) {
+      this(array, disk, false);
     }
   }
 
