@@ -1,5 +1,7 @@
 package io.mirrorctl.it;
 
+import static io.mirrorctl.it.ReleasedProgram.FOURTH;
+import static java.util.stream.Collectors.joining;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import com.google.common.base.Splitter;
@@ -7,124 +9,173 @@ import japicmp.cmp.JApiCmpArchive;
 import japicmp.cmp.JarArchiveComparator;
 import japicmp.cmp.JarArchiveComparatorOptions;
 import japicmp.model.AccessModifier;
+import japicmp.model.JApiBehavior;
 import japicmp.model.JApiClass;
 import japicmp.model.JApiCompatibility;
+import japicmp.model.JApiField;
 import japicmp.model.JApiHasAccessModifier;
+import japicmp.model.JApiMethod;
+import japicmp.model.JApiParameter;
 import java.io.File;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.Set;
 import java.util.function.Predicate;
-import java.util.regex.Matcher;
-import java.util.regex.Pattern;
+import java.util.jar.JarEntry;
+import java.util.jar.JarOutputStream;
 import java.util.spi.ToolProvider;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.ValueSource;
 
 /**
- * Compares the Java API with that of the latest release, using japicmp. The API consists of the
- * types that the release's own {@code package-info.java} files declare, so removing a type from
- * such a list does not hide a break.
+ * Compares the Java API with that of each release, using japicmp. The API is the {@link ApiSurface}
+ * of the types that the release's own {@code package-info.java} files declare, so removing a type
+ * from such a list does not hide a break.
  */
 class ApiCompatibilityIT {
-  private static final Pattern DECLARATION =
-      Pattern.compile("(?s)<p>API: (.*?)(?:<p>|\\*/).*?\npackage ([\\w.]+);");
-  private static final Pattern LINK = Pattern.compile("\\{@link[\\s*]+([\\w.]+)}");
+  /**
+   * The wiring between the engine and the cluster, which signatures of the API mention but programs
+   * do not use. These types and the types nested in them may change in any release.
+   */
+  private static final Set<String> WIRING =
+      Set.of(
+          // The array and the cluster call each other through these interfaces.
+          "io.mirrorctl.core.array.ArrayControl",
+          "io.mirrorctl.core.array.ClusterPort",
+          // The resync thread runs these under the cluster's locks. Some have had several names.
+          "io.mirrorctl.core.array.internal.sync.SyncCopyPass",
+          "io.mirrorctl.core.array.SyncPass",
+          "io.mirrorctl.core.array.SyncWork$Pass",
+          "io.mirrorctl.core.array.internal.integrity.BackgroundChecksumUpdater",
+          "io.mirrorctl.core.array.ChecksumWork",
+          // These connect AutomaticReAdd to its array, and to the cluster's records and disks.
+          "io.mirrorctl.core.array.internal.membership.MemberSetManager",
+          "io.mirrorctl.core.array.internal.management.ReAddCommands",
+          "io.mirrorctl.core.array.internal.management.DiskFailureRecordUpdater",
+          "io.mirrorctl.core.readd.DiskFailureRecordStore",
+          "io.mirrorctl.core.readd.DiskLocator");
+
+  private static final List<Path> CURRENT =
+      Stream.of("core", "dlm", "protocols", "node", "cli")
+          .map(module -> Path.of("../mirror-" + module, "target/classes"))
+          .toList();
 
   @TempDir Path directory;
 
   @Test
-  void theReleasedApiIsSourceAndBinaryCompatible() throws IOException {
-    ReleasedProgram release = ReleasedProgram.of(ReleasedProgram.THIRD);
-    List<Path> current =
-        Stream.of("core", "dlm", "protocols", "node", "cli")
-            .map(module -> Path.of("../mirror-" + module, "target/classes"))
-            .toList();
-    Predicate<String> isApi = declaredApi(release.sources());
+  void theApiOfTheLatestReleaseIsSourceAndBinaryCompatible() throws IOException {
+    ReleasedProgram release = ReleasedProgram.of(FOURTH);
+    Predicate<String> isDeclared = ApiSurface.declaredIn(release.sources());
 
-    List<JApiClass> api =
-        compare(List.of(release.classes()), current).stream()
-            .filter(
-                type -> type.getOldClass().isPresent() && isApi.test(type.getFullyQualifiedName()))
-            .toList();
-
-    assertThat(api)
-        .extracting(JApiClass::getFullyQualifiedName)
+    assertThat(ApiSurface.of(release.classes(), isDeclared, ApiCompatibilityIT::isWiring))
         .contains(
             "io.mirrorctl.core.LocalMirror",
             "io.mirrorctl.core.array.ArrayEvent",
             "io.mirrorctl.core.array.Checksums$Verify",
-            "io.mirrorctl.node.daemon.ArrayDetail$Member")
-        .doesNotContain("io.mirrorctl.core.array.Checksums");
-    assertThat(breaks(api)).isEmpty();
+            "io.mirrorctl.node.daemon.ArrayDetail$Member",
+            "io.mirrorctl.dlm.member.JoinResult$Joined",
+            "io.mirrorctl.dlm.lock.LockTable",
+            "io.mirrorctl.dlm.lock.LockOwner")
+        .doesNotContain(
+            "io.mirrorctl.core.array.ArrayControl",
+            "io.mirrorctl.core.format.Superblock",
+            "io.mirrorctl.node.daemon.NodeRequest$Stop");
+    assertThat(breaks(release.classes(), isDeclared, CURRENT)).isEmpty();
   }
 
   @Test
   void aRemovedConstructorIsABreakingChange() throws IOException {
-    List<Path> released = compile("public record Sample(int a) {}");
-    List<Path> lost = compile("public record Sample(int a, int b) {}");
-    List<Path> kept =
+    Path released = compile("public record Sample(int a) {}");
+    Path lost = compile("public record Sample(int a, int b) {}");
+    Path kept =
         compile("public record Sample(int a, int b) { public Sample(int a) { this(a, 0); } }");
 
-    assertThat(breaks(compare(released, lost)))
-        .singleElement()
-        .asString()
-        .contains("CONSTRUCTOR_REMOVED");
-    assertThat(breaks(compare(released, kept))).isEmpty();
+    assertThat(breaks(released, lost)).containsExactly("Sample.new(int): CONSTRUCTOR_REMOVED");
+    assertThat(breaks(released, kept)).isEmpty();
   }
 
   @Test
   void onlyMembersThatProgramsCanAccessAreCompared() throws IOException {
-    List<Path> hidden = compile("public class Sample { Sample(int a) {} public Sample() {} }");
-    List<Path> visible =
-        compile("public class Sample { protected Sample(int a) {} public Sample() {} }");
-    List<Path> lost = compile("public class Sample {}");
+    Path hidden = compile("public class Sample { Sample(int a) {} public Sample() {} }");
+    Path visible = compile("public class Sample { protected Sample(int a) {} public Sample() {} }");
+    Path lost = compile("public class Sample {}");
 
-    assertThat(breaks(compare(hidden, lost))).isEmpty();
-    assertThat(breaks(compare(visible, lost))).hasSize(1);
-    assertThat(breaks(compare(visible, hidden))).hasSize(1);
+    assertThat(breaks(hidden, lost)).isEmpty();
+    assertThat(breaks(visible, lost)).hasSize(1);
+    assertThat(breaks(visible, hidden)).hasSize(1);
   }
 
-  /** Matches the binary names of the declared types and of the types nested in them. */
-  private static Predicate<String> declaredApi(Path sources) throws IOException {
-    List<String> types = new ArrayList<>();
-    try (Stream<Path> files = Files.walk(sources)) {
-      for (Path page : files.filter(file -> file.endsWith("package-info.java")).toList()) {
-        Matcher declaration = DECLARATION.matcher(Files.readString(page));
-        if (!declaration.find()) {
-          continue;
+  @ParameterizedTest
+  @ValueSource(
+      strings = {
+        "public interface Sample { Outer.Reached get(); }",
+        "public class Sample { public Sample(Outer.Reached[] all) {} }",
+        "public interface Sample { void run() throws Outer.Reached; }",
+        "public class Sample { protected Outer.Reached field; }",
+        "public class Sample extends Outer.Reached {}",
+        "public interface Sample extends Comparable<Outer.Reached> {}",
+        "public interface Sample { java.util.List<? super Outer.Reached> get(); }",
+        "public interface Sample { <T extends Outer.Reached> void put(T value); }",
+        "public interface Sample { Outer.Sealed get(); }",
+        "public interface Sample { Outer.Indirect get(); }"
+      })
+  void aBreakInATypeThatADeclaredTypeExposesIsDetected(String sample) throws IOException {
+    String outer =
+        """
+        public interface Outer {
+          sealed interface Sealed {}
+          interface Indirect { Reached get(); }
+          non-sealed class Reached extends Exception implements Sealed { %1$s }
+          class Unreached { %1$s }
         }
-        String prefix = declaration.group(2) + ".";
-        if (declaration.group(1).startsWith("all")) {
-          types.add(Pattern.quote(prefix) + "\\w+");
-        }
-        LINK.matcher(declaration.group(1))
-            .results()
-            .forEach(link -> types.add(Pattern.quote(prefix + link.group(1).replace('.', '$'))));
-      }
-    }
-    return Pattern.compile("(" + String.join("|", types) + ")(\\$.*)?").asMatchPredicate();
+        """;
+    Path released = compile(sample, outer.formatted("public void lost() {}"));
+    Path changed = compile(sample, outer.formatted(""));
+
+    assertThat(breaks(released, changed))
+        .filteredOn(change -> change.startsWith("Outer"))
+        .containsExactly("Outer$Reached.lost(): METHOD_REMOVED");
   }
 
-  private List<JApiClass> compare(List<Path> oldClasses, List<Path> newClasses) throws IOException {
+  private static boolean isWiring(String type) {
+    return WIRING.stream().anyMatch(name -> type.equals(name) || type.startsWith(name + "$"));
+  }
+
+  private List<String> breaks(Path released, Path changed) throws IOException {
+    return breaks(released, "Sample"::equals, List.of(changed));
+  }
+
+  /** Returns one line for each incompatible change, in the form {@code Type.member: CHANGE}. */
+  private List<String> breaks(Path released, Predicate<String> isDeclared, List<Path> current)
+      throws IOException {
+    Set<String> api = ApiSurface.of(released, isDeclared, ApiCompatibilityIT::isWiring);
     var options = new JarArchiveComparatorOptions();
     options.setAccessModifier(AccessModifier.PROTECTED);
     options.setNoAnnotations(true);
-    options
-        .getClassPathEntries()
-        .addAll(Splitter.on(File.pathSeparator).splitToList(ReleasedProgram.libraries()));
-    List<JApiClass> types =
-        new JarArchiveComparator(options).compare(archives(oldClasses), archives(newClasses));
-    // The comparator reports all members of a class, regardless of the access modifier above.
-    for (JApiClass type : types) {
+    options.setClassPathMode(JarArchiveComparatorOptions.ClassPathMode.TWO_SEPARATE_CLASSPATHS);
+    options.setOldClassPath(classPath(List.of(released)));
+    options.setNewClassPath(classPath(current));
+    List<String> breaks = new ArrayList<>();
+    for (JApiClass type :
+        new JarArchiveComparator(options)
+            .compare(archive(List.of(released), api), archive(current, api))) {
+      // The comparator reports all members of a class, regardless of the access modifier above.
       type.getConstructors().removeIf(ApiCompatibilityIT::wasInaccessible);
       type.getMethods().removeIf(ApiCompatibilityIT::wasInaccessible);
       type.getFields().removeIf(ApiCompatibilityIT::wasInaccessible);
+      if (!isDeclared.test(type.getFullyQualifiedName())) {
+        type.getConstructors().removeIf(ApiCompatibilityIT::mentionsWiring);
+        type.getMethods().removeIf(ApiCompatibilityIT::mentionsWiring);
+      }
+      breaks.addAll(brokenParts(type));
     }
-    return types;
+    return breaks;
   }
 
   private static boolean wasInaccessible(JApiHasAccessModifier member) {
@@ -135,53 +186,101 @@ class ApiCompatibilityIT {
         .isPresent();
   }
 
-  private static List<String> breaks(List<JApiClass> types) {
-    return types.stream()
-        .filter(ApiCompatibilityIT::isBroken)
-        .map(type -> type.getFullyQualifiedName() + ": " + brokenParts(type))
-        .toList();
+  private static boolean mentionsWiring(JApiBehavior member) {
+    return member.getParameters().stream().anyMatch(parameter -> isWiring(parameter.getType()))
+        || (member instanceof JApiMethod method
+            && (isWiring(method.getReturnType().getOldReturnType())
+                || method.getReturnType().getOldGenericTypes().stream()
+                    .anyMatch(argument -> isWiring(argument.getType()))));
   }
 
   private static List<String> brokenParts(JApiClass type) {
-    return Stream.<List<? extends JApiCompatibility>>of(
-            List.of(type, type.getSuperclass()),
-            type.getInterfaces(),
-            type.getConstructors(),
-            type.getMethods(),
-            type.getFields())
-        .flatMap(List::stream)
-        .filter(ApiCompatibilityIT::isBroken)
+    List<JApiCompatibility> parts = new ArrayList<>(List.of(type, type.getSuperclass()));
+    parts.addAll(type.getInterfaces());
+    parts.addAll(type.getConstructors());
+    parts.addAll(type.getMethods());
+    parts.addAll(type.getFields());
+    String name = simpleName(type.getFullyQualifiedName());
+    return parts.stream()
         .flatMap(part ->
-            part.getCompatibilityChanges().stream().map(change -> change.getType() + " in " + part))
+            changes(part)
+                .flatMap(changed -> changed.getCompatibilityChanges().stream())
+                .filter(change -> !change.isBinaryCompatible() || !change.isSourceCompatible())
+                .map(change -> name + memberName(part) + ": " + change.getType()))
+        .distinct()
         .toList();
   }
 
-  private static boolean isBroken(JApiCompatibility part) {
-    return !part.isBinaryCompatible() || !part.isSourceCompatible();
-  }
-
-  private List<JApiCmpArchive> archives(List<Path> classDirectories) throws IOException {
-    List<JApiCmpArchive> archives = new ArrayList<>();
-    for (Path classes : classDirectories) {
-      Path jar = Files.createTempFile(directory, "classes", ".jar");
-      run("jar", "c0f", jar.toString(), "-C", classes.toString(), ".");
-      archives.add(new JApiCmpArchive(jar.toFile(), "0"));
+  /** Returns a part of a type together with the elements of its signature. */
+  private static Stream<JApiCompatibility> changes(JApiCompatibility part) {
+    List<JApiCompatibility> all = new ArrayList<>(List.of(part));
+    if (part instanceof JApiBehavior member) {
+      all.addAll(member.getParameters());
     }
-    return archives;
+    if (part instanceof JApiMethod method) {
+      all.add(method.getReturnType());
+    }
+    return all.stream();
   }
 
-  private List<Path> compile(String source) throws IOException {
+  private static String memberName(JApiCompatibility part) {
+    return switch (part) {
+      case JApiField field -> "." + field.getName();
+      case JApiBehavior member ->
+          member.getParameters().stream()
+              .map(JApiParameter::getType)
+              .map(ApiCompatibilityIT::simpleName)
+              .collect(
+                  joining(
+                      ", ",
+                      (part instanceof JApiMethod ? "." + member.getName() : ".new") + "(",
+                      ")"));
+      default -> "";
+    };
+  }
+
+  private static String simpleName(String type) {
+    return type.substring(type.lastIndexOf('.') + 1);
+  }
+
+  private static List<String> classPath(List<Path> classDirectories) {
+    return Stream.concat(
+            classDirectories.stream().map(Path::toString),
+            Splitter.on(File.pathSeparator).splitToStream(ReleasedProgram.libraries()))
+        .toList();
+  }
+
+  /** Returns an archive with those of the given types that exist in the directories. */
+  private JApiCmpArchive archive(List<Path> classDirectories, Set<String> types)
+      throws IOException {
+    Path jar = Files.createTempFile(directory, "classes", ".jar");
+    try (var out = new JarOutputStream(Files.newOutputStream(jar))) {
+      for (Path classes : classDirectories) {
+        for (String file : types.stream().map(ApiSurface::classFile).toList()) {
+          if (Files.exists(classes.resolve(file))) {
+            out.putNextEntry(new JarEntry(file));
+            Files.copy(classes.resolve(file), out);
+          }
+        }
+      }
+    }
+    return new JApiCmpArchive(jar.toFile(), "0");
+  }
+
+  private Path compile(String sample) throws IOException {
+    return compile(sample, "interface Outer {}");
+  }
+
+  private Path compile(String sample, String outer) throws IOException {
     Path classes = Files.createTempDirectory(directory, "sample");
-    run(
-        "javac",
-        "-proc:none",
-        Files.writeString(classes.resolve("Sample.java"), source).toString());
-    return List.of(classes);
-  }
-
-  private static void run(String tool, String... arguments) {
-    assertThat(ToolProvider.findFirst(tool).orElseThrow().run(System.out, System.err, arguments))
-        .as("exit status of " + tool)
+    String[] arguments = {
+      "-proc:none",
+      Files.writeString(classes.resolve("Sample.java"), sample).toString(),
+      Files.writeString(classes.resolve("Outer.java"), outer).toString()
+    };
+    assertThat(ToolProvider.findFirst("javac").orElseThrow().run(System.out, System.err, arguments))
+        .as("exit status of javac")
         .isZero();
+    return classes;
   }
 }

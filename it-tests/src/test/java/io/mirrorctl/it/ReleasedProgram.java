@@ -20,6 +20,7 @@ final class ReleasedProgram {
   static final String FIRST = "ad562be";
   static final String SECOND = "4555285a";
   static final String THIRD = "b1511707";
+  static final String FOURTH = "656317ae";
 
   private static final Path CHECKOUT = Path.of("..").toAbsolutePath().normalize();
 
