@@ -7,10 +7,9 @@ import io.mirrorctl.dlm.lock.Lockspace;
 import io.mirrorctl.dlm.lock.Standing;
 import io.mirrorctl.dlm.record.ClusterTextRecord;
 import io.mirrorctl.dlm.record.ClusterTextRecordStore;
-import io.mirrorctl.dlm.record.RecordUpdateResult;
+import io.mirrorctl.dlm.record.NotMemberException;
 import java.io.IOException;
 import java.util.Optional;
-import java.util.OptionalInt;
 import java.util.OptionalLong;
 import java.util.Set;
 import java.util.TreeSet;
@@ -28,7 +27,6 @@ import java.util.function.UnaryOperator;
  */
 final class ClusterJoinCounter {
   private static final String KIND = "mirrorctl-joins";
-  private static final String UPDATE_ACTION = "updating the count of joins";
 
   /**
    * The join count of one node number.
@@ -51,10 +49,10 @@ final class ClusterJoinCounter {
      * Decodes a node's stored join count. A damaged entry is treated as empty, as if the node had
      * only ever run an earlier release.
      */
-    static JoinCount decode(ClusterTextRecord stored) {
+    static JoinCount decode(String text) {
       try {
         return TextRecordReader.read(
-            stored.text(),
+            text,
             KIND,
             1,
             lines ->
@@ -85,7 +83,11 @@ final class ClusterJoinCounter {
     this.records = new ClusterTextRecordStore(node, "joins");
   }
 
-  /** Counts this node's latest join, unless it has been counted already. */
+  /**
+   * Counts this node's latest join, unless it has been counted already.
+   *
+   * @throws NotMemberException if this node has already lost its membership
+   */
   void register() throws IOException {
     long own = standing.incarnation();
     update(
@@ -95,21 +97,27 @@ final class ClusterJoinCounter {
 
   /**
    * Excludes a node from the vote on whether an array is allowed to start degraded. The exclusion
-   * ends when the node joins the cluster again.
+   * ends when the node joins the cluster again, even if it joins during this call.
+   *
+   * @throws NotMemberException if the calling node is no longer in the cluster
    */
   void markEjected(int node) throws IOException {
-    update(node, old -> new JoinCount(old.joins(), old.incarnation(), true));
+    long firstLaterJoin = standing.nextIncarnation();
+    update(
+        node,
+        old ->
+            old.incarnation() >= firstLaterJoin
+                ? old
+                : new JoinCount(old.joins(), old.incarnation(), true));
   }
 
   private void update(int node, UnaryOperator<JoinCount> change) throws IOException {
-    String key = Integer.toString(node);
-    RecordUpdateResult outcome;
-    do {
-      Optional<ClusterTextRecord> stored = Await.uninterruptibly(records.read(key), UPDATE_ACTION);
-      JoinCount next = change.apply(stored.map(JoinCount::decode).orElse(JoinCount.EMPTY));
-      OptionalInt version = stored.stream().mapToInt(ClusterTextRecord::version).findFirst();
-      outcome = Await.uninterruptibly(records.put(key, next.encode(), version), UPDATE_ACTION);
-    } while (outcome instanceof RecordUpdateResult.VersionConflict);
+    records.update(
+        Integer.toString(node),
+        "updating the count of joins",
+        stored ->
+            Optional.of(
+                change.apply(stored.map(JoinCount::decode).orElse(JoinCount.EMPTY)).encode()));
   }
 
   Summary read() throws IOException {
@@ -126,6 +134,7 @@ final class ClusterJoinCounter {
       }
       JoinCount count =
           Await.uninterruptibly(records.read(key), what)
+              .map(ClusterTextRecord::text)
               .map(JoinCount::decode)
               .orElse(JoinCount.EMPTY);
       uncounted -= count.joins();

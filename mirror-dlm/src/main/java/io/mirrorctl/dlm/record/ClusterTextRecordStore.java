@@ -2,6 +2,7 @@ package io.mirrorctl.dlm.record;
 
 import static com.google.common.base.Preconditions.checkArgument;
 
+import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.BackgroundTasks;
 import io.mirrorctl.dlm.lock.Lockspace;
 import io.mirrorctl.dlm.store.Bytes;
@@ -16,12 +17,14 @@ import io.mirrorctl.dlm.store.StoreOp;
 import io.mirrorctl.dlm.store.StorePath;
 import io.mirrorctl.dlm.store.StoreWatch;
 import io.mirrorctl.dlm.store.WatchDepth;
+import java.io.IOException;
 import java.nio.charset.StandardCharsets;
 import java.time.Duration;
 import java.util.List;
 import java.util.Optional;
 import java.util.OptionalInt;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.Future;
 import java.util.function.Consumer;
 
 /**
@@ -32,9 +35,12 @@ import java.util.function.Consumer;
  * cluster. The record's version and the writer's membership are checked in the same commit.
  * Removing a record resets its version number, so a version check cannot distinguish a recreated
  * record from the original. To remove a record safely, a node must therefore hold a lock that
- * excludes other writers.
+ * excludes other writers. {@link #update} derives a record's new text from its current text, and
+ * repeats the change after a conflict. {@link #put} and {@link #remove} report the conflict
+ * instead, for a caller that holds such a lock.
  *
- * <p>Threading: methods may be called from any thread. The store completes its futures and reports
+ * <p>Threading: {@link #update} blocks and must not be called on the event loop. All other methods
+ * may be called from any thread. The store completes its futures and reports
  * changes on the node's event loop. While the ZooKeeper servers are unreachable, all operations
  * wait. Once the session is lost, all operations fail with a {@link StoreException}.
  */
@@ -47,15 +53,51 @@ public final class ClusterTextRecordStore {
 
   private final Lockspace.Node node;
   private final String parentPath;
+  private final boolean overwritesUnreadable;
+
+  /** A function that computes the new text of a record from its current text. */
+  @FunctionalInterface
+  public interface Change {
+    /**
+     * Returns the text to store. An empty argument or result means that the record does not exist,
+     * so returning the argument leaves the record as it is, and returning empty removes it.
+     *
+     * <p>The function must be idempotent: if it receives a text that already contains its change,
+     * it must not make the change again. After a lost response, the store cannot always determine
+     * whether the change was committed before another node wrote the record.
+     *
+     * @throws IOException to end the update without a further write
+     */
+    Optional<String> apply(Optional<String> current) throws IOException;
+  }
+
+  /** A way to wait for the store's response. */
+  private interface Waiter {
+    <T> T await(Future<T> response) throws IOException;
+  }
 
   /**
-   * Creates an accessor for the records of one kind.
+   * Creates an accessor for the records of one kind. Reading a record with a damaged or unknown
+   * header fails with a {@link StoreException}.
    *
    * @param kind the name of the collection
    */
   public ClusterTextRecordStore(Lockspace.Node node, String kind) {
+    this(node, kind, false);
+  }
+
+  private ClusterTextRecordStore(Lockspace.Node node, String kind, boolean overwritesUnreadable) {
     this.node = node;
     this.parentPath = StorePath.checkEntry("/" + kind);
+    this.overwritesUnreadable = overwritesUnreadable;
+  }
+
+  /**
+   * Creates an accessor that reads a record with a damaged or unknown header as an empty text, so
+   * that an update can replace it. Use it for records that are unsafe to leave out of date.
+   */
+  public static ClusterTextRecordStore overwritingUnreadable(Lockspace.Node node, String kind) {
+    return new ClusterTextRecordStore(node, kind, true);
   }
 
   private String path(String name) {
@@ -83,16 +125,79 @@ public final class ClusterTextRecordStore {
         });
   }
 
-  private static ClusterTextRecord decode(String path, StoreEntry entry) throws StoreException {
+  private ClusterTextRecord decode(String path, StoreEntry entry) throws StoreException {
     String text = entry.data().text();
     int end = text.indexOf('\n');
     if (!text.startsWith(MAGIC) || end < 0) {
+      if (overwritesUnreadable) {
+        return new ClusterTextRecord("", entry.version());
+      }
       throw new StoreException(
           StoreException.Kind.OTHER_FORMAT,
           "the record at %s was written by another version of this program; run the same release on all nodes"
               .formatted(path));
     }
     return new ClusterTextRecord(text.substring(end + 1), entry.version());
+  }
+
+  /**
+   * Changes a record atomically. This method reads the record, applies the change, and starts over
+   * if another writer has changed the record in the meantime. It blocks for as long as ZooKeeper is
+   * unreachable. If it fails, the change might nevertheless have been committed.
+   *
+   * <p>A change that leaves the record as it is writes nothing. Such an update is only a read, so
+   * it does not detect an ejection of which this node is still unaware.
+   *
+   * @param what the operation, with which error messages begin, such as "recording disk failures"
+   * @throws NotMemberException if this node is no longer in the cluster
+   * @throws IllegalArgumentException if the new text is too long
+   */
+  public void update(String name, String what, Change change) throws IOException {
+    update(name, what, change, new Waiter() {
+      @Override
+      public <T> T await(Future<T> response) throws IOException {
+        return Await.uninterruptibly(response, what);
+      }
+    });
+  }
+
+  /**
+   * Changes a record like {@link #update(String, String, Change)}, but fails if the thread is
+   * interrupted or a response takes longer than the timeout. The timeout uses the system clock, so
+   * code that runs in simulations must not call this method.
+   */
+  public void update(String name, String what, Duration timeout, Change change) throws IOException {
+    update(name, what, change, new Waiter() {
+      @Override
+      public <T> T await(Future<T> response) throws IOException {
+        return Await.response(response, timeout, what);
+      }
+    });
+  }
+
+  private void update(String name, String what, Change change, Waiter waiter) throws IOException {
+    while (true) {
+      Optional<ClusterTextRecord> stored = waiter.await(read(name));
+      Optional<String> current = stored.map(ClusterTextRecord::text);
+      Optional<String> next = change.apply(current);
+      if (next.equals(current)) {
+        if (node.standing().end().isPresent()) {
+          throw new NotMemberException(what);
+        }
+        return;
+      }
+      OptionalInt version = stored.stream().mapToInt(ClusterTextRecord::version).findFirst();
+      RecordUpdateResult outcome =
+          waiter.await(
+              next.isPresent() ? put(name, next.get(), version) : remove(name, version.getAsInt()));
+      switch (outcome) {
+        case RecordUpdateResult.Done _ -> {
+          return;
+        }
+        case RecordUpdateResult.NotMember _ -> throw new NotMemberException(what);
+        case RecordUpdateResult.VersionConflict _ -> {}
+      }
+    }
   }
 
   /**

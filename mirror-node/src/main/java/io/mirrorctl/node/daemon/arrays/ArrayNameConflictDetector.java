@@ -16,7 +16,6 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
-import java.util.OptionalInt;
 import java.util.UUID;
 import java.util.concurrent.Executor;
 import java.util.concurrent.atomic.AtomicBoolean;
@@ -126,17 +125,11 @@ final class ArrayNameConflictDetector {
             .map(array -> "%s %s\n".formatted(array.uuid(), array.name()))
             .sorted()
             .collect(Collectors.joining("", self.number() + "\n", ""));
-    Optional<ClusterTextRecord> before =
-        Await.response(records.read(name), "reading the record of arrays");
-    if (localArrays.isEmpty() && before.isPresent()) {
-      var _ =
-          Await.response(
-              records.remove(name, before.get().version()), "removing the record of arrays");
-    } else if (!localArrays.isEmpty() && before.filter(now -> now.text().equals(text)).isEmpty()) {
-      OptionalInt version =
-          before.isPresent() ? OptionalInt.of(before.get().version()) : OptionalInt.empty();
-      var _ = Await.response(records.put(name, text, version), "writing the record of arrays");
-    }
+    records.update(
+        name,
+        "writing the record of arrays",
+        Await.DEFAULT_TIMEOUT,
+        _ -> localArrays.isEmpty() ? Optional.empty() : Optional.of(text));
   }
 
   /** Reads the arrays that the given incarnation of a node is running. */

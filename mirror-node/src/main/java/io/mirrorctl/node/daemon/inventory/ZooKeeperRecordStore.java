@@ -2,15 +2,12 @@ package io.mirrorctl.node.daemon.inventory;
 
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.dlm.member.Incarnation;
-import io.mirrorctl.dlm.record.ClusterTextRecord;
 import io.mirrorctl.dlm.record.ClusterTextRecordStore;
-import io.mirrorctl.dlm.record.RecordUpdateResult;
 import io.mirrorctl.node.cluster.ClusterMembership;
 import java.io.IOException;
 import java.time.Duration;
 import java.util.Map;
 import java.util.Optional;
-import java.util.OptionalInt;
 import java.util.TreeMap;
 import java.util.concurrent.Future;
 import org.jspecify.annotations.Nullable;
@@ -54,20 +51,7 @@ final class ZooKeeperRecordStore implements NamedTextRecordStore {
 
   @Override
   public void update(String name, Update update) throws IOException {
-    ClusterTextRecordStore records = records();
-    RecordUpdateResult outcome;
-    do {
-      Optional<ClusterTextRecord> current = await(records.read(name));
-      String text = update.apply(current.map(ClusterTextRecord::text));
-      if (current.isPresent() && current.get().text().equals(text)) {
-        return;
-      }
-      OptionalInt version = current.stream().mapToInt(ClusterTextRecord::version).findAny();
-      outcome = await(records.put(name, text, version));
-    } while (outcome instanceof RecordUpdateResult.VersionConflict);
-    if (outcome instanceof RecordUpdateResult.NotMember) {
-      throw new IOException("the node has lost its cluster membership; retry when it has rejoined");
-    }
+    records().update(name, description(), TIMEOUT, current -> Optional.of(update.apply(current)));
   }
 
   private ClusterTextRecordStore records() throws IOException {
@@ -75,6 +59,10 @@ final class ZooKeeperRecordStore implements NamedTextRecordStore {
   }
 
   private <T> T await(Future<T> future) throws IOException {
-    return Await.response(future, TIMEOUT, "the cluster's records in /" + kind);
+    return Await.response(future, TIMEOUT, description());
+  }
+
+  private String description() {
+    return "the cluster's records in /" + kind;
   }
 }
