@@ -11,7 +11,8 @@ import java.nio.file.StandardCopyOption;
 import java.nio.file.StandardOpenOption;
 
 /**
- * A small file that can be replaced atomically even when its file system is full.
+ * A small file that can be replaced atomically even when its file system is full. It implements
+ * {@link StateFile.FailurePolicy#RESERVE_SPACE}.
  *
  * <p>Each new version overwrites the blocks of a spare file, {@code NAME.new}, and the previous
  * version becomes the new spare file. A replacement therefore never frees any blocks, so another
@@ -21,7 +22,7 @@ import java.nio.file.StandardOpenOption;
  *
  * <p>Threading: one thread at a time.
  */
-public final class PreallocatedAtomicFile {
+final class PreallocatedAtomicFile {
   private static final System.Logger LOG = System.getLogger(PreallocatedAtomicFile.class.getName());
   private static final int SPARE_BYTES = 16 << 10;
 
@@ -29,14 +30,14 @@ public final class PreallocatedAtomicFile {
   private final Path spare;
   private final Path previous;
 
-  public PreallocatedAtomicFile(Path file) {
+  PreallocatedAtomicFile(Path file) {
     this.file = file;
     this.spare = file.resolveSibling(file.getFileName() + ".new");
     this.previous = file.resolveSibling(file.getFileName() + ".replaced");
   }
 
   /** Allocates space for the next version, and logs a warning if that fails. */
-  public void reserve() {
+  void reserve() {
     try (FileChannel out = openSpare()) {
       long size = out.size();
       write(out.position(size), new byte[(int) Math.max(0, SPARE_BYTES - size)]);
@@ -50,7 +51,7 @@ public final class PreallocatedAtomicFile {
   }
 
   /** Replaces the content, with the guarantees of {@link SizeLimitedFileIo#replace}. */
-  public void replace(byte[] content) throws IOException {
+  void replace(byte[] content) throws IOException {
     if (overwriteSpare(content)) {
       boolean kept = keepPrevious();
       Files.move(spare, file, StandardCopyOption.ATOMIC_MOVE);

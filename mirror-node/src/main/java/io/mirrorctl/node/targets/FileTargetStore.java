@@ -1,10 +1,10 @@
 package io.mirrorctl.node.targets;
 
 import static com.google.common.base.Preconditions.checkArgument;
-import static java.nio.charset.StandardCharsets.UTF_8;
 
 import io.mirrorctl.core.block.LockFile;
-import io.mirrorctl.core.block.SizeLimitedFileIo;
+import io.mirrorctl.core.block.StateFile;
+import io.mirrorctl.core.block.StateFile.FailurePolicy;
 import io.mirrorctl.scsi.state.FileLunRecordStore;
 import io.mirrorctl.scsi.state.LunRecordStore;
 import java.io.IOException;
@@ -12,6 +12,7 @@ import java.nio.charset.CharacterCodingException;
 import java.nio.file.DirectoryStream;
 import java.nio.file.FileSystemException;
 import java.nio.file.Files;
+import java.nio.file.NoSuchFileException;
 import java.nio.file.Path;
 import java.nio.file.attribute.PosixFilePermissions;
 import java.util.ArrayList;
@@ -67,7 +68,8 @@ final class FileTargetStore implements TargetStore {
   private TargetRecord read(Path file) throws IOException {
     TargetRecord target;
     try {
-      target = TargetRecord.decode(SizeLimitedFileIo.readText(file));
+      target = TargetRecord.decode(
+              stateFile(file).read().orElseThrow(() -> new NoSuchFileException(file.toString())));
       checkArgument(
           file.equals(file(target.name())), "it contains the definition of %s", target.name());
     } catch (CharacterCodingException e) {
@@ -90,27 +92,24 @@ final class FileTargetStore implements TargetStore {
 
   @Override
   public void put(TargetRecord target) throws IOException {
-    Files.createDirectories(
-        directory,
+    StateFile file = stateFile(file(target.name()));
+    file.createDirectories(
         PosixFilePermissions.asFileAttribute(PosixFilePermissions.fromString("rwx------")));
     lock();
-    SizeLimitedFileIo.replace(file(target.name()), target.encode().getBytes(UTF_8));
+    file.write(target.encode());
   }
 
   @Override
   public void remove(String name) throws IOException {
-    SizeLimitedFileIo.delete(file(name));
-    SizeLimitedFileIo.delete(numbersFile(name));
+    stateFile(file(name)).delete();
+    stateFile(numbersFile(name)).delete();
   }
 
   @Override
   public ReleasedLunNumbers releasedNumbers(String target) throws IOException {
     Path file = numbersFile(target);
-    if (!Files.exists(file)) {
-      return ReleasedLunNumbers.NONE;
-    }
     try {
-      return ReleasedLunNumbers.decode(SizeLimitedFileIo.readText(file));
+      return stateFile(file).read().map(ReleasedLunNumbers::decode).orElse(ReleasedLunNumbers.NONE);
     } catch (CharacterCodingException | IllegalArgumentException e) {
       throw new IOException(
           ("%s cannot be used: %s. This file lists previously assigned LUN numbers; restore it"
@@ -123,7 +122,7 @@ final class FileTargetStore implements TargetStore {
 
   @Override
   public void putReleasedNumbers(String target, ReleasedLunNumbers numbers) throws IOException {
-    SizeLimitedFileIo.replace(numbersFile(target), numbers.encode().getBytes(UTF_8));
+    stateFile(numbersFile(target)).write(numbers.encode());
   }
 
   private Path numbersFile(String target) {
@@ -138,10 +137,7 @@ final class FileTargetStore implements TargetStore {
   @Override
   public long lastLabelSequence(UUID array) throws IOException {
     Path file = labelNumberFile(array);
-    if (!Files.exists(file)) {
-      return 0;
-    }
-    String text = SizeLimitedFileIo.readText(file).strip();
+    String text = stateFile(file).read().orElse("0").strip();
     if (!text.matches("\\d{1,18}")) {
       throw new IOException(
           "%s must contain the sequence number of a LUN label, but \"%s\" is not a number; restore the file from a backup"
@@ -152,7 +148,7 @@ final class FileTargetStore implements TargetStore {
 
   @Override
   public void lastLabelSequence(UUID array, long number) throws IOException {
-    SizeLimitedFileIo.replace(labelNumberFile(array), "%d\n".formatted(number).getBytes(UTF_8));
+    stateFile(labelNumberFile(array)).write("%d\n".formatted(number));
   }
 
   private Path labelNumberFile(UUID array) {
@@ -161,7 +157,11 @@ final class FileTargetStore implements TargetStore {
 
   @Override
   public void removeLun(UUID array) throws IOException {
-    SizeLimitedFileIo.delete(lunFile(array));
+    stateFile(lunFile(array)).delete();
+  }
+
+  private static StateFile stateFile(Path file) {
+    return new StateFile(file, FailurePolicy.KEEP_OLD);
   }
 
   private Path lunFile(UUID array) {

@@ -1,16 +1,14 @@
 package io.mirrorctl.nbd.server;
 
-import static java.nio.charset.StandardCharsets.UTF_8;
-
-import io.mirrorctl.core.block.PreallocatedAtomicFile;
-import io.mirrorctl.core.block.SizeLimitedFileIo;
+import io.mirrorctl.core.block.StateFile;
+import io.mirrorctl.core.block.StateFile.FailurePolicy;
 import io.mirrorctl.nbd.NodeIdentity;
 import java.io.IOException;
 import java.nio.charset.CharacterCodingException;
 import java.nio.file.FileSystemException;
-import java.nio.file.NoSuchFileException;
 import java.nio.file.Path;
 import java.util.Map;
+import java.util.Optional;
 import java.util.SortedMap;
 import java.util.TreeMap;
 import java.util.UUID;
@@ -26,12 +24,10 @@ final class FencedNodesFile {
   private static final String HEADER = "mirrorctl-fences 1";
   private static final String LINE_KEYWORD = "fenced";
 
-  private final Path file;
-  private final PreallocatedAtomicFile storage;
+  private final StateFile storage;
 
   FencedNodesFile(Path file) {
-    this.file = file;
-    this.storage = new PreallocatedAtomicFile(file);
+    this.storage = new StateFile(file, FailurePolicy.RESERVE_SPACE);
   }
 
   /** A cluster node, regardless of its incarnation. */
@@ -44,7 +40,7 @@ final class FencedNodesFile {
   }
 
   Path file() {
-    return file;
+    return storage.path();
   }
 
   /**
@@ -54,11 +50,9 @@ final class FencedNodesFile {
    * @throws IOException if the file exists but cannot be read or parsed
    */
   SortedMap<Node, Long> read() throws IOException {
-    String text;
+    Optional<String> text;
     try {
-      text = SizeLimitedFileIo.readText(file);
-    } catch (NoSuchFileException e) {
-      return new TreeMap<>();
+      text = storage.read();
     } catch (CharacterCodingException e) {
       throw unusableFile("it is not a text file");
     } catch (FileSystemException e) {
@@ -66,7 +60,7 @@ final class FencedNodesFile {
     } catch (IOException e) {
       throw unusableFile(e.getMessage());
     }
-    return parse(text);
+    return text.isPresent() ? parse(text.get()) : new TreeMap<>();
   }
 
   private SortedMap<Node, Long> parse(String text) throws IOException {
@@ -97,7 +91,7 @@ final class FencedNodesFile {
   private IOException unusableFile(String reason) {
     return new IOException(
         "%s cannot be used, so the list of fenced nodes is unknown: %s; restore"
-                .formatted(file, reason)
+                .formatted(file(), reason)
             + " it from a backup. Remove it only after restarting every node that may have"
             + " the disk open, because a fenced node could otherwise corrupt the disk");
   }
@@ -114,6 +108,6 @@ final class FencedNodesFile {
         .forEach((node, incarnation) ->
             text.append(
                 "%s %s %d %d\n".formatted(LINE_KEYWORD, node.cluster, node.number, incarnation)));
-    storage.replace(text.toString().getBytes(UTF_8));
+    storage.write(text.toString());
   }
 }

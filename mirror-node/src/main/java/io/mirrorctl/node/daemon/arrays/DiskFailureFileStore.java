@@ -1,12 +1,11 @@
 package io.mirrorctl.node.daemon.arrays;
 
-import io.mirrorctl.core.block.SizeLimitedFileIo;
+import io.mirrorctl.core.block.StateFile;
+import io.mirrorctl.core.block.StateFile.FailurePolicy;
 import io.mirrorctl.core.readd.DiskFailureRecord;
 import io.mirrorctl.core.readd.DiskFailureRecordStore;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
-import java.nio.charset.StandardCharsets;
-import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.Optional;
 import java.util.function.UnaryOperator;
@@ -23,7 +22,7 @@ import org.jspecify.annotations.Nullable;
 final class DiskFailureFileStore implements DiskFailureRecordStore {
   private static final System.Logger LOG = System.getLogger(DiskFailureFileStore.class.getName());
 
-  private final Optional<Path> file;
+  private final Optional<StateFile> file;
   private @Nullable DiskFailureRecord record;
   private boolean unsaved;
 
@@ -33,7 +32,7 @@ final class DiskFailureFileStore implements DiskFailureRecordStore {
    * @param file the file for the record, or empty if the node keeps no state
    */
   DiskFailureFileStore(Optional<Path> file) {
-    this.file = file;
+    this.file = file.map(path -> new StateFile(path, FailurePolicy.DELETE_OLD));
   }
 
   @Override
@@ -41,8 +40,7 @@ final class DiskFailureFileStore implements DiskFailureRecordStore {
       throws IOException {
     if (record == null) {
       record =
-          file.filter(Files::exists)
-              .map(DiskFailureFileStore::load)
+          file.flatMap(DiskFailureFileStore::load)
               .orElse(DiskFailureRecord.EMPTY);
     }
     DiskFailureRecord next = change.apply(record);
@@ -53,47 +51,38 @@ final class DiskFailureFileStore implements DiskFailureRecordStore {
     return next;
   }
 
-  private static DiskFailureRecord load(Path path) {
+  private static Optional<DiskFailureRecord> load(StateFile from) {
     try {
-      return DiskFailureRecord.decode(SizeLimitedFileIo.readText(path));
+      return from.read().map(DiskFailureRecord::decode);
     } catch (IOException e) {
       LOG.log(
           Level.WARNING,
           "cannot read {0} ({1}); use mirrorctl re-add for each disk that is currently faulty",
-          path,
+          from.path(),
           e.getMessage());
-      return DiskFailureRecord.EMPTY;
+      return Optional.empty();
     }
   }
 
-  private void save(Path path, DiskFailureRecord next) throws IOException {
+  private void save(StateFile to, DiskFailureRecord next) throws IOException {
     try {
-      Files.createDirectories(path.getParent());
-      SizeLimitedFileIo.replace(path, next.encode().getBytes(StandardCharsets.UTF_8));
+      to.createDirectories();
+      to.write(next.encode());
       unsaved = false;
+    } catch (StateFile.OutdatedException e) {
+      throw new IOException(
+          "cannot update %s, which lists the disks that must not be re-added automatically; make that file's directory writable and try again"
+              .formatted(to.path()),
+          e);
     } catch (IOException e) {
-      deleteOutdated(path);
       if (!unsaved) {
         LOG.log(
             Level.WARNING,
             "cannot write {0} ({1}); if this node restarts, it will not re-add faulty disks automatically, and you must run mirrorctl re-add",
-            path,
+            to.path(),
             e.getMessage());
       }
       unsaved = true;
-    }
-  }
-
-  private static void deleteOutdated(Path path) throws IOException {
-    try {
-      if (Files.exists(path)) {
-        SizeLimitedFileIo.delete(path);
-      }
-    } catch (IOException e) {
-      throw new IOException(
-          "cannot update %s, which lists the disks that must not be re-added automatically; make that file's directory writable and try again"
-              .formatted(path),
-          e);
     }
   }
 }

@@ -1,15 +1,13 @@
 package io.mirrorctl.node.daemon.disks;
 
-import static java.nio.charset.StandardCharsets.UTF_8;
-
 import com.google.common.util.concurrent.MoreExecutors;
-import io.mirrorctl.core.block.SizeLimitedFileIo;
+import io.mirrorctl.core.block.StateFile;
+import io.mirrorctl.core.block.StateFile.FailurePolicy;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.cluster.LocalInSyncRecordStore;
 import io.mirrorctl.dlm.record.ClusterTextRecordStore;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
-import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.Map;
@@ -23,7 +21,8 @@ import java.util.concurrent.TimeUnit;
 /**
  * Stores this node's copies of the cluster's in-sync records, which list the up-to-date members of
  * each array. The store keeps one file per array, next to the node's other state files. A full or
- * hung file system does not stop the array.
+ * hung file system does not stop the array. A copy that cannot be replaced is deleted, because an
+ * outdated copy could confirm a record that ZooKeeper has restored from a backup.
  */
 public final class FileInSyncRecordStore implements LocalInSyncRecordStore {
   private static final System.Logger LOG = System.getLogger(FileInSyncRecordStore.class.getName());
@@ -66,26 +65,30 @@ public final class FileInSyncRecordStore implements LocalInSyncRecordStore {
     if (copy.equals(latest.put(array, copy)) || directory.isEmpty()) {
       return;
     }
-    Path file = directory.get().resolve(array.toString());
-    CompletableFuture.runAsync(() -> write(file, copy), writer)
+    StateFile file = file(directory.get(), array);
+    // Concurrent calls can queue their writes in either order, so each writes the latest copy.
+    CompletableFuture.runAsync(() -> write(file, load(array)), writer)
         .completeOnTimeout(null, WRITE_TIMEOUT.toMillis(), TimeUnit.MILLISECONDS)
         .join();
   }
 
-  private static void write(Path file, Optional<String> copy) {
+  private static StateFile file(Path directory, UUID array) {
+    return new StateFile(directory.resolve(array.toString()), FailurePolicy.DELETE_OLD);
+  }
+
+  private static void write(StateFile file, Optional<String> copy) {
     try {
-      Files.createDirectories(file.getParent());
-      // Delete first, because an outdated copy must not survive and deleting succeeds even on a
-      // full file system.
-      SizeLimitedFileIo.delete(file);
+      file.createDirectories();
+      // The array does not wait for a slow write, so the outdated copy is deleted first.
+      file.delete();
       if (copy.isPresent()) {
-        SizeLimitedFileIo.replace(file, copy.get().getBytes(UTF_8));
+        file.write(copy.get());
       }
     } catch (IOException e) {
       LOG.log(
           Level.WARNING,
           "cannot write {0}: {1}; the array may need all its disks to start after an outage. Check the free space and permissions of that directory",
-          file,
+          file.path(),
           e.getMessage());
     }
   }
@@ -93,14 +96,13 @@ public final class FileInSyncRecordStore implements LocalInSyncRecordStore {
   @Override
   public Optional<String> load(UUID array) {
     Optional<String> known = latest.get(array);
-    return known != null ? known : directory.flatMap(in -> read(in.resolve(array.toString())));
+    return known != null ? known : directory.flatMap(in -> read(file(in, array)));
   }
 
-  private static Optional<String> read(Path file) {
+  private static Optional<String> read(StateFile file) {
     try {
-      return Optional.of(SizeLimitedFileIo.readText(file))
-          .filter(text -> text.length() < ClusterTextRecordStore.MAX_BYTES / 4);
-    } catch (IOException missingOrDamaged) {
+      return file.read().filter(text -> text.length() < ClusterTextRecordStore.MAX_BYTES / 4);
+    } catch (IOException damaged) {
       return Optional.empty();
     }
   }

@@ -2,14 +2,13 @@ package io.mirrorctl.node.daemon.disks;
 
 import com.google.common.collect.ImmutableList;
 import com.google.errorprone.annotations.CanIgnoreReturnValue;
-import io.mirrorctl.core.block.PreallocatedAtomicFile;
+import io.mirrorctl.core.block.StateFile;
+import io.mirrorctl.core.block.StateFile.FailurePolicy;
 import io.mirrorctl.core.format.MdUuid;
 import io.mirrorctl.nbd.ExclusiveClientAttachLock;
 import io.mirrorctl.node.daemon.ControlSocketJsonSettings;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
-import java.nio.file.Files;
-import java.nio.file.NoSuchFileException;
 import java.nio.file.Path;
 import java.util.LinkedHashMap;
 import java.util.List;
@@ -21,14 +20,25 @@ import org.jspecify.annotations.Nullable;
 import tools.jackson.core.JacksonException;
 
 /**
- * A file-backed record of the disks that the node's arrays had when they were last in use. The node
- * uses the record to find replacement disks that the configuration does not list yet, and to detect
- * swapped device names. The record is always verified against the superblocks. It therefore does no
- * harm if the file is outdated or missing, or belongs to another node. The file also records which
- * host last attached each array.
+ * A file-backed record of the state that the node's arrays had when they were last in use. For each
+ * array, it holds three things:
  *
- * <p>Threading: safe to call from any thread. A failure to save is logged and is otherwise
- * harmless, because the record is only a hint.
+ * <ul>
+ *   <li><b>The names of the disks,</b> with which the node finds replacement disks that the
+ *       configuration does not list yet, and detects swapped device names. The names are always
+ *       verified against the superblocks.
+ *   <li><b>The disks that held all data.</b> If the current disk is absent, this list is a
+ *       standalone node's only evidence that the remaining disk is stale. The list is saved in the
+ *       background and can be out of date, so it never proves that a disk is current.
+ *   <li><b>The claim of the host that last attached the array,</b> which keeps a second host out
+ *       after a restart of the node.
+ * </ul>
+ *
+ * <p>Losing the file therefore removes two safety checks, and space is reserved so that it can be
+ * saved on a full file system. If saving fails nevertheless, the failure is logged and the old file
+ * remains. The array keeps running, but {@link #persistClaim} admits no new client.
+ *
+ * <p>Threading: safe to call from any thread.
  */
 public final class LastKnownDisks {
   private static final System.Logger LOG = System.getLogger(LastKnownDisks.class.getName());
@@ -39,9 +49,10 @@ public final class LastKnownDisks {
    */
   private static final int MAX_ARRAYS = 256;
 
-  private static final long MAX_FILE_BYTES = 1 << 20;
+  private final Optional<StateFile> file;
 
-  private final Optional<Path> file;
+  /** Whether the last attempt to write the file failed. */
+  private boolean unsaved;
 
   /** The arrays by name, with the most recently changed array last. */
   private final Map<String, ArrayDisks> arrays = new LinkedHashMap<>();
@@ -80,19 +91,18 @@ public final class LastKnownDisks {
    * @param file the file; if empty, the record is kept only in memory
    */
   public LastKnownDisks(Optional<Path> file) {
-    this.file = file;
-    file.ifPresent(this::load);
+    this.file = file.map(path -> new StateFile(path, FailurePolicy.RESERVE_SPACE));
+    this.file.ifPresent(this::load);
   }
 
-  private void load(Path from) {
+  private void load(StateFile from) {
     try {
-      if (Files.size(from) > MAX_FILE_BYTES) {
-        throw new IOException("the file is too long");
+      Optional<String> text = from.read();
+      if (text.isEmpty()) {
+        return;
       }
       for (Entry entry :
-          ControlSocketJsonSettings.MAPPER
-              .readValue(Files.readAllBytes(from), Content.class)
-              .arrays()) {
+          ControlSocketJsonSettings.MAPPER.readValue(text.get(), Content.class).arrays()) {
         arrays.put(
             entry.name(),
             new ArrayDisks(
@@ -105,13 +115,11 @@ public final class LastKnownDisks {
           claims.put(MdUuid.parse(entry.uuid()), entry.attached());
         }
       }
-    } catch (NoSuchFileException e) {
-      // This is the first start.
     } catch (IOException | JacksonException | IllegalArgumentException | NullPointerException e) {
       LOG.log(
           Level.WARNING,
           "the record of last known disks in {0} cannot be read and will be replaced: {1}",
-          from,
+          from.path(),
           e.getMessage());
     }
   }
@@ -139,11 +147,11 @@ public final class LastKnownDisks {
   }
 
   /**
-   * Records the current disks of an array. If the disks have changed, this method blocks while it
+   * Records the current disks of an array. If the disks have changed or the last write failed, this method blocks while it
    * writes the file.
    */
   public synchronized void record(String name, ArrayDisks current) {
-    if (current.equals(arrays.get(name))) {
+    if (!unsaved && current.equals(arrays.get(name))) {
       return;
     }
     arrays.remove(name);
@@ -184,10 +192,11 @@ public final class LastKnownDisks {
   /** Writes the file. This method blocks, and returns false if writing fails. */
   @CanIgnoreReturnValue
   public synchronized boolean save() {
-    return file.isEmpty() || write(file.get());
+    unsaved = file.isPresent() && !write(file.get());
+    return !unsaved;
   }
 
-  private boolean write(Path to) {
+  private boolean write(StateFile to) {
     var content =
         new Content(
             arrays.entrySet().stream()
@@ -200,16 +209,15 @@ public final class LastKnownDisks {
                         claims.get(array.getValue().array())))
                 .toList());
     try {
-      Files.createDirectories(to.getParent());
-      new PreallocatedAtomicFile(to)
-          .replace(ControlSocketJsonSettings.MAPPER.writeValueAsBytes(content));
+      to.createDirectories();
+      to.write(ControlSocketJsonSettings.MAPPER.writeValueAsString(content));
       return true;
     } catch (IOException e) {
       LOG.log(
           Level.WARNING,
           "the record of last known disks cannot be saved in {0}: {1}; make its"
               + " directory writable, or name another with XDG_STATE_HOME",
-          to,
+          to.path(),
           e.getMessage());
       return false;
     }

@@ -1,10 +1,10 @@
 package io.mirrorctl.node.daemon.inventory;
 
-import static java.nio.charset.StandardCharsets.UTF_8;
-
 import com.google.common.io.MoreFiles;
-import io.mirrorctl.core.block.SizeLimitedFileIo;
+import io.mirrorctl.core.block.StateFile;
+import io.mirrorctl.core.block.StateFile.FailurePolicy;
 import java.io.IOException;
+import java.nio.charset.CharacterCodingException;
 import java.nio.file.DirectoryStream;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -12,7 +12,10 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.TreeMap;
 
-/** A record store that is private to one node and keeps each record in its own file. */
+/**
+ * A record store that is private to one node and keeps each record in its own file. An update that
+ * cannot be stored fails and leaves the old record in place.
+ */
 record FileRecordStore(Path directory) implements NamedTextRecordStore {
   private static final String SUFFIX = ".json";
 
@@ -22,7 +25,8 @@ record FileRecordStore(Path directory) implements NamedTextRecordStore {
     if (Files.isDirectory(directory)) {
       try (DirectoryStream<Path> files = Files.newDirectoryStream(directory, "*" + SUFFIX)) {
         for (Path file : files) {
-          records.put(MoreFiles.getNameWithoutExtension(file), read(file));
+          read(stateFile(file))
+              .ifPresent(text -> records.put(MoreFiles.getNameWithoutExtension(file), text));
         }
       }
     }
@@ -31,16 +35,28 @@ record FileRecordStore(Path directory) implements NamedTextRecordStore {
 
   @Override
   public synchronized void update(String name, Update update) throws IOException {
-    Path file = directory.resolve(name + SUFFIX);
-    Optional<String> current = Files.exists(file) ? Optional.of(read(file)) : Optional.empty();
+    StateFile file = stateFile(directory.resolve(name + SUFFIX));
+    Optional<String> current = read(file);
     String text = update.apply(current);
     if (!current.equals(Optional.of(text))) {
-      Files.createDirectories(directory);
-      SizeLimitedFileIo.replace(file, text.getBytes(UTF_8));
+      file.createDirectories();
+      file.write(text);
     }
   }
 
-  private static String read(Path file) throws IOException {
-    return new String(SizeLimitedFileIo.read(file), UTF_8);
+  private static StateFile stateFile(Path file) {
+    return new StateFile(file, FailurePolicy.KEEP_OLD);
+  }
+
+  /**
+   * Reads a record. A file that is not text yields an empty text, which the caller reports as one
+   * damaged record while it continues to use the others.
+   */
+  private static Optional<String> read(StateFile file) throws IOException {
+    try {
+      return file.read();
+    } catch (CharacterCodingException _) {
+      return Optional.of("");
+    }
   }
 }

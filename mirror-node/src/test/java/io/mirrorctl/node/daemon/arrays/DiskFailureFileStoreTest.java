@@ -1,7 +1,10 @@
 package io.mirrorctl.node.daemon.arrays;
 
 import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatIOException;
 
+import io.mirrorctl.core.block.MountedDirectory;
+import io.mirrorctl.core.block.StateFile;
 import io.mirrorctl.core.readd.DiskFailure;
 import io.mirrorctl.core.readd.DiskFailureCause;
 import io.mirrorctl.core.readd.DiskFailureRecord;
@@ -43,5 +46,35 @@ class DiskFailureFileStoreTest {
     Files.delete(obstacle);
     Files.delete(obstacle.getParent());
     assertThat(store.update(record -> record)).isEqualTo(cancelled).isEqualTo(afterRestart(file));
+  }
+
+  @Test
+  void aFullFileSystemLeavesNoPermissionBehind(@TempDir Path directory) throws Exception {
+    try (var mounted = MountedDirectory.small(directory)) {
+      Path file = directory.resolve("failures/record");
+      var store = new DiskFailureFileStore(Optional.of(file));
+      assertThat(fail(store, DiskFailureCause.UNREACHABLE)).isEqualTo(afterRestart(file));
+      mounted.fill();
+
+      DiskFailureRecord cancelled = fail(store, DiskFailureCause.OPERATOR);
+      assertThat(afterRestart(file)).isEqualTo(DiskFailureRecord.EMPTY);
+
+      mounted.free();
+      assertThat(store.update(record -> record)).isEqualTo(cancelled).isEqualTo(afterRestart(file));
+    }
+  }
+
+  @Test
+  void aCancellationFailsIfThePermissionCannotBeDeleted(@TempDir Path directory) throws Exception {
+    try (var mounted = MountedDirectory.small(directory)) {
+      var store = new DiskFailureFileStore(Optional.of(directory.resolve("record")));
+      DiskFailureRecord permitted = fail(store, DiskFailureCause.UNREACHABLE);
+      mounted.makeReadOnly();
+
+      assertThatIOException()
+          .isThrownBy(() -> fail(store, DiskFailureCause.OPERATOR))
+          .withCauseInstanceOf(StateFile.OutdatedException.class);
+      assertThat(store.update(record -> record)).isEqualTo(permitted);
+    }
   }
 }
