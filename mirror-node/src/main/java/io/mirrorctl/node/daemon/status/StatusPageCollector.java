@@ -16,6 +16,7 @@ import io.mirrorctl.node.daemon.arrays.RunningArray;
 import io.mirrorctl.node.daemon.arrays.RunningArrayRegistry;
 import io.mirrorctl.node.daemon.arrays.SlotOwnerLookup;
 import io.mirrorctl.node.daemon.events.EventFeed;
+import io.mirrorctl.node.daemon.health.AsyncProbeResultCache;
 import io.mirrorctl.node.daemon.health.NodeHealthMonitor;
 import io.mirrorctl.node.daemon.iscsi.IscsiFrontEnd;
 import io.mirrorctl.node.daemon.status.StatusPageModel.AbsentArray;
@@ -24,6 +25,7 @@ import io.mirrorctl.node.daemon.status.StatusPageModel.Peer;
 import io.mirrorctl.node.daemon.status.StatusPageModel.Window;
 import io.mirrorctl.node.daemon.why.LockAndWaitReportCollector;
 import java.io.IOException;
+import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Comparator;
 import java.util.HashMap;
@@ -47,10 +49,10 @@ final class StatusPageCollector {
    */
   private static final String HIDDEN_EVENT = "superblocks-written";
 
-  private static final long CLUSTER_TTL_MILLIS = 500;
+  private static final Duration CLUSTER_TTL = Duration.ofMillis(500);
 
-  private static final long MAPS_TTL_MILLIS = 2_000;
-  private static final long WAITS_TTL_MILLIS = 1_000;
+  private static final Duration MAPS_TTL = Duration.ofSeconds(2);
+  private static final Duration WAITS_TTL = Duration.ofSeconds(1);
 
   private final SlotOwnerLookup slots;
   private final RunningArrayRegistry arrays;
@@ -58,11 +60,11 @@ final class StatusPageCollector {
   private final EventFeed events;
   private final Env env;
   private final RequestRateTracker requestRates;
-  private final CachedLookup<Cluster> cluster;
+  private final AsyncProbeResultCache<Cluster> cluster;
   private final NodeHealthMonitor health;
   private final IscsiFrontEnd iscsi;
-  private final CachedLookup<List<BlockedOperation>> waits;
-  private final Map<RunningArray, CachedLookup<List<DirtyChunkMap>>> dirtyMaps = new HashMap<>();
+  private final AsyncProbeResultCache<List<BlockedOperation>> waits;
+  private final Map<RunningArray, AsyncProbeResultCache<List<DirtyChunkMap>>> dirtyMaps = new HashMap<>();
 
   /** The state of the cluster, as reported by this node's membership service. */
   private record Cluster(Optional<ClusterSnapshot> snapshot, List<ClusterMembers.Member> members) {}
@@ -83,15 +85,14 @@ final class StatusPageCollector {
     this.env = env;
     this.requestRates = new RequestRateTracker(env);
     this.cluster =
-        new CachedLookup<>(
-            new Cluster(Optional.empty(), List.of()), this::queryCluster, CLUSTER_TTL_MILLIS, env);
+        new AsyncProbeResultCache<>(
+            "the cluster membership", new Cluster(Optional.empty(), List.of()), CLUSTER_TTL, this::queryCluster, env);
     this.health = health;
     this.iscsi = iscsi;
     this.waits =
-        new CachedLookup<>(
-            List.of(),
+        new AsyncProbeResultCache<>(
+            "the blocked operations", List.of(), WAITS_TTL,
             () -> waitReports.blockedOperations(Optional.empty()),
-            WAITS_TTL_MILLIS,
             env);
   }
 
@@ -113,7 +114,7 @@ final class StatusPageCollector {
         .syncStates(all)
         .forEach((array, sync) -> arrayViews.add(describeArray(array, sync, problems)));
     List<AbsentArray> absent = absentArrays();
-    Cluster clusterState = cluster.get();
+    Cluster clusterState = cluster.freshOrLatest();
     List<Peer> nodes = nodes(clusterState, now);
     return new StatusPageModel(
         slots.self(),
@@ -124,7 +125,7 @@ final class StatusPageCollector {
         nodes,
         iscsi.list(),
         health.iscsiPaths(),
-        waits.get(),
+        waits.freshOrLatest(),
         events.recentEvents().stream()
             .filter(event -> !event.event().equals(HIDDEN_EVENT))
             .limit(MAX_EVENTS)
@@ -146,14 +147,20 @@ final class StatusPageCollector {
         detail.members().stream()
             .map(disk -> arrays.disk(disk.path()).map(requestRates::of).orElse(List.of()))
             .toList(),
-        dirtyMaps.computeIfAbsent(array, this::newDirtyMapLookup).latest(),
+        latestDirtyMaps(array),
         windows,
         health.outageState(array, problems).orElse(detail.state()));
   }
 
-  private CachedLookup<List<DirtyChunkMap>> newDirtyMapLookup(RunningArray array) {
-    return new CachedLookup<>(
-        List.of(), () -> DirtyChunkMap.of(array, slots.of(array), arrays), MAPS_TTL_MILLIS, env);
+  private List<DirtyChunkMap> latestDirtyMaps(RunningArray array) {
+    var maps = dirtyMaps.computeIfAbsent(array, this::newDirtyMapLookup);
+    maps.refresh();
+    return maps.latest();
+  }
+
+  private AsyncProbeResultCache<List<DirtyChunkMap>> newDirtyMapLookup(RunningArray array) {
+    return new AsyncProbeResultCache<>(
+        "the bitmaps of " + array.name(), List.of(), MAPS_TTL, () -> DirtyChunkMap.of(array, slots.of(array), arrays), env);
   }
 
   /**

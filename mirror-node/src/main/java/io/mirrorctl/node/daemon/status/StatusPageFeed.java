@@ -9,6 +9,7 @@ import com.google.common.io.Resources;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.answer.TerminalTextEscaper;
 import io.mirrorctl.node.daemon.ControlSocketJsonSettings;
+import io.mirrorctl.node.daemon.health.AsyncProbeResultCache;
 import io.mirrorctl.node.daemon.status.HttpConnection.Response;
 import io.mirrorctl.node.daemon.status.HttpConnection.ResponseStream;
 import java.io.IOException;
@@ -35,15 +36,15 @@ final class StatusPageFeed {
    * The time for which the collected node state is cached. The cache time is slightly shorter than
    * the interval between server-sent events, so that each event carries fresh data.
    */
-  private static final long CACHE_TTL_MILLIS = 900;
+  private static final Duration CACHE_TTL = Duration.ofMillis(900);
 
   /**
    * The maximum time that a request for the status page waits for up-to-date data. The request
    * waits because a browser without JavaScript keeps showing the data that it first received.
    */
-  private static final long PAGE_TIMEOUT_MILLIS = 5_000;
+  private static final Duration PAGE_TIMEOUT = Duration.ofSeconds(5);
 
-  private final CachedLookup<Optional<Snapshot>> state;
+  private final AsyncProbeResultCache<Optional<Snapshot>> state;
   private final Env env;
 
   /**
@@ -53,8 +54,8 @@ final class StatusPageFeed {
    */
   StatusPageFeed(Supplier<StatusPageModel> source, Env env) {
     this.state =
-        new CachedLookup<>(
-            Optional.empty(), () -> Optional.of(Snapshot.of(source.get())), CACHE_TTL_MILLIS, env);
+        new AsyncProbeResultCache<>(
+            "the state for the status page", Optional.empty(), CACHE_TTL, () -> Optional.of(Snapshot.of(source.get())), env);
     this.env = env;
   }
 
@@ -72,7 +73,7 @@ final class StatusPageFeed {
   Response page() {
     String first =
         state
-            .awaitFresh(PAGE_TIMEOUT_MILLIS)
+            .awaitFresh(PAGE_TIMEOUT)
             .flatMap(source -> source)
             .map(this::header)
             .orElse("<h1>Connecting</h1>");
@@ -166,7 +167,7 @@ final class StatusPageFeed {
       }
       started = true;
       String clock = "event: now\ndata: %d\n\n".formatted(env.wallClock().millis());
-      String now = state.get().map(Snapshot::json).orElse("");
+      String now = state.freshOrLatest().map(Snapshot::json).orElse("");
       if (now.equals(lastSent)) {
         return clock;
       }
