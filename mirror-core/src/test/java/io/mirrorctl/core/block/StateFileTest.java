@@ -102,7 +102,8 @@ class StateFileTest {
     try (var sparse = new RandomAccessFile(image.toFile(), "rw")) {
       sparse.setLength(8 << 20);
     }
-    try (var mounted = MountedDirectory.ext4(image, Files.createDirectory(directory.resolve("m")))) {
+    try (var mounted =
+        MountedDirectory.ext4(image, Files.createDirectory(directory.resolve("m")))) {
       var file = new StateFile(mounted.path().resolve("a/b/state"), policy);
       file.createDirectories();
       file.write("old");

@@ -27,12 +27,15 @@ final class ClusterDiskFailureStore implements DiskFailureRecordStore {
   @Override
   public DiskFailureRecord update(UnaryOperator<DiskFailureRecord> change) throws IOException {
     DiskFailureRecord[] result = {DiskFailureRecord.EMPTY};
-    records.update(key, "recording disk failures", stored -> {
-      DiskFailureRecord current =
-          stored.map(DiskFailureRecord::decode).orElse(DiskFailureRecord.EMPTY);
-      result[0] = change.apply(current);
-      return result[0].equals(current) ? stored : Optional.of(result[0].encode());
-    });
+    records.update(
+        key,
+        "recording disk failures",
+        stored -> {
+          DiskFailureRecord current =
+              stored.map(DiskFailureRecord::decode).orElse(DiskFailureRecord.EMPTY);
+          result[0] = change.apply(current);
+          return result[0].equals(current) ? stored : Optional.of(result[0].encode());
+        });
     return result[0];
   }
 }

@@ -40,9 +40,9 @@ import java.util.function.Consumer;
  * instead, for a caller that holds such a lock.
  *
  * <p>Threading: {@link #update} blocks and must not be called on the event loop. All other methods
- * may be called from any thread. The store completes its futures and reports
- * changes on the node's event loop. While the ZooKeeper servers are unreachable, all operations
- * wait. Once the session is lost, all operations fail with a {@link StoreException}.
+ * may be called from any thread. The store completes its futures and reports changes on the node's
+ * event loop. While the ZooKeeper servers are unreachable, all operations wait. Once the session is
+ * lost, all operations fail with a {@link StoreException}.
  */
 public final class ClusterTextRecordStore {
   /** The maximum size of a record's text, in bytes of UTF-8. */
@@ -153,12 +153,16 @@ public final class ClusterTextRecordStore {
    * @throws IllegalArgumentException if the new text is too long
    */
   public void update(String name, String what, Change change) throws IOException {
-    update(name, what, change, new Waiter() {
-      @Override
-      public <T> T await(Future<T> response) throws IOException {
-        return Await.uninterruptibly(response, what);
-      }
-    });
+    update(
+        name,
+        what,
+        change,
+        new Waiter() {
+          @Override
+          public <T> T await(Future<T> response) throws IOException {
+            return Await.uninterruptibly(response, what);
+          }
+        });
   }
 
   /**
@@ -167,12 +171,16 @@ public final class ClusterTextRecordStore {
    * code that runs in simulations must not call this method.
    */
   public void update(String name, String what, Duration timeout, Change change) throws IOException {
-    update(name, what, change, new Waiter() {
-      @Override
-      public <T> T await(Future<T> response) throws IOException {
-        return Await.response(response, timeout, what);
-      }
-    });
+    update(
+        name,
+        what,
+        change,
+        new Waiter() {
+          @Override
+          public <T> T await(Future<T> response) throws IOException {
+            return Await.response(response, timeout, what);
+          }
+        });
   }
 
   private void update(String name, String what, Change change, Waiter waiter) throws IOException {

@@ -105,10 +105,12 @@ class RecordUpdateTest {
     a.loseNextResponse(() -> update(b, adding("z")));
     List<String> seen = new ArrayList<>();
 
-    update(a, current -> {
-      seen.add(current.orElseThrow());
-      return adding("y").apply(current);
-    });
+    update(
+        a,
+        current -> {
+          seen.add(current.orElseThrow());
+          return adding("y").apply(current);
+        });
 
     assertThat(seen).containsExactly("x", "xyz");
     assertThat(stored(a)).contains(new ClusterTextRecord("xyz", 2));

@@ -68,7 +68,8 @@ final class FileTargetStore implements TargetStore {
   private TargetRecord read(Path file) throws IOException {
     TargetRecord target;
     try {
-      target = TargetRecord.decode(
+      target =
+          TargetRecord.decode(
               stateFile(file).read().orElseThrow(() -> new NoSuchFileException(file.toString())));
       checkArgument(
           file.equals(file(target.name())), "it contains the definition of %s", target.name());

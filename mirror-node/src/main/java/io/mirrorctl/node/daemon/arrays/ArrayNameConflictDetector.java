@@ -31,7 +31,7 @@ import java.util.stream.Collectors;
  *
  * <p>Threading: thread-safe, but calls to {@link #onArraysChanged} must not overlap.
  */
-final class ArrayNameConflictDetector {
+public final class ArrayNameConflictDetector {
   private static final System.Logger LOG =
       System.getLogger(ArrayNameConflictDetector.class.getName());
 
@@ -130,6 +130,12 @@ final class ArrayNameConflictDetector {
         "writing the record of arrays",
         Await.DEFAULT_TIMEOUT,
         _ -> localArrays.isEmpty() ? Optional.empty() : Optional.of(text));
+  }
+
+  /** Returns the UUIDs of the shared arrays that another node is running, by array name. */
+  public static Map<String, UUID> publishedBy(Incarnation other, ClusterNode self)
+      throws IOException {
+    return read(records(self), other);
   }
 
   /** Reads the arrays that the given incarnation of a node is running. */

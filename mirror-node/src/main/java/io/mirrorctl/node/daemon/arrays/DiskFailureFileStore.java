@@ -39,9 +39,7 @@ final class DiskFailureFileStore implements DiskFailureRecordStore {
   public synchronized DiskFailureRecord update(UnaryOperator<DiskFailureRecord> change)
       throws IOException {
     if (record == null) {
-      record =
-          file.flatMap(DiskFailureFileStore::load)
-              .orElse(DiskFailureRecord.EMPTY);
+      record = file.flatMap(DiskFailureFileStore::load).orElse(DiskFailureRecord.EMPTY);
     }
     DiskFailureRecord next = change.apply(record);
     if (file.isPresent() && (unsaved || !next.equals(record))) {

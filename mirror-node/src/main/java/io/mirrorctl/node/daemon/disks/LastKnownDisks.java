@@ -147,8 +147,8 @@ public final class LastKnownDisks {
   }
 
   /**
-   * Records the current disks of an array. If the disks have changed or the last write failed, this method blocks while it
-   * writes the file.
+   * Records the current disks of an array. If the disks have changed or the last write failed, this
+   * method blocks while it writes the file.
    */
   public synchronized void record(String name, ArrayDisks current) {
     if (!unsaved && current.equals(arrays.get(name))) {

@@ -64,7 +64,8 @@ final class StatusPageCollector {
   private final NodeHealthMonitor health;
   private final IscsiFrontEnd iscsi;
   private final AsyncProbeResultCache<List<BlockedOperation>> waits;
-  private final Map<RunningArray, AsyncProbeResultCache<List<DirtyChunkMap>>> dirtyMaps = new HashMap<>();
+  private final Map<RunningArray, AsyncProbeResultCache<List<DirtyChunkMap>>> dirtyMaps =
+      new HashMap<>();
 
   /** The state of the cluster, as reported by this node's membership service. */
   private record Cluster(Optional<ClusterSnapshot> snapshot, List<ClusterMembers.Member> members) {}
@@ -86,12 +87,18 @@ final class StatusPageCollector {
     this.requestRates = new RequestRateTracker(env);
     this.cluster =
         new AsyncProbeResultCache<>(
-            "the cluster membership", new Cluster(Optional.empty(), List.of()), CLUSTER_TTL, this::queryCluster, env);
+            "the cluster membership",
+            new Cluster(Optional.empty(), List.of()),
+            CLUSTER_TTL,
+            this::queryCluster,
+            env);
     this.health = health;
     this.iscsi = iscsi;
     this.waits =
         new AsyncProbeResultCache<>(
-            "the blocked operations", List.of(), WAITS_TTL,
+            "the blocked operations",
+            List.of(),
+            WAITS_TTL,
             () -> waitReports.blockedOperations(Optional.empty()),
             env);
   }
@@ -160,7 +167,11 @@ final class StatusPageCollector {
 
   private AsyncProbeResultCache<List<DirtyChunkMap>> newDirtyMapLookup(RunningArray array) {
     return new AsyncProbeResultCache<>(
-        "the bitmaps of " + array.name(), List.of(), MAPS_TTL, () -> DirtyChunkMap.of(array, slots.of(array), arrays), env);
+        "the bitmaps of " + array.name(),
+        List.of(),
+        MAPS_TTL,
+        () -> DirtyChunkMap.of(array, slots.of(array), arrays),
+        env);
   }
 
   /**

@@ -55,7 +55,11 @@ final class StatusPageFeed {
   StatusPageFeed(Supplier<StatusPageModel> source, Env env) {
     this.state =
         new AsyncProbeResultCache<>(
-            "the state for the status page", Optional.empty(), CACHE_TTL, () -> Optional.of(Snapshot.of(source.get())), env);
+            "the state for the status page",
+            Optional.empty(),
+            CACHE_TTL,
+            () -> Optional.of(Snapshot.of(source.get())),
+            env);
     this.env = env;
   }
 

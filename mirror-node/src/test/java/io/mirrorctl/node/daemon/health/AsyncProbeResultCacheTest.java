@@ -32,9 +32,11 @@ class AsyncProbeResultCacheTest {
   @Test
   void aFailedQueryKeepsThePreviousResultWithoutReportingItAsFresh() {
     var cached =
-        cache(Duration.ZERO, () -> {
-          throw new IOException("unreachable");
-        });
+        cache(
+            Duration.ZERO,
+            () -> {
+              throw new IOException("unreachable");
+            });
 
     assertThat(cached.awaitFresh(TestTimeout.AFTER)).isEmpty();
     assertThat(cached.latest()).isEqualTo("old");
