@@ -1,6 +1,5 @@
 package io.mirrorctl.dlm.message;
 
-import io.mirrorctl.dlm.lock.LockRequest;
 import io.mirrorctl.dlm.store.Bytes;
 import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
@@ -35,12 +34,5 @@ record SequencedAcknowledgement(int sequence, Answer answer) {
    */
   static Answer answer(Bytes note) {
     return Answer.decode(Bytes.of(note.buffer().position(ANSWER_OFFSET)));
-  }
-
-  /**
-   * Returns the maximum size of an answer, which must fit into the data attached to a lock request.
-   */
-  static int maxAnswerBytes() {
-    return LockRequest.NOTE_BYTES - ANSWER_OFFSET;
   }
 }

@@ -352,10 +352,6 @@ final class NbdRequest {
     }
   }
 
-  boolean hasLostConnection() {
-    return connectionLost;
-  }
-
   long lostAtNanos() {
     return lostAtNanos;
   }
