@@ -2,12 +2,16 @@ package io.mirrorctl.architecture;
 
 import static com.tngtech.archunit.base.DescribedPredicate.describe;
 import static com.tngtech.archunit.lang.conditions.ArchConditions.be;
+import static com.tngtech.archunit.lang.conditions.ArchConditions.have;
 import static com.tngtech.archunit.lang.syntax.ArchRuleDefinition.classes;
+import static com.tngtech.archunit.lang.syntax.ArchRuleDefinition.codeUnits;
 import static com.tngtech.archunit.lang.syntax.ArchRuleDefinition.noClasses;
+import static com.tngtech.archunit.lang.syntax.ArchRuleDefinition.noFields;
 
 import com.google.common.collect.ImmutableList;
 import com.tngtech.archunit.base.DescribedPredicate;
 import com.tngtech.archunit.core.domain.JavaClass;
+import com.tngtech.archunit.core.domain.JavaCodeUnit;
 import java.util.List;
 import java.util.regex.Pattern;
 
@@ -47,6 +51,19 @@ final class ArrayRules {
               + "|ReadPolicy|RefusedByPeerException|SearchTime|WritesInFlightException"
               + "|Checksums[$](Status|Verify)|SyncWork[$]Action)([$].*)?");
 
+  /**
+   * The most parameters that a constructor or a method of a component may have. A class that needs
+   * more has too many jobs, or should take the records of the layers that it uses.
+   */
+  static final int MAX_PARAMETERS = 15;
+
+  /** The most components that the record of a layer may have. */
+  static final int MAX_LAYER_COMPONENTS = 7;
+
+  /** The records that connect the layers, and their nested records. */
+  private static final Pattern WIRING_RECORDS =
+      Pattern.compile(".*[.](\\w+Layer|ArrayContext)([$].*)?");
+
   private final String array;
 
   /** Creates the rules for the {@code core.array} package below the given root package. */
@@ -70,6 +87,39 @@ final class ArrayRules {
             new Rule(
                 "every class of core.array belongs to a layer",
                 classes().that().resideInAPackage(array + "..").should(be(in(LAYERS)))))
+        .add(
+            new Rule(
+                "the components of core.array have short parameter lists",
+                codeUnits()
+                    .that()
+                    .areDeclaredInClassesThat(in(forbiddenFor(CONTRACT)))
+                    .should(
+                        have(
+                            describe(
+                                "at most " + MAX_PARAMETERS + " parameters",
+                                (JavaCodeUnit unit) ->
+                                    unit.getParameters().size() <= MAX_PARAMETERS)))))
+        .add(
+            new Rule(
+                "the record of a layer of core.array is small",
+                classes()
+                    .that(wiringRecords())
+                    .should(
+                        have(
+                            describe(
+                                "at most " + MAX_LAYER_COMPONENTS + " components",
+                                (JavaClass type) ->
+                                    type.getFields().size() <= MAX_LAYER_COMPONENTS)))))
+        .add(
+            // This also keeps the records from containing each other, so none can offer everything.
+            new Rule(
+                "only MirrorArray keeps the record of a layer",
+                noFields()
+                    .that()
+                    .areDeclaredInClassesThat()
+                    .doNotHaveFullyQualifiedName(array + ".MirrorArray")
+                    .should()
+                    .haveRawType(wiringRecords())))
         .build();
   }
 
@@ -97,6 +147,12 @@ final class ArrayRules {
     }
     String internal = array + ".internal.";
     return name.startsWith(internal) ? name.substring(internal.length()) : "";
+  }
+
+  private DescribedPredicate<JavaClass> wiringRecords() {
+    return describe(
+        "the record of a layer",
+        type -> !layerOf(type).isEmpty() && WIRING_RECORDS.matcher(type.getName()).matches());
   }
 
   private DescribedPredicate<JavaClass> in(List<String> layers) {

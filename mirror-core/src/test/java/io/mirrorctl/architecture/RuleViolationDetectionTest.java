@@ -57,6 +57,11 @@ class RuleViolationDetectionTest {
     found.put(
         "every class of core.array belongs to a layer", List.of("array.internal.stray.Unlayered"));
     found.put(
+        "the components of core.array have short parameter lists",
+        List.of("OversizedLayer.<init>(", "OversizedLayer.create("));
+    found.put("the record of a layer of core.array is small", List.of("peer.OversizedLayer"));
+    found.put("only MirrorArray keeps the record of a layer", List.of("KeepsLayer.layer"));
+    found.put(
         "packages of core do not use each other in a circle",
         List.of("Slice resync", "Slice array.internal.peer"));
     found.put("core uses the JDK and Guava only", List.of("OutsideSins.dependency()"));

@@ -4,69 +4,34 @@ import static com.google.common.collect.ImmutableList.toImmutableList;
 
 import com.google.common.collect.ImmutableList;
 import io.mirrorctl.core.array.internal.assembly.AssembledArrayState;
-import io.mirrorctl.core.array.internal.assembly.MissingMemberCheck;
-import io.mirrorctl.core.array.internal.atomic.AtomicWriteCrashRecovery;
-import io.mirrorctl.core.array.internal.atomic.AtomicWrites;
-import io.mirrorctl.core.array.internal.atomic.DeadNodeAtomicWriteReplayer;
-import io.mirrorctl.core.array.internal.atomic.RedoAreaReservation;
+import io.mirrorctl.core.array.internal.atomic.AtomicLayer;
 import io.mirrorctl.core.array.internal.integrity.ArrayChecksumManager;
-import io.mirrorctl.core.array.internal.integrity.ChecksumIoInterceptor;
-import io.mirrorctl.core.array.internal.integrity.ChecksumSubsystem;
-import io.mirrorctl.core.array.internal.integrity.ChecksumSubsystemFactory;
 import io.mirrorctl.core.array.internal.integrity.DamageLog;
-import io.mirrorctl.core.array.internal.integrity.DamageRecordStorage;
-import io.mirrorctl.core.array.internal.integrity.HoleVerifyingExtentReader;
-import io.mirrorctl.core.array.internal.integrity.MemberRangeBuffers;
-import io.mirrorctl.core.array.internal.integrity.OnDemandBlockReconciler;
-import io.mirrorctl.core.array.internal.integrity.TransientCorruptionDetector;
+import io.mirrorctl.core.array.internal.integrity.IntegrityLayer;
 import io.mirrorctl.core.array.internal.io.ArrayDevice;
-import io.mirrorctl.core.array.internal.io.ArrayIoHalter;
-import io.mirrorctl.core.array.internal.io.ArrayIoPath;
-import io.mirrorctl.core.array.internal.io.AsyncArrayIoPath;
-import io.mirrorctl.core.array.internal.io.BadBlockRepair;
-import io.mirrorctl.core.array.internal.io.BitmapTrackedWrite;
-import io.mirrorctl.core.array.internal.io.MemberWriteDispatcher;
-import io.mirrorctl.core.array.internal.io.MirroredWriteOperation;
-import io.mirrorctl.core.array.internal.io.RangeLock;
-import io.mirrorctl.core.array.internal.io.ReadBalancingStrategy;
-import io.mirrorctl.core.array.internal.io.ReadMemberSelector;
-import io.mirrorctl.core.array.internal.io.ReadRepair;
-import io.mirrorctl.core.array.internal.io.SectorAlignmentAdapter;
-import io.mirrorctl.core.array.internal.io.SuspendedWriteRanges;
+import io.mirrorctl.core.array.internal.io.IoLayer;
 import io.mirrorctl.core.array.internal.lifecycle.ArrayLifecycle;
 import io.mirrorctl.core.array.internal.lifecycle.ArrayShutdownMetadataWriter;
-import io.mirrorctl.core.array.internal.lifecycle.ArrayStartupMetadataWriter;
-import io.mirrorctl.core.array.internal.management.ArrayResizer;
+import io.mirrorctl.core.array.internal.lifecycle.LifecycleLayer;
 import io.mirrorctl.core.array.internal.management.AutomaticReAdd;
-import io.mirrorctl.core.array.internal.management.DiskFailureRecordUpdater;
-import io.mirrorctl.core.array.internal.management.NewMemberDiskInitializer;
+import io.mirrorctl.core.array.internal.management.ManagementLayer;
 import io.mirrorctl.core.array.internal.management.PendingMemberChange;
-import io.mirrorctl.core.array.internal.management.ReAddEligibility;
 import io.mirrorctl.core.array.internal.member.AbandonableDevice;
 import io.mirrorctl.core.array.internal.member.DiskWatchdog;
 import io.mirrorctl.core.array.internal.member.IoTask;
 import io.mirrorctl.core.array.internal.member.MaxMemberSectorSize;
 import io.mirrorctl.core.array.internal.member.Member;
+import io.mirrorctl.core.array.internal.member.MemberLayer;
 import io.mirrorctl.core.array.internal.member.MirrorLeg;
-import io.mirrorctl.core.array.internal.member.SectorSize;
-import io.mirrorctl.core.array.internal.membership.AdminCommandLock;
-import io.mirrorctl.core.array.internal.membership.ArrayAccessMode;
+import io.mirrorctl.core.array.internal.membership.ArrayContext;
 import io.mirrorctl.core.array.internal.membership.DiskServerShutdownHandler;
-import io.mirrorctl.core.array.internal.membership.MemberIoQuiesceGate;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
-import io.mirrorctl.core.array.internal.membership.MemberSetManager;
-import io.mirrorctl.core.array.internal.membership.RemovedDiskIoTracker;
-import io.mirrorctl.core.array.internal.membership.ResyncThreadCoordinator;
+import io.mirrorctl.core.array.internal.membership.MembershipLayer;
 import io.mirrorctl.core.array.internal.membership.UnreachableDiskHandler;
-import io.mirrorctl.core.array.internal.membership.UnresponsiveDiskPolicy;
-import io.mirrorctl.core.array.internal.metadata.BitmapSlotStorage;
-import io.mirrorctl.core.array.internal.metadata.DiskIdentityMonitor;
-import io.mirrorctl.core.array.internal.metadata.MemberMetadataVerifier;
-import io.mirrorctl.core.array.internal.metadata.MemberSetChangeApplier;
-import io.mirrorctl.core.array.internal.metadata.MetadataAreaLocator;
+import io.mirrorctl.core.array.internal.metadata.MetadataLayer;
 import io.mirrorctl.core.array.internal.metadata.SuperblockWriter;
 import io.mirrorctl.core.array.internal.peer.PeerRequestHandler;
-import io.mirrorctl.core.array.internal.sync.ResyncRangeCopier;
+import io.mirrorctl.core.array.internal.sync.SyncLayer;
 import io.mirrorctl.core.bitmap.WriteIntentBitmap;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.SectorRange;
@@ -78,61 +43,41 @@ import java.io.IOException;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
-import java.util.Optional;
 import java.util.UUID;
-import java.util.concurrent.atomic.AtomicLong;
 import java.util.function.BooleanSupplier;
-import java.util.function.Supplier;
 
 /**
  * An assembled RAID1 array on this node.
  *
- * <p>This class creates and connects the array's components, and delegates all work to them. The
- * components are in the subpackages of {@code internal}. The package description lists the layers.
+ * <p>This class calls the factory of each layer, and delegates all work to the components that they
+ * create. The components are in the subpackages of {@code internal}. The package description lists
+ * the layers.
  *
  * <p>Threading: thread-safe. Failure: errors of individual members are handled internally. An
  * exception means that the request was not executed or, for a write, that the outcome is unknown.
  */
 public final class MirrorArray implements Closeable {
-  // These components are package-private because tests inspect them.
-  final DiskWatchdog watchdog;
-  final MemberSetManager members;
-  final UnresponsiveDiskPolicy unresponsivePolicy;
-  final MemberIoQuiesceGate gate;
-  final ResyncThreadCoordinator resyncCoordinator;
-  final RangeLock rangeLock = new RangeLock();
-  final SuspendedWriteRanges suspended;
-  final WriteIntentBitmap bitmap;
-  final DiskIdentityMonitor identityMonitor;
-  final ReadMemberSelector readSelector;
-  final ArrayChecksumManager checksums;
-  final RedoAreaReservation redo;
+  // These layers are package-private because tests inspect their components.
+  final MemberLayer member;
+  final MembershipLayer membership;
+  final IoLayer io;
+  final MetadataLayer metadata;
+  final IoLayer.Reads reads;
+  final IntegrityLayer integrity;
+  final AtomicLayer atomic;
 
-  private final ArrayAccessMode access;
-  private final BitmapKind kind;
-  private final SectorSize sectorSize;
-  private final MaxMemberSectorSize maxSectorSize;
-  private final ClusterPort cluster;
-  private final Env env;
+  private final ArrayContext context;
   private final EventListeners events = new EventListeners();
-  private final MemberWriteDispatcher writes;
-  private final ArrayIoPath ioPath;
-  private final SectorAlignmentAdapter aligned;
-  private final AsyncArrayIoPath asyncIoPath;
-  private final AtomicWrites atomic;
-  private final AtomicWriteCrashRecovery atomicRecovery;
-  private final SyncWork sync;
-  private final Scrubbing scrubbing;
+  private final IoLayer.Clients clients;
   private final ArrayNote note;
   private final ArrayShutdownMetadataWriter shutdownWriter;
   private final ArrayLifecycle lifecycle;
   private final ArrayControl control;
-  private final Members disks;
-  private final AutomaticReAdd reAdd;
+  private final FacadeLayer facade;
 
   /**
-   * Builds the components from the lowest layer to the highest. The constructor performs no I/O,
-   * and no component refers to this object.
+   * Builds the layers from the lowest to the highest. The constructor performs no I/O, and no
+   * component refers to this object.
    */
   private MirrorArray(
       String name,
@@ -141,333 +86,110 @@ public final class MirrorArray implements Closeable {
       ClusterPort cluster,
       DiskWatchdog watchdog,
       Env env) {
-    boolean isShared = cluster.isShared();
-    ArrayOptions options = isShared ? requested.withReadPolicy(ReadPolicy.CLUSTERED) : requested;
+    ArrayOptions options =
+        cluster.isShared() ? requested.withReadPolicy(ReadPolicy.CLUSTERED) : requested;
     UUID uuid = assembly.sharedProperties().uuid();
-    this.access = new ArrayAccessMode(name, options.readOnly());
-    this.kind = assembly.kind();
-    this.sectorSize = assembly.sectorSize();
-    this.maxSectorSize = new MaxMemberSectorSize(assembly.maxSectorBytes());
-    this.cluster = cluster;
-    this.watchdog = watchdog;
-    this.env = env;
+    context = new ArrayContext(name, uuid, assembly.kind(), options, events, cluster, env);
+    var maxSectorSize = new MaxMemberSectorSize(assembly.maxSectorBytes());
+    member = new MemberLayer(watchdog, assembly.sectorSize(), maxSectorSize);
+    membership = MembershipLayer.create(context, watchdog, assembly.members());
+    io = IoLayer.create(context, membership);
 
-    // The set of members, and the locks that guard it.
-    this.gate = new MemberIoQuiesceGate(env.ticker());
-    this.members =
-        new MemberSetManager(assembly.members(), gate, cluster, !options.readOnly(), env);
-    this.suspended = new SuspendedWriteRanges(isShared, env.ticker());
-    this.resyncCoordinator = new ResyncThreadCoordinator(cluster);
-    this.unresponsivePolicy = new UnresponsiveDiskPolicy(members, gate, watchdog, cluster, env);
-    this.writes =
-        new MemberWriteDispatcher(
-            new MirroredWriteOperation.Context(members, gate, suspended, env), events);
-    var commandLock = new AdminCommandLock();
-    var halter = new ArrayIoHalter(gate, suspended);
+    var pendingChange = new PendingMemberChange(watchdog, env);
+    metadata = createMetadata(assembly, pendingChange);
+    WriteIntentBitmap bitmap = metadata.bitmap();
+    reads = IoLayer.Reads.create(context, member, membership, io, bitmap);
+    integrity = IntegrityLayer.create(context, membership, io, metadata, reads.repair());
+    ArrayChecksumManager checksums = integrity.checksums();
+    IoLayer.Hooks hooks = integrity.createHooks(context, membership, io, bitmap, reads.selector());
+    clients = IoLayer.Clients.create(context, member, membership, io, bitmap, reads, hooks);
+    atomic = AtomicLayer.create(context, membership.members(), io, metadata, clients.ioPath());
 
-    // The metadata on the members.
-    boolean inMemory = kind == BitmapKind.NONE || options.readOnly();
-    var storage =
-        new BitmapSlotStorage(writes, members, cluster.slot(), assembly.geometry(), inMemory);
-    this.bitmap = new WriteIntentBitmap(assembly.geometry(), assembly.header(), storage, env);
-    boolean isSoleWriter = !isShared && !options.readOnly();
-    var memberVerifier =
-        new MemberMetadataVerifier(members, bitmap, cluster.slot(), isShared, isSoleWriter);
-    this.identityMonitor =
-        new DiskIdentityMonitor(members, memberVerifier, isShared, events, env.ticker());
-    var areas = new MetadataAreaLocator(kind, bitmap);
-    var superblocks = new SuperblockWriter(kind, sectorSize, env);
+    var sync = SyncLayer.create(context, member, membership, io, reads, metadata, checksums);
+    var management =
+        ManagementLayer.create(
+            context, member, membership, io, metadata, assembly.plan(), checksums, atomic.redo());
+    note = createNote();
+    var lifecycleLayer =
+        LifecycleLayer.create(
+            context,
+            membership,
+            io,
+            metadata,
+            assembly,
+            clients.ioPath(),
+            checksums,
+            atomic,
+            pendingChange,
+            note::seal);
+    lifecycle = lifecycleLayer.lifecycle();
+    shutdownWriter = lifecycleLayer.shutdownWriter();
+    control =
+        new PeerRequestHandler(
+            context,
+            member,
+            membership,
+            io,
+            metadata,
+            checksums,
+            atomic.replayer(),
+            pendingChange,
+            lifecycle);
+    facade =
+        FacadeLayer.create(
+            context, member, membership, io, reads, metadata, integrity, sync, management, control);
+
+    events.add(note::onEvent);
+    // The watchdog is already running, so it gets its handler only when all components exist.
+    watchdog.setTimeoutHandler(membership.unresponsivePolicy()::onTimeout);
+  }
+
+  /** Creates the metadata layer with the state that was read from the disks. */
+  private MetadataLayer createMetadata(
+      AssembledArrayState assembly, PendingMemberChange pendingChange) {
+    var layer =
+        MetadataLayer.create(
+            context,
+            member,
+            membership,
+            io.writes(),
+            assembly.geometry(),
+            assembly.header(),
+            pendingChange::onApplied);
+    SuperblockWriter superblocks = layer.superblocks();
     superblocks.setChecksumsPending(assembly.expectsChecksums());
     superblocks.resyncOffset(assembly.plan().freshest().resyncOffset());
     superblocks.setKeepsRedo(assembly.plan().keepsRedo());
-    var pendingChange = new PendingMemberChange(watchdog, env);
-    members
-        .committer()
-        .setApplier(
-            new MemberSetChangeApplier(
-                access,
-                kind,
-                members,
-                resyncCoordinator,
-                writes,
-                bitmap,
-                storage,
-                superblocks,
-                events,
-                cluster,
-                env,
-                pendingChange::onApplied));
-    writes.setLossListener(bitmap::markDirtyUntracked);
-    storage.setDiskCheck(identityMonitor::check);
-
-    // The data path, with the checksums that verify it.
-    ReadBalancingStrategy policy = ReadBalancingStrategy.of(options.readPolicy());
-    this.readSelector = new ReadMemberSelector(policy, members, rangeLock, bitmap);
-    var repair =
-        new ReadRepair(
-            options, maxSectorSize, members, gate, rangeLock, writes, bitmap, events, cluster);
-    var copyReader = new MemberRangeBuffers.Reader(members, gate, repair, env.io());
-    this.checksums =
-        new ArrayChecksumManager(
-            access,
-            uuid,
-            kind,
-            members,
-            gate,
-            rangeLock,
-            resyncCoordinator,
-            commandLock,
-            writes,
-            bitmap,
-            superblocks,
-            events,
-            cluster,
-            env,
-            new DamageRecordStorage(
-                uuid, members, gate, writes, identityMonitor, areas::damageArea),
-            new ChecksumSubsystemFactory(
-                access,
-                uuid,
-                members,
-                gate,
-                writes,
-                bitmap,
-                storage,
-                identityMonitor,
-                cluster,
-                env,
-                copyReader));
-    var verifier = new ChecksumIoInterceptor(rangeLock, cluster, checksums);
-    this.ioPath = createIoPath(repair, verifier);
-    this.aligned = new SectorAlignmentAdapter(rangeLock, ioPath);
-    this.asyncIoPath =
-        new AsyncArrayIoPath(members, gate, rangeLock, writes, watchdog, env, ioPath, readSelector);
-
-    // Atomic writes.
-    this.redo =
-        new RedoAreaReservation(
-            access, uuid, kind, members, rangeLock, bitmap, superblocks, cluster, ioPath);
-    this.atomicRecovery = new AtomicWriteCrashRecovery(redo, options, cluster, ioPath);
-    this.atomic = new AtomicWrites(redo, name, rangeLock, halter, cluster, env, ioPath);
-
-    // Copying and comparing.
-    this.sync =
-        new SyncWork(
-            maxSectorSize,
-            members,
-            resyncCoordinator,
-            writes,
-            bitmap,
-            storage,
-            cluster,
-            new ResyncRangeCopier(
-                policy,
-                maxSectorSize,
-                members,
-                gate,
-                rangeLock,
-                writes,
-                areas,
-                cluster,
-                env,
-                repair,
-                checksums),
-            checksums);
-    this.scrubbing =
-        new Scrubbing(
-            policy,
-            maxSectorSize,
-            members,
-            rangeLock,
-            writes,
-            bitmap,
-            copyReader,
-            new BadBlockRepair(members, gate, repair),
-            checksums,
-            verifier);
-
-    // Start, stop, and the requests of other nodes.
-    var removedDisks = new RemovedDiskIoTracker();
-    this.note = new ArrayNote(access, uuid, members, writes, areas, identityMonitor, cluster, env);
-    this.shutdownWriter =
-        new ArrayShutdownMetadataWriter(
-            access,
-            kind,
-            sectorSize,
-            members,
-            writes,
-            bitmap,
-            superblocks,
-            cluster,
-            ioPath,
-            redo,
-            checksums);
-    this.lifecycle =
-        new ArrayLifecycle(
-            name,
-            uuid,
-            kind,
-            options,
-            members,
-            gate,
-            halter,
-            writes,
-            bitmap,
-            areas,
-            identityMonitor,
-            pendingChange,
-            events,
-            cluster,
-            env,
-            assembly,
-            checksums,
-            atomicRecovery,
-            new ArrayStartupMetadataWriter(
-                kind, options, members, writes, bitmap, storage, superblocks, cluster, env),
-            shutdownWriter,
-            note::seal,
-            unresponsivePolicy,
-            ioPath::requestCount);
-    this.control =
-        new PeerRequestHandler(
-            maxSectorSize,
-            members,
-            gate,
-            rangeLock,
-            suspended,
-            resyncCoordinator,
-            halter,
-            writes,
-            bitmap,
-            storage,
-            superblocks,
-            watchdog,
-            identityMonitor,
-            pendingChange,
-            cluster,
-            env,
-            removedDisks,
-            checksums,
-            new DeadNodeAtomicWriteReplayer(redo, rangeLock, suspended, ioPath),
-            lifecycle);
-
-    // Disk management.
-    var diskInitializer =
-        new NewMemberDiskInitializer(
-            name,
-            uuid,
-            kind,
-            sectorSize,
-            maxSectorSize,
-            members,
-            resyncCoordinator,
-            bitmap,
-            storage,
-            areas,
-            watchdog,
-            identityMonitor,
-            cluster,
-            env,
-            checksums);
-    this.disks =
-        new Members(
-            access,
-            maxSectorSize,
-            members,
-            rangeLock,
-            resyncCoordinator,
-            commandLock,
-            watchdog,
-            identityMonitor,
-            cluster,
-            env,
-            removedDisks,
-            control,
-            diskInitializer,
-            new ReAddEligibility(uuid, members, cluster, diskInitializer),
-            new ArrayResizer(
-                access,
-                kind,
-                maxSectorSize,
-                members,
-                rangeLock,
-                resyncCoordinator,
-                bitmap,
-                storage,
-                superblocks,
-                cluster,
-                checksums,
-                redo));
-    var recordUpdater =
-        new DiskFailureRecordUpdater(
-            members,
-            MissingMemberCheck.of(assembly.plan().placements(), assembly.plan().freshest())
-                .numbers(),
-            cluster.otherSlots().isEmpty(),
-            options.run() && options.force());
-    this.reAdd =
-        new AutomaticReAdd(
-            name,
-            members,
-            disks.reAddCommands(),
-            recordUpdater,
-            cluster,
-            () -> watchdog.isClosing() || gate.isClosed(),
-            env);
-
-    // The callbacks from lower layers to higher ones.
-    suspended.onChange(checksums.damage()::windowsChanged);
-    repair.setVerifier(() -> checksums.subsystem().map(ChecksumSubsystem::verifier));
-    storage.setPreFlushTask(checksums::writeMarks);
-    identityMonitor.setLossListeners(lifecycle::onChangedByOtherOwner, lifecycle::overruled);
-    events.add(note::onEvent);
-    watchdog.setTimeoutHandler(unresponsivePolicy::onTimeout);
+    return layer;
   }
 
-  /** Builds the array's I/O path, with the hooks that verify data against the checksums. */
-  private ArrayIoPath createIoPath(ReadRepair repair, ChecksumIoInterceptor verifier) {
-    Supplier<Optional<ChecksumSubsystem>> unshared =
-        cluster.isShared() ? Optional::empty : checksums::subsystem;
-    var guard =
-        new OnDemandBlockReconciler(
-            unshared, checksums.reconciler(), members, readSelector, rangeLock, bitmap);
-    var corruptionDetector =
-        new TransientCorruptionDetector(unshared, verifier, checksums.corruptionReporter());
-    var extents =
-        new HoleVerifyingExtentReader(members, gate, checksums::subsystem, cluster.isShared());
-    var writeState =
-        new BitmapTrackedWrite.SharedState(
-            new AtomicLong(),
-            resyncCoordinator::wake,
-            events,
-            range -> {
-              corruptionDetector.recordWrite(range);
-              checksums.damage().rewritten(range);
-            });
-    return new ArrayIoPath(
-        members,
-        gate,
-        rangeLock,
-        writes,
-        bitmap,
-        maxSectorSize,
-        writeState,
-        readSelector,
-        repair,
-        verifier,
-        guard,
-        corruptionDetector,
-        extents);
+  private ArrayNote createNote() {
+    return new ArrayNote(
+        context.access(),
+        context.uuid(),
+        membership.members(),
+        io.writes(),
+        metadata.areas(),
+        metadata.identityMonitor(),
+        context.cluster(),
+        context.env());
   }
 
   private void watchDiskServers() {
-    BooleanSupplier isReAddEnabled = () -> reAdd().isActive() && kind != BitmapKind.NONE;
+    BooleanSupplier isReAddEnabled = () -> reAdd().isActive() && context.kind() != BitmapKind.NONE;
 
     var shutdownHandler =
-        new DiskServerShutdownHandler(members, gate, isReAddEnabled, reAdd()::status, env);
-    var unreachable = new UnreachableDiskHandler(members, cluster, isReAddEnabled, env.ticker());
-    watchdog.setShutdownVoter(shutdownHandler::vote);
-    watchdog.setUnreachableListener(unreachable::check);
+        new DiskServerShutdownHandler(
+            membership.members(),
+            membership.gate(),
+            isReAddEnabled,
+            reAdd()::status,
+            context.env());
+    var unreachable =
+        new UnreachableDiskHandler(
+            membership.members(), context.cluster(), isReAddEnabled, context.env().ticker());
+    member.watchdog().setShutdownVoter(shutdownHandler::vote);
+    member.watchdog().setUnreachableListener(unreachable::check);
   }
 
   /**
@@ -499,10 +221,10 @@ public final class MirrorArray implements Closeable {
 
   private void start(AssembledArrayState assembly) throws IOException {
     assembly.excludedDisks().forEach(disk -> IoTask.closeQuietly(disk, disk.name()));
-    for (MirrorLeg leg : members.current().legs()) {
-      identityMonitor.add(leg.member());
+    for (MirrorLeg leg : membership.members().current().legs()) {
+      metadata.identityMonitor().add(leg.member());
     }
-    assembly.loadBits(bitmap);
+    assembly.loadBits(metadata.bitmap());
     lifecycle.start(assembly);
     watchDiskServers();
   }
@@ -514,7 +236,7 @@ public final class MirrorArray implements Closeable {
 
   /** Returns the name of the array on this node. */
   public String name() {
-    return access.name();
+    return context.name();
   }
 
   /**
@@ -524,7 +246,10 @@ public final class MirrorArray implements Closeable {
   public ImmutableList<String> notices() {
     ImmutableList.Builder<String> notices =
         ImmutableList.<String>builder().addAll(lifecycle.notices());
-    sectorSize.warning(name(), maxSectorSize.bytes(), cluster.isShared()).ifPresent(notices::add);
+    member
+        .sectorSize()
+        .warning(name(), member.maxSectorSize().bytes(), context.cluster().isShared())
+        .ifPresent(notices::add);
     return notices.build();
   }
 
@@ -540,15 +265,15 @@ public final class MirrorArray implements Closeable {
 
   private BlockDevice device(int alignment) {
     return new ArrayDevice(
-        access,
-        sectorSize,
-        maxSectorSize,
-        cluster,
-        ioPath,
-        aligned,
-        asyncIoPath,
-        atomic,
-        atomicRecovery.interruptedWrites(),
+        context.access(),
+        member.sectorSize(),
+        member.maxSectorSize(),
+        context.cluster(),
+        clients.ioPath(),
+        clients.aligned(),
+        clients.asyncIoPath(),
+        atomic.writes(),
+        atomic.recovery().interruptedWrites(),
         alignment);
   }
 
@@ -566,19 +291,19 @@ public final class MirrorArray implements Closeable {
    * for {@link BlockDevice#writeAtomically}.
    */
   public ArrayRedo redo() {
-    return new ArrayRedo(redo);
+    return new ArrayRedo(atomic.redo());
   }
 
   /**
    * Returns the interface for managing checksums and querying the errors that they have detected.
    */
   public Checksums checksums() {
-    return new Checksums(checksums);
+    return new Checksums(integrity.checksums());
   }
 
   /** Returns the persistent log of damaged sectors found by checks, reads and recoveries. */
   public DamageLog damage() {
-    return checksums.damage();
+    return integrity.checksums().damage();
   }
 
   /**
@@ -594,7 +319,7 @@ public final class MirrorArray implements Closeable {
    * resizing the array.
    */
   public Members members() {
-    return disks;
+    return facade.disks();
   }
 
   /**
@@ -602,7 +327,7 @@ public final class MirrorArray implements Closeable {
    * starts the loop. This method is not part of the API.
    */
   public AutomaticReAdd reAdd() {
-    return reAdd;
+    return facade.reAdd();
   }
 
   /**
@@ -610,21 +335,21 @@ public final class MirrorArray implements Closeable {
    * space.
    */
   public boolean isOutOfSpace() {
-    return writes.isOutOfSpace();
+    return io.writes().isOutOfSpace();
   }
 
   /** Returns the interface for copying data between members during resyncs and rebuilds. */
   public SyncWork sync() {
-    return sync;
+    return facade.sync();
   }
 
   /** Returns the interface for comparing members. */
   public Scrubbing scrubbing() {
-    return scrubbing;
+    return facade.scrubbing();
   }
 
   public boolean isReadOnly() {
-    return access.isReadOnly();
+    return context.options().readOnly();
   }
 
   /** Registers a listener for all future events. */
@@ -639,7 +364,7 @@ public final class MirrorArray implements Closeable {
 
   /** Returns the number of client requests since assembly. */
   public long clientRequests() {
-    return ioPath.requestCount();
+    return clients.ioPath().requestCount();
   }
 
   /**
@@ -648,11 +373,12 @@ public final class MirrorArray implements Closeable {
    */
   public List<ArrayWait> waits() {
     List<ArrayWait> waits = new ArrayList<>();
-    gate.currentPause().ifPresent(waits::add);
-    waits.addAll(suspended.waits());
-    waits.addAll(identityMonitor.waits());
-    members.pendingFailureWait().ifPresent(waits::add);
-    bitmap
+    membership.gate().currentPause().ifPresent(waits::add);
+    waits.addAll(io.suspended().waits());
+    waits.addAll(metadata.identityMonitor().waits());
+    membership.members().pendingFailureWait().ifPresent(waits::add);
+    metadata
+        .bitmap()
         .pagesInFlight()
         .map(pages -> new ArrayWait.BitmapWritesInFlight(pages.waiting(), pages.millis()))
         .ifPresent(waits::add);
@@ -664,12 +390,12 @@ public final class MirrorArray implements Closeable {
    * node. This node suspends its writes to those ranges.
    */
   public Map<Integer, List<SectorRange>> windows() {
-    return suspended.windows();
+    return io.suspended().windows();
   }
 
   /** Returns the disks that are connected and in use, and whose servers are not shutting down. */
   public List<String> availableDisks() {
-    return members.current().writable().stream()
+    return membership.members().current().writable().stream()
         .map(MirrorLeg::member)
         .filter(member -> member.device().isAvailable())
         .map(Member::disk)
@@ -678,7 +404,9 @@ public final class MirrorArray implements Closeable {
 
   /** Returns the current status of the array. */
   public ArrayStatus status() {
-    MemberSet set = members.current();
+    BitmapKind kind = context.kind();
+    WriteIntentBitmap bitmap = metadata.bitmap();
+    MemberSet set = membership.members().current();
     Superblock any = set.legs().getFirst().member().superblock();
     return new ArrayStatus(
         any.setUuid(),
@@ -686,13 +414,13 @@ public final class MirrorArray implements Closeable {
         set.sizeSectors(),
         set.events(),
         set.raidDisks(),
-        access.isReadOnly(),
+        context.options().readOnly(),
         set.isDegraded(),
-        sectorSize.logicalBlockSize(),
+        member.sectorSize().logicalBlockSize(),
         kind,
         kind == BitmapKind.NONE ? 0 : bitmap.geometry().chunkBytes(),
         kind == BitmapKind.CLUSTERED ? bitmap.header().nodes() : kind == BitmapKind.NONE ? 0 : 1,
-        cluster.slot(),
+        context.cluster().slot(),
         bitmap.dirtyChunks(),
         bitmap.neededChunks(),
         set.legs().stream().map(MirrorArray::status).collect(toImmutableList()));
@@ -715,7 +443,7 @@ public final class MirrorArray implements Closeable {
    * Returns the number of bitmap pages written since assembly. Each page is written to all members.
    */
   public long bitmapWrites() {
-    return kind == BitmapKind.NONE ? 0 : bitmap.pagesWritten();
+    return context.kind() == BitmapKind.NONE ? 0 : metadata.bitmap().pagesWritten();
   }
 
   /**
@@ -723,7 +451,7 @@ public final class MirrorArray implements Closeable {
    * not wait for the next sweep of the bitmap.
    */
   public void clearIdleBits() throws IOException {
-    bitmap.flushClean();
+    metadata.bitmap().flushClean();
   }
 
   /**
@@ -765,7 +493,7 @@ public final class MirrorArray implements Closeable {
 
   /** Returns the logical sector size that the array presents to its clients, in bytes. */
   public int sectorBytes() {
-    return sectorSize.bytes();
+    return member.sectorSize().bytes();
   }
 
   /**
@@ -802,14 +530,14 @@ public final class MirrorArray implements Closeable {
   public void close() throws IOException {
     aboutToClose();
     try (Closeable _ = lifecycle::stop) {
-      if (!cluster.isShared() && !gate.isClosed()) {
+      if (!context.cluster().isShared() && !membership.gate().isClosed()) {
         finishChecksums();
       }
     } finally {
       // A shared array needs no flush here, because it stores the causes of failures before each
       // member change.
-      if (!cluster.isShared()) {
-        members.failureLog().flush();
+      if (!context.cluster().isShared()) {
+        membership.members().failureLog().flush();
       }
     }
   }
@@ -820,7 +548,12 @@ public final class MirrorArray implements Closeable {
    * before acquiring the cluster lock that serializes changes to the array (the token).
    */
   public void finishChecksums() {
-    new ShutdownChecksumUpdater(checksums.updater(), scrubbing, cluster, env.ticker()).run();
+    new ShutdownChecksumUpdater(
+            integrity.checksums().updater(),
+            facade.scrubbing(),
+            context.cluster(),
+            context.env().ticker())
+        .run();
   }
 
   /** Returns whether the array was closed with all client writes on stable storage. */
@@ -830,7 +563,7 @@ public final class MirrorArray implements Closeable {
 
   /** Returns whether the storage has lost client writes since the last successful flush. */
   public boolean hasLost() {
-    return writes.hasLostWrites();
+    return io.writes().hasLostWrites();
   }
 
   /**
@@ -838,6 +571,6 @@ public final class MirrorArray implements Closeable {
    * other work, so that a hung disk does not block that work for long.
    */
   public void aboutToClose() {
-    watchdog.markClosing();
+    member.watchdog().markClosing();
   }
 }

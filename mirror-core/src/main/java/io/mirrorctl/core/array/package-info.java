@@ -7,7 +7,7 @@
  * The rest may change in any release.
  *
  * <p>This package contains the highest and the lowest layer of the array. The highest layer is the
- * facade: {@code MirrorArray}, which creates and connects all components, and the classes that it
+ * facade: {@code MirrorArray}, which creates and connects all layers, and the classes that it
  * returns. The lowest layer is the contract: values, exceptions, and the interfaces to the cluster
  * ({@code ClusterPort} and {@code ArrayControl}). The layers in between are the packages below
  * {@code internal}. Each internal package uses only the contract and the packages that precede it
@@ -26,5 +26,9 @@
  *   <li>{@code lifecycle}: start and stop
  *   <li>{@code peer}: requests from other nodes
  * </ol>
+ *
+ * <p>A record such as {@code MembershipLayer} holds the components that a layer offers to higher
+ * ones, and its {@code create} method builds them from lower layers. These records only connect the
+ * array: a component keeps the components that it uses, never a layer.
  */
 package io.mirrorctl.core.array;

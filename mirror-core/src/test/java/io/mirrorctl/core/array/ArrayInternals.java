@@ -26,50 +26,50 @@ public final class ArrayInternals {
   }
 
   public DiskWatchdog watchdog() {
-    return array.watchdog;
+    return array.member.watchdog();
   }
 
   public MemberSetManager members() {
-    return array.members;
+    return array.membership.members();
   }
 
   public UnresponsiveDiskPolicy unresponsivePolicy() {
-    return array.unresponsivePolicy;
+    return array.membership.unresponsivePolicy();
   }
 
   public ReadMemberSelector readers() {
-    return array.readSelector;
+    return array.reads.selector();
   }
 
   public MemberIoQuiesceGate gate() {
-    return array.gate;
+    return array.membership.gate();
   }
 
   public ResyncThreadCoordinator syncGate() {
-    return array.resyncCoordinator;
+    return array.membership.resyncCoordinator();
   }
 
   public RangeLock ranges() {
-    return array.rangeLock;
+    return array.io.rangeLock();
   }
 
   public SuspendedWriteRanges suspended() {
-    return array.suspended;
+    return array.io.suspended();
   }
 
   public WriteIntentBitmap bitmap() {
-    return array.bitmap;
+    return array.metadata.bitmap();
   }
 
   public DiskIdentityMonitor identityMonitor() {
-    return array.identityMonitor;
+    return array.metadata.identityMonitor();
   }
 
   public ArrayChecksumManager checksums() {
-    return array.checksums;
+    return array.integrity.checksums();
   }
 
   public RedoAreaReservation redo() {
-    return array.redo;
+    return array.atomic.redo();
   }
 }

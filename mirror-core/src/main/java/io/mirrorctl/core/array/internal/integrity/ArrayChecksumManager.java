@@ -10,16 +10,20 @@ import io.mirrorctl.core.array.Checksums.Verify;
 import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.PeerChecksumRequestHandler;
 import io.mirrorctl.core.array.internal.integrity.ChecksumVerifier.CorruptionReporter;
+import io.mirrorctl.core.array.internal.io.IoLayer;
 import io.mirrorctl.core.array.internal.io.MemberWriteDispatcher;
 import io.mirrorctl.core.array.internal.io.RangeLock;
 import io.mirrorctl.core.array.internal.member.IoTask;
 import io.mirrorctl.core.array.internal.member.MirrorLeg;
 import io.mirrorctl.core.array.internal.membership.AdminCommandLock;
 import io.mirrorctl.core.array.internal.membership.ArrayAccessMode;
+import io.mirrorctl.core.array.internal.membership.ArrayContext;
 import io.mirrorctl.core.array.internal.membership.MemberIoQuiesceGate;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
 import io.mirrorctl.core.array.internal.membership.MemberSetManager;
+import io.mirrorctl.core.array.internal.membership.MembershipLayer;
 import io.mirrorctl.core.array.internal.membership.ResyncThreadCoordinator;
+import io.mirrorctl.core.array.internal.metadata.MetadataLayer;
 import io.mirrorctl.core.array.internal.metadata.SuperblockWriter;
 import io.mirrorctl.core.bitmap.WriteIntentBitmap;
 import io.mirrorctl.core.block.SectorRange;
@@ -81,38 +85,28 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
   /** Whether the checksum label must be read again because another node has proposed a change. */
   private volatile boolean labelMayChange;
 
-  public ArrayChecksumManager(
-      ArrayAccessMode access,
-      UUID uuid,
-      BitmapKind kind,
-      MemberSetManager members,
-      MemberIoQuiesceGate gate,
-      RangeLock rangeLock,
-      ResyncThreadCoordinator resyncCoordinator,
-      AdminCommandLock commandLock,
-      MemberWriteDispatcher writes,
-      WriteIntentBitmap bitmap,
-      SuperblockWriter superblocks,
-      Consumer<ArrayEvent> events,
-      ClusterPort cluster,
-      Env env,
+  ArrayChecksumManager(
+      ArrayContext context,
+      MembershipLayer membership,
+      IoLayer io,
+      MetadataLayer metadata,
       DamageRecordStorage damageStorage,
       ChecksumSubsystemFactory factory) {
-    this.access = access;
-    this.uuid = uuid;
-    this.kind = kind;
-    this.members = members;
-    this.gate = gate;
-    this.rangeLock = rangeLock;
-    this.resyncCoordinator = resyncCoordinator;
-    this.commandLock = commandLock;
-    this.writes = writes;
-    this.bitmap = bitmap;
-    this.events = events;
-    this.cluster = cluster;
-    this.env = env;
+    this.access = context.access();
+    this.uuid = context.uuid();
+    this.kind = context.kind();
+    this.members = membership.members();
+    this.gate = membership.gate();
+    this.rangeLock = io.rangeLock();
+    this.resyncCoordinator = membership.resyncCoordinator();
+    this.commandLock = membership.commandLock();
+    this.writes = io.writes();
+    this.bitmap = metadata.bitmap();
+    this.events = context.events();
+    this.cluster = context.cluster();
+    this.env = context.env();
     this.factory = factory;
-    this.superblocks = superblocks;
+    this.superblocks = metadata.superblocks();
     this.damage =
         new DamageLog(
             damageStorage,

@@ -15,19 +15,22 @@ import io.mirrorctl.core.array.internal.assembly.MissingMemberCheck;
 import io.mirrorctl.core.array.internal.atomic.AtomicWriteCrashRecovery;
 import io.mirrorctl.core.array.internal.integrity.ArrayChecksumManager;
 import io.mirrorctl.core.array.internal.io.ArrayIoHalter;
+import io.mirrorctl.core.array.internal.io.IoLayer;
 import io.mirrorctl.core.array.internal.io.MemberWriteDispatcher;
 import io.mirrorctl.core.array.internal.management.PendingMemberChange;
 import io.mirrorctl.core.array.internal.member.Member;
 import io.mirrorctl.core.array.internal.member.MirrorLeg;
+import io.mirrorctl.core.array.internal.membership.ArrayContext;
 import io.mirrorctl.core.array.internal.membership.MemberIoQuiesceGate;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
 import io.mirrorctl.core.array.internal.membership.MemberSetManager;
+import io.mirrorctl.core.array.internal.membership.MembershipLayer;
 import io.mirrorctl.core.array.internal.membership.UnresponsiveDiskPolicy;
 import io.mirrorctl.core.array.internal.metadata.DiskIdentityMonitor;
 import io.mirrorctl.core.array.internal.metadata.MetadataAreaLocator;
+import io.mirrorctl.core.array.internal.metadata.MetadataLayer;
 import io.mirrorctl.core.array.internal.ownership.ClonedDiskDetector;
 import io.mirrorctl.core.array.internal.ownership.OwnershipClaimManager;
-import io.mirrorctl.core.bitmap.WriteIntentBitmap;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.env.Env;
@@ -91,53 +94,52 @@ public final class ArrayLifecycle {
   private volatile boolean stoppedDurably;
   private volatile boolean ownershipLost;
 
-  public ArrayLifecycle(
-      String name,
-      UUID uuid,
-      BitmapKind kind,
-      ArrayOptions options,
-      MemberSetManager members,
-      MemberIoQuiesceGate gate,
-      ArrayIoHalter halter,
-      MemberWriteDispatcher writes,
-      WriteIntentBitmap bitmap,
-      MetadataAreaLocator areas,
-      DiskIdentityMonitor identityMonitor,
-      PendingMemberChange pendingChange,
-      Consumer<ArrayEvent> events,
-      ClusterPort cluster,
-      Env env,
+  ArrayLifecycle(
+      ArrayContext context,
+      MembershipLayer membership,
+      IoLayer io,
+      MetadataLayer metadata,
       AssembledArrayState assembly,
       ArrayChecksumManager checksums,
       AtomicWriteCrashRecovery atomicRecovery,
-      ArrayStartupMetadataWriter startupWriter,
+      PendingMemberChange pendingChange,
       ArrayShutdownMetadataWriter shutdownWriter,
       Runnable afterCleanStop,
-      UnresponsiveDiskPolicy unresponsivePolicy,
       LongSupplier clientRequests) {
-    this.name = name;
-    this.uuid = uuid;
-    this.kind = kind;
-    this.gate = gate;
-    this.halter = halter;
-    this.writes = writes;
-    this.areas = areas;
-    this.identityMonitor = identityMonitor;
+    this.name = context.name();
+    this.uuid = context.uuid();
+    this.kind = context.kind();
+    this.gate = membership.gate();
+    this.halter = io.halter();
+    this.writes = io.writes();
+    this.areas = metadata.areas();
+    this.identityMonitor = metadata.identityMonitor();
     this.pendingChange = pendingChange;
-    this.events = events;
-    this.env = env;
-    this.members = members;
-    this.cluster = cluster;
-    this.options = options;
+    this.events = context.events();
+    this.env = context.env();
+    this.members = membership.members();
+    this.cluster = context.cluster();
+    this.options = context.options();
     this.checksums = checksums;
     this.atomicRecovery = atomicRecovery;
     this.shutdownWriter = shutdownWriter;
-    this.startupWriter = startupWriter;
+    this.startupWriter =
+        new ArrayStartupMetadataWriter(
+            kind,
+            options,
+            members,
+            writes,
+            metadata.bitmap(),
+            metadata.storage(),
+            metadata.superblocks(),
+            cluster,
+            env);
     this.afterCleanStop = afterCleanStop;
-    this.unresponsivePolicy = unresponsivePolicy;
+    this.unresponsivePolicy = membership.unresponsivePolicy();
     this.clientRequests = clientRequests;
     this.notices = new ArrayAssemblyWarnings(assembly.notices(), assembly.members());
-    this.maintenance = new PeriodicArrayMaintenance(this::checkDisks, bitmap, this::tick, env);
+    this.maintenance =
+        new PeriodicArrayMaintenance(this::checkDisks, metadata.bitmap(), this::tick, env);
     this.claims = createClaimManager();
   }
 

@@ -10,6 +10,7 @@ import io.mirrorctl.core.array.PeerChecksumRequestHandler;
 import io.mirrorctl.core.array.internal.atomic.DeadNodeAtomicWriteReplayer;
 import io.mirrorctl.core.array.internal.integrity.ArrayChecksumManager;
 import io.mirrorctl.core.array.internal.io.ArrayIoHalter;
+import io.mirrorctl.core.array.internal.io.IoLayer;
 import io.mirrorctl.core.array.internal.io.MemberWriteDispatcher;
 import io.mirrorctl.core.array.internal.io.RangeLock;
 import io.mirrorctl.core.array.internal.io.SuspendedWriteRanges;
@@ -21,15 +22,19 @@ import io.mirrorctl.core.array.internal.member.CandidateDisk;
 import io.mirrorctl.core.array.internal.member.DiskWatchdog;
 import io.mirrorctl.core.array.internal.member.MaxMemberSectorSize;
 import io.mirrorctl.core.array.internal.member.Member;
+import io.mirrorctl.core.array.internal.member.MemberLayer;
 import io.mirrorctl.core.array.internal.member.MirrorLeg;
 import io.mirrorctl.core.array.internal.member.ParallelMemberIo;
+import io.mirrorctl.core.array.internal.membership.ArrayContext;
 import io.mirrorctl.core.array.internal.membership.MemberIoQuiesceGate;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
 import io.mirrorctl.core.array.internal.membership.MemberSetManager;
+import io.mirrorctl.core.array.internal.membership.MembershipLayer;
 import io.mirrorctl.core.array.internal.membership.RemovedDiskIoTracker;
 import io.mirrorctl.core.array.internal.membership.ResyncThreadCoordinator;
 import io.mirrorctl.core.array.internal.metadata.BitmapSlotStorage;
 import io.mirrorctl.core.array.internal.metadata.DiskIdentityMonitor;
+import io.mirrorctl.core.array.internal.metadata.MetadataLayer;
 import io.mirrorctl.core.array.internal.metadata.SuperblockWriter;
 import io.mirrorctl.core.bitmap.WriteIntentBitmap;
 import io.mirrorctl.core.block.BlockDevice;
@@ -86,43 +91,32 @@ public final class PeerRequestHandler implements ArrayControl {
   private final Set<Integer> reportedFailures = ConcurrentHashMap.newKeySet();
 
   public PeerRequestHandler(
-      MaxMemberSectorSize maxSectorSize,
-      MemberSetManager members,
-      MemberIoQuiesceGate gate,
-      RangeLock rangeLock,
-      SuspendedWriteRanges suspended,
-      ResyncThreadCoordinator syncCoordinator,
-      ArrayIoHalter halter,
-      MemberWriteDispatcher writes,
-      WriteIntentBitmap bitmap,
-      BitmapSlotStorage storage,
-      SuperblockWriter superblocks,
-      DiskWatchdog watchdog,
-      DiskIdentityMonitor identityMonitor,
-      PendingMemberChange pendingChange,
-      ClusterPort cluster,
-      Env env,
-      RemovedDiskIoTracker removedDisks,
+      ArrayContext context,
+      MemberLayer member,
+      MembershipLayer membership,
+      IoLayer io,
+      MetadataLayer metadata,
       ArrayChecksumManager checksums,
       DeadNodeAtomicWriteReplayer redoReplayer,
+      PendingMemberChange pendingChange,
       ArrayLifecycle lifecycle) {
-    this.maxSectorSize = maxSectorSize;
-    this.rangeLock = rangeLock;
-    this.suspended = suspended;
-    this.syncCoordinator = syncCoordinator;
-    this.halter = halter;
-    this.writes = writes;
-    this.superblocks = superblocks;
-    this.watchdog = watchdog;
-    this.identityMonitor = identityMonitor;
-    this.cluster = cluster;
-    this.env = env;
-    this.members = members;
-    this.gate = gate;
-    this.storage = storage;
-    this.bitmap = bitmap;
+    this.maxSectorSize = member.maxSectorSize();
+    this.rangeLock = io.rangeLock();
+    this.suspended = io.suspended();
+    this.syncCoordinator = membership.resyncCoordinator();
+    this.halter = io.halter();
+    this.writes = io.writes();
+    this.superblocks = metadata.superblocks();
+    this.watchdog = member.watchdog();
+    this.identityMonitor = metadata.identityMonitor();
+    this.cluster = context.cluster();
+    this.env = context.env();
+    this.members = membership.members();
+    this.gate = membership.gate();
+    this.storage = metadata.storage();
+    this.bitmap = metadata.bitmap();
     this.pendingChange = pendingChange;
-    this.removedDisks = removedDisks;
+    this.removedDisks = membership.removedDisks();
     this.checksums = checksums;
     this.redoReplayer = redoReplayer;
     this.lifecycle = lifecycle;
