@@ -60,9 +60,10 @@ import org.jspecify.annotations.Nullable;
  *
  * <p>All methods block and are thread-safe. Listeners, and actions chained to futures, run on
  * separate callback threads. This applies even to callbacks that are documented as running on the
- * event loop. Callbacks start in the order of their events and normally run one at a time. If a
- * callback runs longer than 250 ms, the next callback starts without waiting for it. The same
- * happens if a callback blocks on a future that this lock manager returned.
+ * event loop. Callbacks start in the order of their events. Those that never block run one at a
+ * time, however slow they are. If a callback blocks for about 250 ms, for example on a latch or on
+ * I/O, the next callback starts without waiting for it. This happens immediately if a callback
+ * blocks on a future that this lock manager returned.
  *
  * <p>If a future is cancelled or times out, the corresponding lock request, transaction or unsent
  * message is withdrawn. Lock releases, membership changes and the messages of a transaction always

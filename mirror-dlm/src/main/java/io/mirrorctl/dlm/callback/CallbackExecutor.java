@@ -14,23 +14,30 @@ import org.jspecify.annotations.Nullable;
  * An executor that runs an application's callbacks outside the lock manager's loop, so that a
  * callback cannot block the loop.
  *
- * <p>Callbacks start in the order of submission and normally run one at a time. If a callback waits
- * for a future of the lock manager, or runs for longer than {@link #STALL_TIMEOUT}, the following
- * callbacks continue on another thread.
+ * <p>Callbacks start in the order of submission. Those that never block run one at a time, however
+ * slow they are. A callback that blocks may be waiting for a later one, so the following callbacks
+ * then continue on another thread. This happens immediately if the callback waits for a future of
+ * the lock manager, and otherwise after it has been blocked for about 250 ms in total.
  */
 public final class CallbackExecutor implements Executor {
-  private static final Duration STALL_TIMEOUT = Duration.ofMillis(250);
+  private static final Duration STALL_CHECK_INTERVAL = Duration.ofMillis(50);
+
+  /** Checks are counted instead of time, so that a pause of the process counts for nothing. */
+  private static final int MAX_BLOCKED_CHECKS = 5;
 
   private final Env env;
   private final Consumer<Throwable> onFailure;
   private final Queue<Runnable> queue = new ArrayDeque<>();
 
   /** The only thread that is allowed to take the next callback from the queue. */
-  private @Nullable Thread dispatcher;
+  private @Nullable CallbackThread dispatcher;
 
   private boolean starting;
   private boolean stallCheckScheduled;
   private long startedCount;
+
+  /** The number of checks that found the current callback blocked. */
+  private int blockedChecks;
 
   /** Creates an executor that passes anything a callback throws to {@code onFailure}. */
   public CallbackExecutor(Env env, Consumer<Throwable> onFailure) {
@@ -72,9 +79,13 @@ public final class CallbackExecutor implements Executor {
    * thread takes over the queued callbacks.
    */
   synchronized void beforeWaiting() {
-    if (Thread.currentThread().equals(dispatcher)) {
+    if (isDispatcher()) {
       replaceDispatcher();
     }
+  }
+
+  private boolean isDispatcher() {
+    return dispatcher != null && dispatcher.isCurrent();
   }
 
   private void replaceDispatcher() {
@@ -88,7 +99,7 @@ public final class CallbackExecutor implements Executor {
   private void dispatch() {
     synchronized (this) {
       starting = false;
-      dispatcher = Thread.currentThread();
+      dispatcher = CallbackThread.current();
     }
     for (Runnable callback = next(); callback != null; callback = next()) {
       try {
@@ -100,13 +111,14 @@ public final class CallbackExecutor implements Executor {
   }
 
   private synchronized @Nullable Runnable next() {
-    if (!Thread.currentThread().equals(dispatcher)) {
+    if (!isDispatcher()) {
       return null;
     }
     if (queue.isEmpty()) {
       dispatcher = null;
     }
     startedCount++;
+    blockedChecks = 0;
     return queue.poll();
   }
 
@@ -114,15 +126,23 @@ public final class CallbackExecutor implements Executor {
     if (!stallCheckScheduled && !queue.isEmpty()) {
       stallCheckScheduled = true;
       long seen = startedCount;
-      var _ = env.after(STALL_TIMEOUT, () -> checkProgress(seen));
+      var _ = env.after(STALL_CHECK_INTERVAL, () -> checkProgress(seen));
     }
   }
 
-  private synchronized void checkProgress(long seen) {
-    stallCheckScheduled = false;
-    if (startedCount == seen) {
-      replaceDispatcher();
+  private void checkProgress(long seen) {
+    CallbackThread stalled;
+    synchronized (this) {
+      stalled = startedCount == seen ? dispatcher : null;
     }
-    scheduleStallCheck();
+    // If this check held the monitor, it would itself block a callback that submits another one.
+    boolean blocked = stalled != null && stalled.isBlocked();
+    synchronized (this) {
+      stallCheckScheduled = false;
+      if (blocked && startedCount == seen && ++blockedChecks >= MAX_BLOCKED_CHECKS) {
+        replaceDispatcher();
+      }
+      scheduleStallCheck();
+    }
   }
 }
