@@ -28,7 +28,7 @@ class ManualCoverageTest {
    */
   private static final String NOT_TYPED =
       """
-      README.md   | mvn verify                | it runs these tests; .ci/run types it
+      README.md   | mvn verify                | it runs these tests; .ci/run types both commands
       README.md   | packaging/build           | a bare Debian: packaging/try does the same there
       install.md  | packaging/build           | a bare Debian: packaging/try does the same there
       install.md  | tar -C /opt               | the built archive, and the host's /usr and /etc
