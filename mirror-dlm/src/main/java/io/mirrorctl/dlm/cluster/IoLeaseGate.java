@@ -248,7 +248,7 @@ final class IoLeaseGate implements IoLease {
   public void reportLateWrite(String device, SectorRange range) {
     LOG.log(
         Level.WARNING,
-        "{0}: a write of sectors {1} completed after the node''s lease had expired",
+        "{0}: a write of sectors {1} was still in flight when the node''s lease expired",
         device,
         range);
     synchronized (lateWrites) {

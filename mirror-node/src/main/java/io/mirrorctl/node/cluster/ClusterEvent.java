@@ -54,8 +54,8 @@ public record ClusterEvent(
     return new ClusterEvent(
         "late-write",
         Optional.of(node),
-        ("a write to %s, sectors %s, completed after the lease had expired: other nodes"
-                + " may have written those sectors in the meantime")
+        ("a write to %s, sectors %s, was still in flight when the lease expired: it may"
+                + " have reached the disk after other nodes wrote those sectors")
             .formatted(write.disk(), write.sectors()),
         true);
   }

@@ -106,8 +106,8 @@ public enum EventKind {
       "disk"),
   LATE_WRITE(
       Severity.WARNING,
-      "A write completed after the node's lease had ended. Its sectors are copied again when the"
-          + " node is back.",
+      "A write was still in flight when the node's lease ended, so it may have reached the disk"
+          + " later. Its sectors are copied again when the node is back.",
       "node"),
   NODE_DOWN(
       Severity.WARNING,
