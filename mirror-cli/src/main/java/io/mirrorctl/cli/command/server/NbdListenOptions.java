@@ -130,12 +130,15 @@ final class NbdListenOptions {
         .filter(NbdListenOptions::isRemotelyReachable)
         .forEach(address ->
             console.note(
-                "NBD at %s can be reached from other hosts%s, and %s can read and write without TLS; limit that with --allow, --tls-cert or another address",
+                "NBD at %s can be reached from other hosts%s, and %s can read and write without TLS; %s",
                 address,
                 address instanceof Endpoint.Tcp tcp && tcp.host().isEmpty()
                     ? " through every interface of this host"
                     : "",
-                clients));
+                clients,
+                allowed.isEmpty()
+                    ? "limit that with --allow, --tls-cert or another address"
+                    : "if that network is not trusted, use TLS (see --tls-cert)"));
   }
 
   /** Prints a warning for each iSCSI portal that accepts login attempts from any other host. */

@@ -49,7 +49,8 @@ public final class NodeClient {
     NodeDisconnectedException(Path socket) {
       super(
           ("the node at %s exited or closed the connection before it replied; check its"
-                  + " log for the reason, and to see whether the command took effect")
+                  + " log for the reason, and to see whether the command took effect. A node that"
+                  + " is still waiting for ZooKeeper accepts no commands")
               .formatted(socket));
     }
   }
@@ -145,8 +146,9 @@ public final class NodeClient {
   private CommandException noNode(IOException cause, String why) {
     return new CommandException(
         ExitCode.NO_NODE,
-        ("no node answers at %s: %s; start one with systemctl start mirrorctl@NAME or"
-                + " mirrorctl node, or specify its socket with --socket")
+        ("no node answers at %s: %s; if a node has been started, see its log, because it may"
+                + " be waiting for ZooKeeper; otherwise start one with systemctl start"
+                + " mirrorctl@NAME or mirrorctl node, or specify its socket with --socket")
             .formatted(socket, why),
         cause);
   }

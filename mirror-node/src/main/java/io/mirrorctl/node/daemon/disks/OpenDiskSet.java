@@ -6,6 +6,7 @@ import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceAccess;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.format.content.ExistingDataDetector;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import java.io.Closeable;
@@ -56,14 +57,30 @@ public record OpenDiskSet(ImmutableList<BlockDevice> devices) implements Closeab
    */
   public static OpenDiskSet openForOverwrite(DiskOpener opener, List<String> disks)
       throws IOException {
+    return open(disks, disk -> openForOverwrite(opener, disk));
+  }
+
+  private static BlockDevice openForOverwrite(DiskOpener opener, String disk) throws IOException {
     try {
-      return open(opener, disks, new DeviceAccess.Exclusive());
+      return opener.open(disk, new DeviceAccess.Exclusive());
     } catch (DeviceException e) {
-      if (e.failure() == IoFailure.BUSY) {
-        throw new CommandException(ExitCode.PROTECTED, e.getMessage(), e);
+      if (e.failure() != IoFailure.BUSY) {
+        throw e;
       }
-      throw e;
+      throw inUse(opener, disk, e);
+    } catch (CommandException e) {
+      throw e.code() == ExitCode.PROTECTED ? inUse(opener, disk, e) : e;
     }
+  }
+
+  /** Adds the disk's array to a refusal, which names only the process or node that uses it. */
+  private static CommandException inUse(DiskOpener opener, String disk, IOException refusal) {
+    String array =
+        opener
+            .readSuperblock(disk)
+            .map(found -> "%s is %s. ".formatted(disk, ExistingDataDetector.describe(found)))
+            .orElse("");
+    return new CommandException(ExitCode.PROTECTED, array + refusal.getMessage(), refusal);
   }
 
   /**
