@@ -21,6 +21,8 @@ public interface BackingArrayProvider {
    * @param discardZeroes whether the disks support discard and read discarded ranges as zeroes
    * @param readOnly whether the array was assembled read-only
    * @param coherent whether the array serializes overlapping requests from different nodes
+   * @param disks the names of the members and spares that have not failed
+   * @param degraded whether a copy is missing
    */
   record ArrayProperties(
       UUID uuid,
@@ -28,7 +30,9 @@ public interface BackingArrayProvider {
       int physicalBlockBytes,
       boolean discardZeroes,
       boolean readOnly,
-      boolean coherent) {}
+      boolean coherent,
+      List<String> disks,
+      boolean degraded) {}
 
   /**
    * Looks up an array by its name on this node.

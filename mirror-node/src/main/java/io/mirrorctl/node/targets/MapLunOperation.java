@@ -1,7 +1,9 @@
 package io.mirrorctl.node.targets;
 
 import static io.mirrorctl.node.targets.TargetOperations.refused;
+import static java.util.stream.Collectors.joining;
 
+import io.mirrorctl.core.block.ShellQuoter;
 import io.mirrorctl.core.format.MdUuid;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
@@ -177,15 +179,25 @@ final class MapLunOperation {
                 .formatted(record.name()));
   }
 
+  private String coherentRestartCommands() {
+    return "mirrorctl stop %1$s --forget && mirrorctl assemble %1$s %2$s%3$s%4$s --coherent --remember"
+        .formatted(
+            ShellQuoter.quote(request.array()),
+            array.disks().stream().map(ShellQuoter::quote).collect(joining(" ")),
+            array.degraded() ? " --run" : "",
+            array.readOnly() ? " --readonly" : "");
+  }
+
   private TargetRecord.Lun createLun(int number, Optional<LunLabel.Blocks> recorded)
       throws CommandException {
     String name = request.array();
     if (record.needsWriteOrdering() && !array.coherent()) {
       throw refused(
           ("%s does not order the writes of several nodes, so the heads of %s could"
-                  + " cause mismatches between its disks; stop it on all nodes, and assemble it"
-                  + " with --coherent")
-              .formatted(name, record.name()));
+                  + " cause mismatches between its disks. If the nodes' configuration lists the"
+                  + " array, set coherent: true there, stop the array on all nodes, and restart them."
+                  + " Otherwise, run: %s")
+              .formatted(name, record.name(), coherentRestartCommands()));
     }
     if (array.readOnly() && !request.readOnly()) {
       throw refused(

@@ -91,7 +91,9 @@ final class NodeBackingArrayProvider implements BackingArrayProvider {
         device.blockSizes().preferred(),
         features.contains(DeviceFeature.DISCARD) && features.contains(DeviceFeature.DISCARD_ZEROES),
         features.contains(DeviceFeature.READ_ONLY),
-        array.request().coherent());
+        array.request().coherent(),
+        array.nonFaultyDisks(),
+        array.status().degraded());
   }
 
   /**
