@@ -22,6 +22,7 @@ import java.util.Optional;
 import java.util.OptionalInt;
 import java.util.OptionalLong;
 import java.util.Set;
+import java.util.UUID;
 
 /**
  * A request that a client sends to a node over the node's control socket. A request is encoded as
@@ -131,6 +132,21 @@ public sealed interface NodeRequest<A> {
   record Autostart() implements Query<Autostart.Names> {
     /** The arrays in the node's configuration, and those that were recorded by {@link Remember}. */
     public record Names(Set<String> configured, Set<String> remembered) {}
+  }
+
+  /**
+   * Reports the state of a shared array on the other nodes. Nodes of earlier releases reject this
+   * request.
+   *
+   * @param uuid the array's UUID; by default, that of the running array with this name
+   * @param assumeShared whether to report even if this node no longer knows the array as shared
+   */
+  @JsonTypeName("placement")
+  record Placement(String array, Optional<UUID> uuid, boolean assumeShared)
+      implements Query<ArrayPlacement> {
+    public Placement {
+      ArrayNameValidator.check(array);
+    }
   }
 
   /** Lists the nodes and disk servers of the cluster. */

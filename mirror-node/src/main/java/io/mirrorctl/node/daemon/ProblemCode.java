@@ -16,6 +16,12 @@ public enum ProblemCode {
       EventKind.HALTED,
       "The node has lost its cluster membership and cannot serve shared arrays.",
       "Restore its connection to ZooKeeper. The node then rejoins automatically."),
+  NODE_NOT_READY(
+      Severity.CRITICAL,
+      Scope.NODE,
+      null,
+      "The node is starting or stopping, so its arrays may be unavailable.",
+      "If this persists, check ZooKeeper and the node's log."),
   LEASE_EXPIRED(
       Severity.CRITICAL,
       Scope.NODE,

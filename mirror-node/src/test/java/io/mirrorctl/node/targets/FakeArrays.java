@@ -36,7 +36,14 @@ final class FakeArrays implements BackingArrayProvider {
       throw new IOException("no array " + array);
     }
     return new ArrayProperties(
-        array.equals("vol") ? ARRAY : new UUID(1, array.hashCode()), 512, 4096, true, false, false, List.of(), false);
+        array.equals("vol") ? ARRAY : new UUID(1, array.hashCode()),
+        512,
+        4096,
+        true,
+        false,
+        false,
+        List.of(),
+        false);
   }
 
   @Override

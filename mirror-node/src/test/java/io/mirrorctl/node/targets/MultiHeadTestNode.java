@@ -112,7 +112,8 @@ final class MultiHeadTestNode implements AutoCloseable {
 
     @Override
     public ArrayProperties find(String array) {
-      return new ArrayProperties(new UUID(1, array.hashCode()), 512, 4096, true, false, true, List.of(), false);
+      return new ArrayProperties(
+          new UUID(1, array.hashCode()), 512, 4096, true, false, true, List.of(), false);
     }
 
     @Override

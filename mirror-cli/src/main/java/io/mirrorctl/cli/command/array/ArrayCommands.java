@@ -144,13 +144,19 @@ public final class ArrayCommands {
         names = "--forget",
         description =
             "Reverse create --start or assemble --remember: stop the array on all nodes, and do"
-                + " not start it automatically again. Its data is not changed.")
+                + " not start it automatically again. Its data is not changed. Each node that keeps"
+                + " the array is named in a note.")
     private boolean forget;
 
     @Override
     protected ExitCode run(Console console) throws IOException, InterruptedException {
       String name = array();
-      var _ = send(console, forget ? new NodeRequest.Forget(name) : new NodeRequest.Stop(name));
+      Optional<ClusterWideCheck.Result> others = Optional.empty();
+      if (forget) {
+        others = Optional.of(forget(console, name));
+      } else {
+        var _ = send(console, new NodeRequest.Stop(name));
+      }
       Optional<NodeRequest.Autostart.Names> autostart =
           sendIfSupported(new NodeRequest.Autostart());
       if (autostart.isPresent() && autostart.get().configured().contains(name)) {
@@ -162,13 +168,20 @@ public final class ArrayCommands {
             "%1$s starts again when the node restarts; to stop it permanently on all nodes, run mirrorctl stop %1$s --forget",
             name);
       }
-      console.print(
-          CommandOutputReport.builder()
-              .data("name", name)
-              .data("stopped", true)
-              .line(name + ": stopped")
-              .build());
+      CommandOutputReport.Builder report =
+          CommandOutputReport.builder().data("name", name).data("stopped", true);
+      others.ifPresent(result -> report.addAll(result.data()));
+      boolean partial = others.filter(result -> !result.complete()).isPresent();
+      console.print(report.line(name + (partial ? ": stopped on this node" : ": stopped")).build());
       return ExitCode.DONE;
+    }
+
+    private ClusterWideCheck.Result forget(Console console, String name)
+        throws IOException, InterruptedException {
+      boolean remembered = send(console, new NodeRequest.Autostart()).remembered().contains(name);
+      ClusterWideCheck check = ClusterWideCheck.of(node(), name);
+      var _ = send(console, new NodeRequest.Forget(name));
+      return check.awaitStopped(console, remembered);
     }
   }
 }

@@ -102,10 +102,18 @@ public final class AssembleCommand extends NodeSubcommand {
             ? new NodeRequest.Detail(array)
             : new NodeRequest.Assemble(array, distinctDisks(disks), run, readOnly, force, coherent);
     ArrayDetail detail = send(console, request);
-    if (remember) {
-      var _ = send(console, new NodeRequest.Remember(array));
+    if (!remember) {
+      return ArrayStatusFormatter.printOutcome(console, detail, null);
     }
-    return ArrayStatusFormatter.printOutcome(console, detail, null);
+    var _ = send(console, new NodeRequest.Remember(array));
+    ClusterWideCheck.Result others = ClusterWideCheck.of(node(), array).awaitStarted(console);
+    // The earlier details may contain a notice about the record that has just been replaced.
+    detail = send(console, new NodeRequest.Detail(array));
+    if (console.isHumanReadable()) {
+      return ArrayStatusFormatter.printOutcome(console, detail, null);
+    }
+    console.print(ArrayStatusFormatter.detail(detail, others.data()));
+    return ExitCode.DONE;
   }
 
   private ExitCode scan(Console console) throws IOException, InterruptedException {

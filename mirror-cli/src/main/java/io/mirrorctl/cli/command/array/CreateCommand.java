@@ -186,8 +186,16 @@ public final class CreateCommand extends DiskSubcommand {
       names = "--start",
       description =
           "Start the array on the local node, now and after a reboot. If the node is in a"
-              + " cluster, the array is clustered and all nodes start it.")
+              + " cluster, the array is clustered and all nodes start it. Each node that"
+              + " has not started it within 20 seconds is named in a note.")
   private boolean start;
+
+  @Option(
+      names = "--coherent",
+      description =
+          "With --start, serialize requests from different nodes to the same block. A LUN of"
+              + " an active-active target needs this.")
+  private boolean coherent;
 
   @Option(
       names = "--socket",
@@ -225,6 +233,7 @@ public final class CreateCommand extends DiskSubcommand {
     BitmapKind kind = bitmapKind();
     checkSizes(kind);
     checkChecksums(kind);
+    checkCoherent(kind);
     List<String> typed = disks.stream().filter(disk -> !disk.equals(MISSING)).toList();
     if (typed.isEmpty()) {
       throw usage("an array needs at least one disk; specify a disk in addition to %s", MISSING);
@@ -279,14 +288,16 @@ public final class CreateCommand extends DiskSubcommand {
           .ifPresent(note -> console.note("%s", note));
     }
     if (starter.isPresent() && !dryRun) {
-      starter.get().start(all, !missingRoles().isEmpty(), console);
+      ClusterWideCheck.Result others =
+          starter.get().start(all, !missingRoles().isEmpty(), coherent, console);
       report =
           CommandOutputReport.builder()
               .addAll(report)
               .data("started", true)
+              .addAll(others.data())
               .line(
                   "%s: started%s, now and after a reboot"
-                      .formatted(name, kind == BitmapKind.CLUSTERED ? " on all nodes" : ""))
+                      .formatted(name, kind == BitmapKind.CLUSTERED ? others.where() : ""))
               .build();
     }
     console.print(report);
@@ -373,6 +384,17 @@ public final class CreateCommand extends DiskSubcommand {
     }
     if (bitmapChunk != null && kind == BitmapKind.NONE) {
       throw usage("--bitmap-chunk and --bitmap none cannot be combined");
+    }
+  }
+
+  private void checkCoherent(BitmapKind kind) {
+    if (coherent && !start) {
+      throw usage(
+          "--coherent is not stored on the disks; add --start, or specify it when you assemble the array");
+    }
+    if (coherent && kind != BitmapKind.CLUSTERED) {
+      throw usage(
+          "--coherent serializes the requests of several nodes, but this array is not clustered; omit the option");
     }
   }
 

@@ -59,15 +59,20 @@ record StartAfterCreateOption(NodeClient node, String name, KnownServerAddresses
   /**
    * Asks the node to assemble and remember the new array. The caller must have closed the array's
    * disks.
+   *
+   * @return the state of the array on the other nodes
    */
-  void start(List<String> disks, boolean degraded, Console console)
+  ClusterWideCheck.Result start(
+      List<String> disks, boolean degraded, boolean coherent, Console console)
       throws IOException, InterruptedException {
     String retry =
         "mirrorctl assemble %s %s --remember"
                 .formatted(name, disks.stream().map(ShellQuoter::quote).collect(joining(" ")))
-            + (degraded ? " --run" : "");
+            + (degraded ? " --run" : "")
+            + (coherent ? " --coherent" : "");
     try (var _ = WaitReasonPrinter.start(console, node)) {
-      var _ = node.call(NodeRequest.Assemble.of(name, disks).withRun(degraded));
+      var _ =
+          node.call(NodeRequest.Assemble.of(name, disks).withRun(degraded).withCoherent(coherent));
       retry = "mirrorctl assemble %s --remember".formatted(name);
       var _ = node.call(new NodeRequest.Remember(name));
     } catch (IOException e) {
@@ -77,5 +82,6 @@ record StartAfterCreateOption(NodeClient node, String name, KnownServerAddresses
               .formatted(name, e.getMessage(), retry),
           e);
     }
+    return ClusterWideCheck.of(node, name).awaitStarted(console);
   }
 }

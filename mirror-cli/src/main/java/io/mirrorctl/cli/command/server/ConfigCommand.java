@@ -24,7 +24,8 @@ import tools.jackson.dataformat.yaml.YAMLWriteFeature;
     description = {
       "Print the running configuration, or check a file.",
       "The output contains the node's startup options and its current arrays, disks"
-          + " and iSCSI targets. Save it with mirrorctl config > n1.yaml, and use it with"
+          + " and iSCSI targets. It omits remembered arrays, which start without an entry."
+          + " Save it with mirrorctl config > n1.yaml, and use it with"
           + " mirrorctl node --config n1.yaml."
     })
 public final class ConfigCommand extends NodeSubcommand {

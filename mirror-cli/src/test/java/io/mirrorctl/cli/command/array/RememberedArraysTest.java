@@ -167,7 +167,11 @@ class RememberedArraysTest {
           .contains("which are n2:sdb");
       run(0, n1, "create", "vol", "n2:sdb", disk("b"), "--start");
       assertThat(run(4, n1, "create", "again", "n2:sdb", "--force").err())
-          .contains(Cli.run("examine", directory.resolve("b"), "--json").json().get("set_uuid").asString());
+          .contains(
+              Cli.run("examine", directory.resolve("b"), "--json")
+                  .json()
+                  .get("set_uuid")
+                  .asString());
       run(0, n1, "create", "own", disk("c"), "--bitmap", "internal", "--start");
       assertThat(n1.execute(new NodeRequest.Discover()).sharedArrays()).containsExactly("vol");
       eventually(() -> run(0, n2, "status").out().contains("[UU]"));

@@ -29,6 +29,7 @@ import io.mirrorctl.node.daemon.arrays.RunningArrayRegistry;
 import io.mirrorctl.node.daemon.arrays.SlotOwnerLookup;
 import io.mirrorctl.node.daemon.control.ControlServer;
 import io.mirrorctl.node.daemon.events.EventFeed;
+import io.mirrorctl.node.daemon.health.ArrayPlacementFinder;
 import io.mirrorctl.node.daemon.health.NodeHealthMonitor;
 import io.mirrorctl.node.daemon.inventory.NodeAddressRegistry;
 import io.mirrorctl.node.daemon.inventory.RememberedArrays;
@@ -99,7 +100,9 @@ public final class NodeRequestDispatcher {
     this.syncWaits = new SyncWaitRequestHandler(arrays, slots, events, env);
     this.eventStreamer = new MonitorEventStreamer(arrays, health, events);
     this.damage = new DamageLogCommands(config, arrays, syncWaits);
-    this.config = new RunningConfig(config, arrays, autoAssembler, iscsi, nbdEndpoints);
+    this.config =
+        new RunningConfig(
+            config, arrays, autoAssembler, remembered::autostart, iscsi, nbdEndpoints);
   }
 
   /** Executes a request and returns the response. */
@@ -138,6 +141,8 @@ public final class NodeRequestDispatcher {
         yield new NodeRequest.Nothing();
       }
       case NodeRequest.Autostart _ -> remembered.autostart();
+      case NodeRequest.Placement r ->
+          new ArrayPlacementFinder(slots.membership(), arrays, remembered, health).find(r);
       case NodeRequest.Discover _ -> addressRegistry.topology(remembered.sharedNames());
       case NodeRequest.Detail r -> detail(r.array());
       case NodeRequest.Status r ->

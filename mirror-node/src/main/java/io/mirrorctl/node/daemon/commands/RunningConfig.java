@@ -1,5 +1,6 @@
 package io.mirrorctl.node.daemon.commands;
 
+import com.google.common.collect.Sets;
 import io.mirrorctl.core.format.MdUuid;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.node.daemon.NodeConfig;
@@ -25,7 +26,8 @@ import java.util.function.Supplier;
 
 /**
  * The current state of a node, expressed as a configuration file. A node that starts with this
- * configuration runs the same arrays and targets.
+ * configuration runs the same arrays and targets. Remembered arrays are omitted, because an entry
+ * in the file would override their record, and {@code stop --forget} could no longer stop them.
  *
  * <p>Threading: any thread.
  *
@@ -36,6 +38,7 @@ record RunningConfig(
     NodeConfig config,
     RunningArrayRegistry arrays,
     ArrayAutoAssembler autoAssembler,
+    Supplier<NodeRequest.Autostart.Names> autostart,
     IscsiFrontEnd iscsi,
     Supplier<List<Endpoint>> nbdEndpoints) {
   private static final String NBD = "nbd";
@@ -81,7 +84,12 @@ record RunningConfig(
    */
   private List<WantedArray> wanted(Set<String> patterns) {
     List<WantedArray> all = new ArrayList<>();
+    NodeRequest.Autostart.Names names = autostart.get();
+    Set<String> omitted = Sets.difference(names.remembered(), names.configured());
     for (RunningArray array : arrays.all()) {
+      if (omitted.contains(array.name())) {
+        continue;
+      }
       // In a configuration file, a UUID identifies only one array.
       if (arrays.find(array.uuid()).count() > 1) {
         List<String> disks =
@@ -96,8 +104,10 @@ record RunningConfig(
     }
     for (OfflineArray offline : arrays.offlineArrays()) {
       ReassemblyParameters parameters = offline.reassembly();
-      addMissingPatterns(parameters.request().disks(), patterns);
-      all.add(wanted(parameters.request(), List.of(), Optional.of(parameters.array())));
+      if (!omitted.contains(parameters.request().array())) {
+        addMissingPatterns(parameters.request().disks(), patterns);
+        all.add(wanted(parameters.request(), List.of(), Optional.of(parameters.array())));
+      }
     }
     autoAssembler
         .neverStartedArrays()

@@ -28,10 +28,17 @@ final class ArrayHealthChecker {
   private final MemberDiskHealthCheck members;
   private volatile Optional<String> overruledReason = Optional.empty();
 
+  /**
+   * Whether this node has seen the array with all its copies. Until then, the node cannot know how
+   * long a copy has been missing, so a restart must not begin a new grace period for planned work.
+   */
+  private boolean seenComplete;
+
   ArrayHealthChecker(RunningArray array, MemberDiskHealthCheck members) {
     this.array = array;
     this.name = array.name();
     this.members = members;
+    this.seenComplete = !array.status().degraded();
   }
 
   void onEvent(ArrayEvent event) {
@@ -68,7 +75,9 @@ final class ArrayHealthChecker {
       return;
     }
     ArrayStatus status = array.status();
-    RedundancyHealthCheck.findProblems(array, status, out);
+    seenComplete |= !status.degraded();
+    RedundancyHealthCheck.findProblems(
+        array, status, finding -> out.accept(seenComplete ? finding : finding.planned(false)));
     members.findProblems(status, out);
     findDamage(out);
     array

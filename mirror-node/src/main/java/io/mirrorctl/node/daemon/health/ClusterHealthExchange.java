@@ -44,11 +44,14 @@ final class ClusterHealthExchange {
    * The entry of one node.
    *
    * @param shared the names of the node's shared arrays
+   * @param configured the names of the arrays in the node's configuration; nodes of earlier
+   *     releases omit this key
    */
-  record NodeReport(List<String> shared, List<Problem> problems) {
-    NodeReport {
-      shared = List.copyOf(shared);
-      problems = List.copyOf(problems);
+  record NodeReport(List<String> shared, List<String> configured, List<Problem> problems) {
+    NodeReport(List<String> shared, @Nullable List<String> configured, List<Problem> problems) {
+      this.shared = List.copyOf(shared);
+      this.configured = configured == null ? List.of() : List.copyOf(configured);
+      this.problems = List.copyOf(problems);
     }
 
     /**
@@ -59,7 +62,7 @@ final class ClusterHealthExchange {
       Bytes data = Bytes.utf8(JsonMapper.shared().writeValueAsString(this));
       return data.size() <= MAX_BYTES || problems.isEmpty()
           ? data
-          : new NodeReport(shared, problems.subList(0, problems.size() / 2)).encode();
+          : new NodeReport(shared, configured, problems.subList(0, problems.size() / 2)).encode();
     }
 
     /** Decodes a report. An entry that this release cannot read is treated as missing. */

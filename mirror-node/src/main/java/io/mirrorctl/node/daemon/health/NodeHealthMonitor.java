@@ -8,8 +8,10 @@ import io.mirrorctl.node.cluster.ClusterSnapshot;
 import io.mirrorctl.node.cluster.OfflineNode;
 import io.mirrorctl.node.daemon.Health;
 import io.mirrorctl.node.daemon.NodeConfig;
+import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.Problem;
 import io.mirrorctl.node.daemon.ProblemCode;
+import io.mirrorctl.node.daemon.WantedArray;
 import io.mirrorctl.node.daemon.arrays.ArrayAutoAssembler;
 import io.mirrorctl.node.daemon.arrays.NotRunningArray;
 import io.mirrorctl.node.daemon.arrays.OfflineArray;
@@ -21,6 +23,7 @@ import io.mirrorctl.node.targets.TargetRegistry;
 import java.io.IOException;
 import java.time.Duration;
 import java.time.Instant;
+import java.time.temporal.ChronoUnit;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
@@ -53,7 +56,11 @@ public final class NodeHealthMonitor implements AutoCloseable {
    */
   private static final Duration SNAPSHOT_TIMEOUT = Duration.ofMillis(100);
 
+  /** The maximum time that the node's start waits for the first snapshots. */
+  private static final Duration FIRST_SNAPSHOT_TIMEOUT = Duration.ofSeconds(10);
+
   private final String name;
+  private final List<String> configuredArrays;
   private final RunningArrayRegistry arrays;
   private final ArrayAutoAssembler autoAssembler;
   private final Env env;
@@ -68,6 +75,12 @@ public final class NodeHealthMonitor implements AutoCloseable {
   private volatile Await.Task<List<Problem>> attachmentQuery = List::of;
   private volatile Future<?> timer = CompletableFuture.completedFuture(null);
 
+  /**
+   * The problem that is reported before {@link #start} and after {@link #close}. It bypasses the
+   * tracker, because an ordinary start or stop must not raise an event.
+   */
+  private volatile Optional<Problem> transition;
+
   /** Creates the monitor. Call this before the node assembles any array. */
   public NodeHealthMonitor(
       NodeConfig config,
@@ -81,6 +94,12 @@ public final class NodeHealthMonitor implements AutoCloseable {
     this.arrays = arrays;
     this.autoAssembler = autoAssembler;
     this.env = env;
+    this.configuredArrays =
+        Stream.concat(
+                config.arrays().stream().map(NodeRequest.Assemble::array),
+                config.scan().arrays().stream().map(WantedArray::name))
+            .toList();
+    this.transition = transitionProblem("is starting and does not serve its arrays yet");
     this.tracker = new HealthProblemTracker(name, events::publish, env);
     this.cluster =
         new AsyncProbeResultCache<>(
@@ -142,8 +161,13 @@ public final class NodeHealthMonitor implements AutoCloseable {
     arrays.addStartListener(array -> array.mirror().listen(checkerFor(array)::onEvent));
   }
 
-  /** Starts to log problems and to share them with the other nodes. */
+  /**
+   * Starts to log problems and to share them with the other nodes. Call this once the node is
+   * serving. Until then, the node is reported as not ready.
+   */
   public void start() {
+    refreshSnapshots(FIRST_SNAPSHOT_TIMEOUT);
+    transition = Optional.empty();
     var cycle =
         new AsyncProbeResultCache<Boolean>(
             "the health of the node", true, Duration.ZERO, this::runCheckCycle, env);
@@ -182,20 +206,41 @@ public final class NodeHealthMonitor implements AutoCloseable {
 
   /** Returns the problems of the whole cluster, without waiting for a disk or for ZooKeeper. */
   public Health current() {
+    // Read this first, so that findings from before the end of the start never count as complete.
+    Optional<Problem> notReady = transition;
+    refreshSnapshots(SNAPSHOT_TIMEOUT);
+    ClusterHealthExchange.PeerReports reports = peerReports.latest();
+    return new Health(
+        name,
+        Stream.concat(notReady.stream(), reports.mergeWith(ownReport()).stream()).toList(),
+        clusterCheck()
+            .map(check -> check.stalenessNotes(reports.reports().keySet()))
+            .orElse(List.of()));
+  }
+
+  private void refreshSnapshots(Duration timeout) {
     try {
       for (Future<?> snapshot : List.of(cluster.refresh(), targets.refresh())) {
-        boolean _ = Await.completesWithin(snapshot, SNAPSHOT_TIMEOUT);
+        boolean _ = Await.completesWithin(snapshot, timeout);
       }
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
     }
-    ClusterHealthExchange.PeerReports reports = peerReports.latest();
-    return new Health(
-        name,
-        reports.mergeWith(ownReport()),
-        clusterCheck()
-            .map(check -> check.stalenessNotes(reports.reports().keySet()))
-            .orElse(List.of()));
+  }
+
+  private Optional<Problem> transitionProblem(String state) {
+    Instant now = env.wallClock().instant().truncatedTo(ChronoUnit.SECONDS);
+    return Optional.of(notReadyFinding(state).toProblem(name, now, false));
+  }
+
+  private HealthFinding notReadyFinding(String state) {
+    return new HealthFinding(
+        ProblemCode.NODE_NOT_READY, "", name, "Node %s %s".formatted(name, state));
+  }
+
+  /** Returns the latest health report of another node's incarnation. */
+  Optional<ClusterHealthExchange.NodeReport> reportOf(long incarnation) {
+    return Optional.ofNullable(peerReports.latest().reports().get(incarnation));
   }
 
   /** Returns the most recently known list of the cluster's offline nodes. */
@@ -239,7 +284,7 @@ public final class NodeHealthMonitor implements AutoCloseable {
 
   private ClusterHealthExchange.NodeReport ownReport() {
     return new ClusterHealthExchange.NodeReport(
-        sharedArrays(), tracker.update(this::collectFindings));
+        sharedArrays(), configuredArrays, tracker.update(this::collectFindings));
   }
 
   private List<String> sharedArrays() {
@@ -305,6 +350,7 @@ public final class NodeHealthMonitor implements AutoCloseable {
 
   @Override
   public void close() {
+    transition = transitionProblem("is stopping");
     timer.cancel(false);
   }
 }

@@ -236,8 +236,8 @@ public final class NodeDaemon implements Closeable {
     }
     membership.ifPresent(cluster -> cluster.startAutoRejoin(iscsi.tenantsInOrder(arrays)));
     waitReports.start();
-    control.ifPresent(ControlServer::start);
     status.start();
+    control.ifPresent(ControlServer::start);
   }
 
   private void checkNotCancelled(BooleanSupplier cancelled) throws InterruptedIOException {

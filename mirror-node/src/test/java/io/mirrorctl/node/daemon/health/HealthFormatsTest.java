@@ -3,12 +3,15 @@ package io.mirrorctl.node.daemon.health;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.dlm.store.Bytes;
+import io.mirrorctl.node.daemon.ArrayPlacement.State;
 import io.mirrorctl.node.daemon.ProblemCode;
 import java.io.IOException;
 import java.time.Instant;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
+import java.util.Optional;
+import java.util.UUID;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
@@ -70,6 +73,27 @@ class HealthFormatsTest {
     assertThat(reporters("vol", "code-of-a-later-release")).containsExactly("n1+n2");
     assertThat(reporters("vol", "array-degraded")).containsExactly("n1");
     assertThat(reporters("other", "array-degraded")).containsExactly("n1", "n2");
+  }
+
+  @Test
+  void theReportOfAnEarlierReleaseListsNoConfiguredArrays() {
+    assertThat(report("n2", "vol", "array-waiting").configured()).isEmpty();
+  }
+
+  @Test
+  void aNodeWithoutAReportIsNotAssumedToHaveStoppedAnArray() {
+    assertThat(state(Map.of(), Optional.empty())).isEqualTo(State.UNKNOWN);
+    assertThat(state(Map.of("vol", new UUID(0, 1)), Optional.empty())).isEqualTo(State.RUNNING);
+    assertThat(state(Map.of("vol", new UUID(0, 2)), Optional.empty()))
+        .isEqualTo(State.NAME_CONFLICT);
+    assertThat(state(Map.of(), Optional.of(report("n2", "other", "array-waiting"))))
+        .isEqualTo(State.WAITING);
+  }
+
+  private static State state(
+      Map<String, UUID> running, Optional<ClusterHealthExchange.NodeReport> report) {
+    return ArrayPlacementFinder.classify("n2", "vol", Optional.of(new UUID(0, 1)), running, report)
+        .state();
   }
 
   @ParameterizedTest
