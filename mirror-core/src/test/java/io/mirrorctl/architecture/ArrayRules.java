@@ -49,6 +49,7 @@ final class ArrayRules {
               + "|ClusterPort|MemberState|Mismatch|NextBitmap|PeerChecksumRequestHandler"
               + "|LateWriteImpact|LateWriteRange|SingleNodeCoordinator"
               + "|ReadPolicy|RefusedByPeerException|SearchTime|WritesInFlightException"
+              + "|Patience|RefusedElsewhere"
               + "|Checksums[$](Status|Verify)|SyncWork[$]Action)([$].*)?");
 
   /**
