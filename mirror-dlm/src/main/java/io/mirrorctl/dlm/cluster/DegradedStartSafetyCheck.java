@@ -3,12 +3,18 @@ package io.mirrorctl.dlm.cluster;
 import com.google.common.primitives.Longs;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.ClusterPort.InSyncMembers;
+import io.mirrorctl.core.array.internal.assembly.StartEvidence;
+import io.mirrorctl.core.array.internal.assembly.StartRules;
 import io.mirrorctl.core.env.Await;
+import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.dlm.lock.Lockspace;
 import io.mirrorctl.dlm.record.ClusterTextRecord;
 import io.mirrorctl.dlm.record.ClusterTextRecordStore;
 import io.mirrorctl.dlm.record.RecordUpdateResult;
 import java.io.IOException;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Map;
 import java.util.Optional;
 import java.util.OptionalInt;
 import java.util.Set;
@@ -19,7 +25,7 @@ import java.util.UUID;
  * the check passes, the array is allowed to start degraded without an operator's consent. A disk
  * can be out of date even if its superblock matches the record of in-sync disks. For example,
  * another program may have failed one disk and written to the others without updating the record.
- * The check covers three cases:
+ * This class gathers the evidence, and {@link StartRules} judges it. The check covers three cases:
  *
  * <ul>
  *   <li>The {@link ClusterJoinCounter} detects whether a node of an earlier release has joined the
@@ -83,52 +89,42 @@ public final class DegradedStartSafetyCheck {
    * @throws ArrayException if the record may be incomplete; the message gives the reason
    */
   public Set<UUID> currentDisks() throws IOException {
-    Optional<InSyncDisksRecord> stored = inSyncStore.current();
-    if (stored.isEmpty() || stored.get().seal().isEmpty()) {
-      throw ArrayException.refused(
-          "the cluster cannot confirm which disks are current. The array was stopped by an operator, used with an earlier release, or used outside this cluster");
-    }
-    InSyncDisksRecord record = stored.get();
-    ClusterJoinCounter.Summary joins = new ClusterJoinCounter(node).read();
-    if (!joins.uncounted().equals(record.seal())) {
-      throw ArrayException.refused("a node of an earlier release may have used the array");
-    }
-    int confirmations = 0;
-    for (int voter : joins.voters()) {
-      Optional<InSyncMembers> vote = voteOf(voter);
-      if (vote.isPresent() && vote.get().events() > record.members().events()) {
-        throw ArrayException.refused(
-            "ZooKeeper's record of the array is older than a node's own record; ZooKeeper may have been restored from a backup");
-      }
-      if (vote.filter(record::isConfirmedBy).isPresent()) {
-        confirmations++;
-      }
-    }
-    if (2 * confirmations <= joins.voters().size()) {
-      throw ArrayException.refused(
-          "only %d of %d nodes confirm which disks are current, and a majority is required"
-              .formatted(confirmations, joins.voters().size()));
-    }
-    return record.members().disks().keySet();
+    StartEvidence.Votes votes = gatherVotes(Map.of());
+    StartRules.decide(votes).orThrow();
+    return votes.record().orElseThrow().members().disks().keySet();
   }
 
-  /**
-   * Returns a node's vote, which is the list of in-sync disks that the node has published. A list
-   * from an earlier incarnation of the node is ignored, because it could come from a restored
-   * ZooKeeper backup.
-   */
-  private Optional<InSyncMembers> voteOf(int voter) throws IOException {
+  /** Reads the record, the join counts and the votes, for a start from the given in-sync disks. */
+  StartEvidence.Votes gatherVotes(Map<String, Superblock> inSync) throws IOException {
+    Optional<InSyncDisksRecord> stored = inSyncStore.current();
+    ClusterJoinCounter.Summary joins = new ClusterJoinCounter(node).read();
+    List<StartEvidence.Vote> votes = new ArrayList<>();
+    for (int voter : joins.voters()) {
+      voteOf(voter).ifPresent(votes::add);
+    }
+    return new StartEvidence.Votes(
+        stored.map(InSyncDisksRecord::asEvidence),
+        joins.uncounted(),
+        joins.voters().size(),
+        votes,
+        inSync);
+  }
+
+  /** Returns a node's vote, or empty if the node has not published a readable one. */
+  private Optional<StartEvidence.Vote> voteOf(int voter) throws IOException {
     String text =
         Await.uninterruptibly(votes().read(key(voter)), VOTE_ACTION)
             .map(ClusterTextRecord::text)
             .orElse("");
     int end = text.indexOf('\n');
     Long incarnation = Longs.tryParse(text.substring(0, Math.max(0, end)));
-    if (incarnation == null || !node.standing().view().contains(incarnation)) {
+    if (incarnation == null) {
       return Optional.empty();
     }
     try {
-      return Optional.of(InSyncDisksRecord.decode(text.substring(end + 1)).members());
+      InSyncMembers copy = InSyncDisksRecord.decode(text.substring(end + 1)).members();
+      return Optional.of(
+          new StartEvidence.Vote(copy, node.standing().view().contains(incarnation)));
     } catch (IllegalArgumentException missingOrDamaged) {
       return Optional.empty();
     }

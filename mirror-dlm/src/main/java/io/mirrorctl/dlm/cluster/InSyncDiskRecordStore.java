@@ -1,10 +1,10 @@
 package io.mirrorctl.dlm.cluster;
 
-import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.ClusterPort.AvailableDisks;
 import io.mirrorctl.core.array.ClusterPort.InSyncMembers;
+import io.mirrorctl.core.array.internal.assembly.StartEvidence;
+import io.mirrorctl.core.array.internal.assembly.StartRules;
 import io.mirrorctl.core.env.Await;
-import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.dlm.lock.Lockspace;
 import io.mirrorctl.dlm.log.Slf4jLoggerBridge;
 import io.mirrorctl.dlm.record.ClusterTextRecord;
@@ -13,18 +13,16 @@ import io.mirrorctl.dlm.record.RecordUpdateResult;
 import io.mirrorctl.dlm.store.StoreException;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
-import java.util.Map;
 import java.util.Optional;
 import java.util.OptionalInt;
 import java.util.OptionalLong;
-import java.util.Set;
 import java.util.UUID;
 import java.util.function.Predicate;
 import java.util.function.UnaryOperator;
 
 /**
- * A store that keeps the {@link InSyncDisksRecord} of one array in ZooKeeper. It prevents the array
- * from starting from stale disks.
+ * A store that keeps the {@link InSyncDisksRecord} of one array in ZooKeeper. It passes the record
+ * to {@link StartRules}, which prevents the array from starting from stale disks.
  *
  * <p>A caller must either hold the array's token lock or be handling a message from the holder of
  * that lock. The token lock guarantees that the caller's ZooKeeper session has seen every earlier
@@ -58,38 +56,23 @@ final class InSyncDiskRecordStore {
     if (startOptions.needsSafetyCheck() && disks.membersMissing()) {
       checkDegradedStart(disks);
     }
-    Optional<InSyncDisksRecord> existing;
-    try {
-      existing = read().map(ClusterTextRecord::text).map(InSyncDisksRecord::decode);
-    } catch (IllegalArgumentException e) {
-      if (!disks.membersMissing()) {
-        return;
-      }
-      throw ArrayException.refused(
-              "members are missing, and the cluster's record of in-sync disks cannot be read (%s); start the array with all its disks. If the missing disks are permanently lost, --run --force starts without them and discards any writes that only they hold"
-                  .formatted(e.getMessage()))
-          .withRemedy(ArrayException.Remedy.OPERATOR);
-    }
-    if (existing.isPresent() && existing.get().forbidsStartFrom(disks)) {
-      throw ArrayException.refused(
-              "%s %s stale: the cluster recorded that the array continued on %s (event count %d); start the array with a current disk. If every current disk is permanently lost, --run --force starts from the old data and discards all later writes"
-                  .formatted(
-                      String.join(" and ", disks.inSync().keySet()),
-                      disks.inSync().size() == 1 ? "is" : "are",
-                      String.join(" and ", existing.get().members().disks().values()),
-                      existing.get().members().events()))
-          .withRemedy(ArrayException.Remedy.OPERATOR);
-    }
+    StartRules.decide(new StartEvidence.Cluster(disks, readAsEvidence())).orThrow();
   }
 
   private void checkDegradedStart(AvailableDisks disks) throws IOException {
-    Set<UUID> current =
-        new DegradedStartSafetyCheck(node, array, startOptions.localRecordStore()).currentDisks();
-    for (Map.Entry<String, Superblock> disk : disks.inSync().entrySet()) {
-      if (!current.contains(disk.getValue().deviceUuid())) {
-        throw ArrayException.refused(
-            "%s is stale according to the cluster's record".formatted(disk.getKey()));
-      }
+    var check = new DegradedStartSafetyCheck(node, array, startOptions.localRecordStore());
+    StartRules.decide(check.gatherVotes(disks.inSync())).orThrow();
+  }
+
+  private StartEvidence.StoredRecord readAsEvidence() throws IOException {
+    Optional<ClusterTextRecord> stored = read();
+    if (stored.isEmpty()) {
+      return new StartEvidence.NoRecord();
+    }
+    try {
+      return InSyncDisksRecord.decode(stored.get().text()).asEvidence();
+    } catch (IllegalArgumentException e) {
+      return new StartEvidence.UnreadableRecord(String.valueOf(e.getMessage()));
     }
   }
 

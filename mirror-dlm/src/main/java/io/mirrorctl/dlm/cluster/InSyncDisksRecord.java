@@ -4,10 +4,9 @@ import static com.google.common.collect.ImmutableMap.toImmutableMap;
 
 import com.google.common.base.CharMatcher;
 import com.google.common.collect.ImmutableMap;
-import io.mirrorctl.core.array.ClusterPort.AvailableDisks;
 import io.mirrorctl.core.array.ClusterPort.InSyncMembers;
+import io.mirrorctl.core.array.internal.assembly.StartEvidence;
 import io.mirrorctl.core.env.TextRecordReader;
-import io.mirrorctl.core.format.Superblock;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
@@ -21,8 +20,8 @@ import java.util.UUID;
  * <p>The record itself may be out of date. Earlier releases and Linux md do not update the record,
  * and ZooKeeper may have been restored from a backup. For example, the record might still list a
  * disk as dropped although the disk has been re-added and is not stale. The disk's event count
- * shows whether the disk was re-added. Because the record may be out of date, only {@link
- * DegradedStartSafetyCheck} can conclude that a disk is current.
+ * shows whether the disk was re-added. Because the record may be out of date, it proves that a disk
+ * is current only together with the votes that {@link DegradedStartSafetyCheck} gathers.
  *
  * @param dropped the disks that are no longer in sync, oldest first. Each disk maps to the last
  *     event count at which the disk was in sync
@@ -39,14 +38,6 @@ record InSyncDisksRecord(
    * truncated to bound the record's size.
    */
   private static final int MAX_NAME_LENGTH = 1024;
-
-  /**
-   * The maximum amount by which an up-to-date disk's event count can lag behind this record. A
-   * crash can leave a member's event count lower by one than that of the other members. In
-   * addition, when the array starts, the record's event count is higher by one than that of the
-   * superblocks.
-   */
-  private static final int MAX_LAG = 2;
 
   private static final String KIND = "mirrorctl-in-sync";
   private static final int VERSION = 1;
@@ -75,12 +66,8 @@ record InSyncDisksRecord(
     return new InSyncDisksRecord(members, dropped, since, value);
   }
 
-  /**
-   * Returns whether a node's copy of the record includes the most recent change of the in-sync
-   * members.
-   */
-  boolean isConfirmedBy(InSyncMembers copy) {
-    return hasSameDisks(copy) && copy.events() >= since;
+  StartEvidence.InSyncRecord asEvidence() {
+    return new StartEvidence.InSyncRecord(members, dropped, since, seal);
   }
 
   private boolean hasSameDisks(InSyncMembers other) {
@@ -93,46 +80,6 @@ record InSyncDisksRecord(
    */
   boolean matches(InSyncMembers other) {
     return members.events() == other.events() && hasSameDisks(other);
-  }
-
-  /**
-   * Returns whether starting the array from these disks would serve stale data. This record is
-   * ignored if all disks are present and each has a lower event count than the record. The record
-   * can be newer than all disks if a start of the array failed, or if the whole array was restored
-   * from a backup. In both cases, no newer disk exists, so the superblocks determine which disks
-   * are current.
-   */
-  boolean forbidsStartFrom(AvailableDisks disks) {
-    boolean obsolete =
-        !disks.membersMissing()
-            && members.disks().keySet().stream()
-                .map(disks.events()::get)
-                .allMatch(events -> events != null && events < members.events());
-    return !obsolete
-        && disks.inSync().values().stream().allMatch(disk -> isStale(disk, disks.membersMissing()));
-  }
-
-  /**
-   * Returns whether a disk is stale. A disk is stale if its superblock says "in sync" but the array
-   * has continued without the disk.
-   *
-   * @param membersMissing whether the available superblocks list members that are not available
-   */
-  boolean isStale(Superblock disk, boolean membersMissing) {
-    if (members.disks().containsKey(disk.deviceUuid())) {
-      // A member that lags further was restored from a snapshot or a backup.
-      return disk.events() < members.events() - MAX_LAG;
-    }
-    // The disk is unchanged since it was dropped. After a forced start from an older disk, a
-    // dropped disk's event count can even exceed the array's.
-    if (disk.events() <= dropped.getOrDefault(disk.deviceUuid(), -1L)) {
-      return true;
-    }
-    // If no member is missing, this disk was started on its own or belongs to a re-created array,
-    // and is not stale. An interrupted membership change is not counted as an event, because no
-    // write has followed it.
-    long events = disk.isSettled() ? disk.events() : disk.events() - 1;
-    return membersMissing && events <= members.events();
   }
 
   String encode() {

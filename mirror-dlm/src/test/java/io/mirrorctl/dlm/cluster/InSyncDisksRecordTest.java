@@ -3,16 +3,9 @@ package io.mirrorctl.dlm.cluster;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import com.google.common.collect.ImmutableMap;
-import com.google.common.primitives.ImmutableIntArray;
-import io.mirrorctl.core.array.ClusterPort.AvailableDisks;
 import io.mirrorctl.core.array.ClusterPort.InSyncMembers;
-import io.mirrorctl.core.format.Superblock;
-import io.mirrorctl.core.format.SuperblockFeature;
-import java.util.Map;
 import java.util.UUID;
 import org.junit.jupiter.api.Test;
-import org.junit.jupiter.params.ParameterizedTest;
-import org.junit.jupiter.params.provider.CsvSource;
 
 class InSyncDisksRecordTest {
   private static final String TEXT =
@@ -59,43 +52,5 @@ class InSyncDisksRecordTest {
     assertThat(record.dropped())
         .hasSize(InSyncDisksRecord.MAX_DROPPED)
         .containsKey(new UUID(0, 99));
-  }
-
-  @Test
-  void anAbandonedDiskDoesNotOverrideTheDiskOfAForcedStart() {
-    InSyncDisksRecord record = InSyncDisksRecord.of(only(1, "a", 30)).with(only(2, "b", 15));
-    Superblock a = Superblock.builder().deviceUuid(new UUID(0, 1)).events(30).build();
-    Map<UUID, Long> events = Map.of(a.deviceUuid(), 30L, new UUID(0, 2), 15L);
-
-    assertThat(record.forbidsStartFrom(new AvailableDisks(events, Map.of("a", a), false))).isTrue();
-  }
-
-  @ParameterizedTest(name = "{0}")
-  @CsvSource({
-    "a member, 2, 20, false, true, false",
-    "a member after a crash before its superblock was written, 2, 18, false, true, false",
-    "a member that was restored from a snapshot, 2, 17, false, true, true",
-    "a failed disk, 1, 10, false, true, true",
-    "a disk that a forced start abandoned, 1, 10, false, false, true",
-    "a failed disk that received the last superblock, 1, 20, false, true, true",
-    "a disk with an interrupted change, 1, 21, true, true, true",
-    "a disk that failed before there was a record, 3, 5, false, true, true",
-    "a disk that Linux re-added, 1, 21, false, true, false",
-    "a disk that Linux started alone, 1, 11, false, false, false",
-    "an array that was re-created with the same UUID, 3, 0, false, false, false"
-  })
-  void theRecordDeterminesWhetherADiskIsStale(
-      String what, int device, long events, boolean interrupted, boolean missing, boolean stale) {
-    Superblock disk =
-        Superblock.builder()
-            .with(SuperblockFeature.CLUSTERED)
-            .raidDisks(2)
-            .devRoles(ImmutableIntArray.of(0, 1))
-            .deviceUuid(new UUID(0, device))
-            .events(events)
-            .recoveryOffset(interrupted ? 0b10 : 0)
-            .build();
-
-    assertThat(InSyncDisksRecord.decode(TEXT).isStale(disk, missing)).as(what).isEqualTo(stale);
   }
 }

@@ -266,8 +266,8 @@ final class PlantedBugs {
           bug(
               "absent",
               "an array starts although some of its members are unreachable",
-              "core/array/internal/assembly/MissingMemberCheck",
-              "if (alone && areAllRolesInSync()) {",
+              "core/array/internal/assembly/StartRules",
+              "if (evidence.alone() && areAllRolesInSync(disks, freshest)) {",
               "if (numbers != null) {"),
           bug(
               "window",

@@ -26,32 +26,32 @@ class PlantedDegradedStartBugsTest {
         Arguments.of(
             PlantedBug.of(
                 "proof-minority: a minority of nodes can confirm the in-sync record",
-                "dlm/cluster/DegradedStartSafetyCheck",
-                "2 * confirmations <= joins.voters().size()",
+                "core/array/internal/assembly/StartRules",
+                "2 * confirmations <= evidence.voters()",
                 "confirmations == 0"),
             "aMinorityCannotRuleOutARestoredBackup",
             "I5:"),
         Arguments.of(
             PlantedBug.of(
                 "proof-old-votes: votes of dead nodes count",
-                "dlm/cluster/DegradedStartSafetyCheck",
-                "|| !node.standing().view().contains(incarnation)",
+                "core/array/internal/assembly/StartRules",
+                ".filter(Vote::isFromLiveNode)",
                 ""),
             "votesInABackupDoNotCount",
             "I5:"),
         Arguments.of(
             PlantedBug.of(
                 "proof-veto: a node with a higher event count is outvoted",
-                "dlm/cluster/DegradedStartSafetyCheck",
-                "vote.get().events() > record.members().events()",
+                "core/array/internal/assembly/StartRules",
+                "copy.events() > record.members().events()",
                 "false"),
             "oneNodeWithALaterStateOverrulesTheMajority",
             "I5:"),
         Arguments.of(
             PlantedBug.of(
                 "proof-release: joins by earlier releases are ignored",
-                "dlm/cluster/DegradedStartSafetyCheck",
-                "!joins.uncounted().equals(record.seal())",
+                "core/array/internal/assembly/StartRules",
+                "!evidence.uncountedJoins().equals(record.seal())",
                 "false"),
             "aJoinByAnEarlierReleaseVoidsTheProof",
             "\"started\""));

@@ -26,7 +26,7 @@ final class PlantedStaleBugs {
           bug(
               "stale-backup",
               "a record from a backup blocks a disk that was re-added later",
-              "dlm/cluster/InSyncDisksRecord",
+              "core/array/internal/assembly/StartRules",
               "return membersMissing && events <= members.events();",
               "return membersMissing;"));
 }

@@ -7,6 +7,8 @@ import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.ArrayOptions;
 import io.mirrorctl.core.array.ArrayStatus;
 import io.mirrorctl.core.array.internal.assembly.SharedArrayProperties;
+import io.mirrorctl.core.array.internal.assembly.StartEvidence;
+import io.mirrorctl.core.array.internal.assembly.StartRules;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceAccess;
 import io.mirrorctl.core.env.Env;
@@ -173,8 +175,10 @@ public final class ArrayAssembler {
         for (BlockDevice device : open.devices()) {
           DiskOpener.readSuperblock(device).ifPresent(opened::add);
         }
-        AssemblyDiskSelector.refuseNewer(failure.getValue(), failedSuperblock, opened);
-        notices.add(AssemblyDiskSelector.EXCLUDED_PREFIX + failure.getValue().getMessage());
+        String error = String.valueOf(failure.getValue().getMessage());
+        StartRules.decide(new StartEvidence.UnopenedDisk(error, failedSuperblock, opened))
+            .orThrow();
+        notices.add(AssemblyDiskSelector.EXCLUDED_PREFIX + error);
       }
       return open.devices();
     } catch (IOException e) {

@@ -3,13 +3,14 @@ package io.mirrorctl.node.daemon.disks;
 import static java.util.stream.Collectors.joining;
 
 import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.array.internal.assembly.StartEvidence;
+import io.mirrorctl.core.array.internal.assembly.StartRules;
+import io.mirrorctl.core.array.internal.assembly.StartVerdict;
 import io.mirrorctl.core.block.ShellQuoter;
 import io.mirrorctl.core.format.MdUuid;
-import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.disks.MemberDiskScanner.FoundMember;
 import io.mirrorctl.node.daemon.disks.MemberDiskScanner.ProbeResult;
-import java.io.IOException;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
@@ -17,10 +18,11 @@ import java.util.Set;
 import java.util.TreeSet;
 import java.util.UUID;
 import java.util.function.Predicate;
+import java.util.function.UnaryOperator;
 
 /**
- * Chooses the disks from which an array is started, and performs every check that can reject those
- * disks. Disk names only tell the selector where to search. These names are unreliable, because
+ * Chooses the disks from which an array is started, and asks {@link StartRules} whether they may be
+ * stale. Disk names only tell the selector where to search. These names are unreliable, because
  * they can change from boot to boot and the configuration might not list replacement disks. The
  * superblocks and the node's own records determine which disks are chosen. The selector neither
  * opens nor changes any disk, and gets all its information from one {@link DiskCatalog.Survey}.
@@ -352,18 +354,16 @@ public final class AssemblyDiskSelector {
     if (members.isEmpty()) {
       refuseMissing(survey.named(), named, false);
     }
-    boolean mayBeStale =
-        !members.isComplete() && !isInspection(request) && !(request.run() && request.force());
-    if (mayBeStale) {
-      refuseFailedMembers(array);
+    StartVerdict verdict = StartRules.decide(gatherEvidence(array));
+    if (verdict instanceof StartVerdict.Refused refused
+        && refused.cause() instanceof StartVerdict.FailedOnThisNode) {
+      verdict.orThrow(); // The advice about unusable disks would suggest --run, which cannot help.
     }
     boolean areReplaced = members.isComplete() && rejected.size() <= additional.list().size();
     if (!request.run() && !areReplaced) {
       refuseMissing(rejected, members, isOutdated);
     }
-    if (mayBeStale) {
-      refuseStaleMembers(array);
-    }
+    verdict.orThrow();
     rejected.forEach(other -> notices.add(EXCLUDED_PREFIX + other.whyNot()));
     if (!members.hasAllRoles() && !isInspection(request)) {
       survey.exclusionReasons(array).stream()
@@ -445,44 +445,22 @@ public final class AssemblyDiskSelector {
 
   // Step 3: check whether the array may start from these disks.
 
-  /**
-   * Refuses to start the array if all selected disks had been marked as failed on this node. A
-   * failed disk's own superblock does not show the failure, because nothing is written to a failed
-   * disk. A failed disk can still be up to date in one case: only this node lost access to the
-   * disk, and the other nodes kept the array running on that disk alone. In that case, the disk's
-   * superblock shows it as the only member and lists no other disk as missing, so the caller skips
-   * this check.
-   */
-  private void refuseFailedMembers(UUID array) throws ArrayException {
-    Optional<LastKnownDisks.ArrayDisks> last =
-        lastKnown(name, array).filter(entry -> !entry.holders().isEmpty());
-    if (last.isPresent()
-        && members.stream().map(FoundMember::device).noneMatch(last.get().holders()::contains)) {
-      refuseStaleMembers(array); // This refusal names the correct disks, if they are present.
-      throw ArrayException.refused(
-              ("%s had failed when this node last used the array, which kept running on %s; "
-                      + "start the array with one of those disks. If all of them are permanently "
-                      + "lost, use --run --force; all writes that the stale disk missed are then lost")
-                  .formatted(
-                      members.joinedNames(), String.join(" and ", last.get().displayNames())))
-          .withRemedy(ArrayException.Remedy.OPERATOR);
-    }
-  }
-
-  /**
-   * Refuses to start the array if all selected disks are stale. A disk is stale if the superblock
-   * of another visible disk shows that the array kept running without the disk in question.
-   */
-  private void refuseStaleMembers(UUID array) throws ArrayException {
-    ScannedDiskSet all =
-        ScannedDiskSet.merged(
-            array, survey.knownMembers(), survey.hostMembers(), survey.siblingMembers());
-    ScannedDiskSet current = all.filter(all::hasRole);
-    if (!current.isEmpty() && members.stream().noneMatch(all::isStillNeeded)) {
-      throw ArrayException.refused(
-          "the array kept running without %s; start it from the disks that have all data: mirrorctl assemble %s %s"
-              .formatted(members.joinedNames(), name, current.asCommandArguments()));
-    }
+  private StartEvidence.Scan gatherEvidence(UUID array) {
+    var consent = new StartEvidence.Consent(request.run(), request.force(), request.readOnly());
+    ScannedDiskSet visible =
+        StartRules.needsVisibleDisks(consent, members.isComplete())
+            ? ScannedDiskSet.merged(
+                array, survey.knownMembers(), survey.hostMembers(), survey.siblingMembers())
+            : ScannedDiskSet.NONE;
+    return new StartEvidence.Scan(
+        name,
+        consent,
+        members.asEvidence(UnaryOperator.identity()),
+        members.isComplete(),
+        visible.asEvidence(PersistentDeviceNameResolver.HOST::preferredName),
+        lastKnown(name, array)
+            .map(last ->
+                new StartEvidence.LastUse(Set.copyOf(last.holders()), last.displayNames())));
   }
 
   /**
@@ -554,23 +532,5 @@ public final class AssemblyDiskSelector {
             : "")
         + "reconnect the missing disk if possible. Otherwise, --run starts the array"
         + " without it, and data that only that disk holds is lost";
-  }
-
-  /**
-   * Refuses to start the array if a selected disk cannot be opened and is newer than the other
-   * disks. In that case, another process has the newer disk open and might have started the array
-   * on it.
-   *
-   * @param superblock the disk's superblock, read after the other disks were opened
-   */
-  public static void refuseNewer(
-      IOException openFailure, Optional<Superblock> superblock, List<Superblock> opened)
-      throws ArrayException {
-    long events = opened.stream().mapToLong(Superblock::events).reduce(0, Math::max);
-    if (superblock.isPresent() && superblock.get().events() > events) {
-      throw ArrayException.refused(
-          "%s; that disk has the newest data, because the array kept running without the other disks"
-              .formatted(openFailure.getMessage()));
-    }
   }
 }

@@ -4,6 +4,7 @@ import static com.google.common.collect.ImmutableList.toImmutableList;
 import static java.util.stream.Collectors.joining;
 
 import com.google.common.collect.ImmutableList;
+import io.mirrorctl.core.array.internal.assembly.StartEvidence;
 import io.mirrorctl.core.block.ShellQuoter;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.nbd.NbdUri;
@@ -18,6 +19,7 @@ import java.util.TreeMap;
 import java.util.TreeSet;
 import java.util.UUID;
 import java.util.function.Predicate;
+import java.util.function.UnaryOperator;
 import java.util.stream.IntStream;
 import java.util.stream.Stream;
 
@@ -112,6 +114,13 @@ record ScannedDiskSet(ImmutableList<FoundMember> list) {
         .map(PersistentDeviceNameResolver.HOST::preferredName)
         .map(ShellQuoter::quote)
         .collect(joining(" "));
+  }
+
+  /** Returns the disks as evidence, under the names that the given function derives from theirs. */
+  List<StartEvidence.Disk> asEvidence(UnaryOperator<String> naming) {
+    return stream()
+        .map(found -> new StartEvidence.Disk(naming.apply(found.disk()), found.superblock()))
+        .toList();
   }
 
   // Queries about the members, as recorded in the superblocks

@@ -6,6 +6,7 @@ import com.google.common.collect.ImmutableList;
 import com.google.common.collect.ImmutableSet;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
 import java.util.List;
+import java.util.stream.Stream;
 
 /**
  * The notices that were raised when an array was assembled. Each notice is reported for as long as
@@ -13,28 +14,26 @@ import java.util.List;
  * about missing members applies until every role has a member again.
  */
 public final class ArrayAssemblyWarnings {
-  /** The prefix of the notice that names the missing members. */
-  static final String MISSING_MEMBERS_PREFIX = "started without ";
-
-  private final ImmutableList<String> notices;
+  private final ImmutableList<AssemblyNotice> notices;
   private final ImmutableSet<String> initialDisks;
 
   /**
    * Creates the notices.
    *
-   * @param notices the messages; a message about a disk begins with its name and a colon
    * @param members the members at the time when the array started
    */
-  public ArrayAssemblyWarnings(List<String> notices, MemberSet members) {
+  public ArrayAssemblyWarnings(List<AssemblyNotice> notices, MemberSet members) {
     this(notices, disks(members));
   }
 
+  /** Returns a copy with further notices, which apply for as long as the array runs. */
   public ArrayAssemblyWarnings plus(List<String> more) {
     return new ArrayAssemblyWarnings(
-        ImmutableList.<String>builder().addAll(notices).addAll(more).build(), initialDisks);
+        Stream.concat(notices.stream(), more.stream().map(AssemblyNotice.Remark::new)).toList(),
+        initialDisks);
   }
 
-  private ArrayAssemblyWarnings(List<String> notices, ImmutableSet<String> initialDisks) {
+  private ArrayAssemblyWarnings(List<AssemblyNotice> notices, ImmutableSet<String> initialDisks) {
     this.notices = notices.stream().distinct().collect(ImmutableList.toImmutableList());
     this.initialDisks = initialDisks;
   }
@@ -43,18 +42,22 @@ public final class ArrayAssemblyWarnings {
   public ImmutableList<String> applicableTo(MemberSet current) {
     return notices.stream()
         .filter(notice -> !isResolved(notice, current))
+        .map(AssemblyNotice::text)
         .collect(ImmutableList.toImmutableList());
   }
 
-  private boolean isResolved(String notice, MemberSet current) {
-    if (notice.startsWith(MISSING_MEMBERS_PREFIX)) {
-      return !current.isDegraded();
-    }
-    ImmutableSet<String> currentDisks = disks(current);
-    return initialDisks.stream()
-            .anyMatch(disk -> notice.startsWith(disk + ": ") && !currentDisks.contains(disk))
-        || current.legs().stream()
-            .anyMatch(leg -> !leg.isFaulty() && notice.startsWith(leg.member().disk() + ": "));
+  private boolean isResolved(AssemblyNotice notice, MemberSet current) {
+    return switch (notice) {
+      case AssemblyNotice.StartedWithout _ -> !current.isDegraded();
+      case AssemblyNotice.FaultyMember(String disk, String _) ->
+          (initialDisks.contains(disk) && !disks(current).contains(disk))
+              || current.legs().stream()
+                  .anyMatch(leg -> !leg.isFaulty() && leg.member().disk().equals(disk));
+      case AssemblyNotice.Excluded _,
+          AssemblyNotice.ReplacementMissing _,
+          AssemblyNotice.Remark _ ->
+          false;
+    };
   }
 
   private static ImmutableSet<String> disks(MemberSet members) {

@@ -396,13 +396,16 @@ public final class AssembledArrayState {
   }
 
   /** Returns notices for the operator, for example about disks that are stale or were excluded. */
-  public ImmutableList<String> notices() {
-    ImmutableList.Builder<String> notices =
-        ImmutableList.<String>builder().addAll(candidateDisks.notices()).addAll(plan.notices());
+  public ImmutableList<AssemblyNotice> notices() {
+    ImmutableList.Builder<AssemblyNotice> notices =
+        ImmutableList.<AssemblyNotice>builder()
+            .addAll(candidateDisks.notices())
+            .addAll(plan.notices());
     if (wasLockless) {
       notices.add(
-          "its lockless bitmap was replaced by an internal bitmap; all data is copied"
-              + " once, because members may differ where nothing was ever written");
+          new AssemblyNotice.Remark(
+              "its lockless bitmap was replaced by an internal bitmap; all data is copied"
+                  + " once, because members may differ where nothing was ever written"));
     }
     return notices.build();
   }

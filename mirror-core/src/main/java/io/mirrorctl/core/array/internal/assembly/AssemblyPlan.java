@@ -1,9 +1,11 @@
 package io.mirrorctl.core.array.internal.assembly;
 
 import com.google.common.collect.ImmutableList;
+import com.google.common.collect.ImmutableSortedSet;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.ArrayOptions;
 import io.mirrorctl.core.array.MemberState;
+import io.mirrorctl.core.array.internal.assembly.StartEvidence.PlacedDisk;
 import io.mirrorctl.core.array.internal.member.CandidateDisk;
 import io.mirrorctl.core.array.internal.metadata.SuperblockWriter;
 import io.mirrorctl.core.format.MdUuid;
@@ -35,7 +37,7 @@ public record AssemblyPlan(
     Superblock freshest,
     ImmutableList<Placement> placements,
     ImmutableList<CandidateDisk> superseded,
-    ImmutableList<String> notices) {
+    ImmutableList<AssemblyNotice> notices) {
 
   /** A disk with its role and state in the array. The role is -1 if the disk has no role. */
   public record Placement(CandidateDisk candidate, int role, MemberState state) {
@@ -85,7 +87,7 @@ public record AssemblyPlan(
         Superblock.freshest(candidates.stream().map(CandidateDisk::superblock))
             .orElseThrow(() ->
                 ArrayException.failed("none of the disks is an active member; all are spares"));
-    List<String> notices = new ArrayList<>();
+    List<AssemblyNotice> notices = new ArrayList<>();
     List<Placement> placements = new ArrayList<>();
     Set<CandidateDisk> superseded = new LinkedHashSet<>();
     for (CandidateDisk candidate : candidates) {
@@ -97,18 +99,15 @@ public record AssemblyPlan(
         placement = place(candidate, freshest);
       }
       if (placement.state() instanceof MemberState.Faulty faulty) {
-        notices.add(candidate.disk() + ": " + faulty.cause());
+        notices.add(new AssemblyNotice.FaultyMember(candidate.disk(), faulty.cause()));
       }
       placements.add(placement);
     }
     promoteOrphanedReplacements(placements);
     checkRoles(placements);
-    SplitBrainDetection.check(placements, freshest);
-    if (placements.stream().noneMatch(Placement::isInSync)) {
-      throw ArrayException.failed(
-          "no in-sync member among the disks: " + String.join("; ", notices));
-    }
-    notices.addAll(MissingMemberCheck.of(placements, freshest).check(options, alone));
+    var consent = new StartEvidence.Consent(options.run(), options.force(), options.readOnly());
+    var evidence = new StartEvidence.Superblocks(consent, asEvidence(placements), freshest, alone);
+    notices.addAll(StartRules.decide(evidence).orThrow());
     placements.removeIf(placement -> superseded.contains(placement.candidate()));
     return new AssemblyPlan(
         freshest,
@@ -118,11 +117,27 @@ public record AssemblyPlan(
   }
 
   /**
+   * Returns the numbers of the members that have a role in the authoritative superblock, but whose
+   * disks are unavailable or unusable.
+   */
+  public ImmutableSortedSet<Integer> missingNumbers() {
+    return PlacedDisk.missingNumbers(asEvidence(placements), freshest);
+  }
+
+  private static List<PlacedDisk> asEvidence(List<Placement> placements) {
+    return placements.stream()
+        .map(one ->
+            new PlacedDisk(
+                one.candidate().disk(), one.candidate().superblock(), one.role(), one.state()))
+        .toList();
+  }
+
+  /**
    * Returns a copy of this plan with the given disk states and notices. If no disk would remain in
    * sync, this method returns the plan unchanged. A plan without an in-sync disk is implausible,
    * and would leave no disk to rebuild from.
    */
-  AssemblyPlan with(List<Placement> next, List<String> newNotices) {
+  AssemblyPlan with(List<Placement> next, List<AssemblyNotice> newNotices) {
     return next.stream().anyMatch(Placement::isInSync)
         ? new AssemblyPlan(
             freshest, ImmutableList.copyOf(next), superseded, ImmutableList.copyOf(newNotices))
@@ -193,9 +208,14 @@ public record AssemblyPlan(
 
   /** Returns the number of the disk that has taken over the role of a removed member. */
   static OptionalInt successor(Superblock superblock, Superblock freshest) {
-    boolean isRemoved =
-        superblock.isActive() && freshest.roleOf(superblock.devNumber()) >= freshest.raidDisks();
-    return isRemoved ? freshest.holders(superblock.role()).findFirst() : OptionalInt.empty();
+    return isRemoved(superblock, freshest)
+        ? freshest.holders(superblock.role()).findFirst()
+        : OptionalInt.empty();
+  }
+
+  /** Returns whether a disk has a role in its own superblock but none in the authoritative one. */
+  public static boolean isRemoved(Superblock superblock, Superblock freshest) {
+    return superblock.isActive() && freshest.roleOf(superblock.devNumber()) >= freshest.raidDisks();
   }
 
   /**

@@ -22,7 +22,7 @@ import java.util.UUID;
 final class CandidateDisks {
   private final List<CandidateDisk> candidates = new ArrayList<>();
   private final List<BlockDevice> excluded = new ArrayList<>();
-  private final List<String> notices = new ArrayList<>();
+  private final List<AssemblyNotice> notices = new ArrayList<>();
 
   private CandidateDisks(List<? extends BlockDevice> devices, boolean run, boolean force)
       throws IOException {
@@ -71,7 +71,7 @@ final class CandidateDisks {
     }
     if (all.candidates().isEmpty()) {
       throw ArrayException.failed("none of the array's disks can be read as a member")
-          .after(all.notices());
+          .after(all.notices().stream().map(AssemblyNotice::text).toList());
     }
     if (run) {
       all.excludeOtherArrays(name);
@@ -88,7 +88,7 @@ final class CandidateDisks {
   }
 
   /** Returns the reason why each disk was excluded. */
-  List<String> notices() {
+  List<AssemblyNotice> notices() {
     return List.copyOf(notices);
   }
 
@@ -96,13 +96,17 @@ final class CandidateDisks {
     if (!run) {
       throw reason;
     }
-    exclude(device, reason.getMessage());
+    // CandidateDisk names the disk when it rejects one, but an I/O error might not.
+    exclude(
+        device,
+        reason instanceof ArrayException
+            ? reason.getMessage()
+            : "%s: cannot be read: %s".formatted(device.name(), reason.getMessage()));
   }
 
   private void exclude(BlockDevice device, String reason) {
     excluded.add(device);
-    notices.add(
-        "left out: " + (reason.startsWith(device.name()) ? reason : device.name() + ": " + reason));
+    notices.add(new AssemblyNotice.Excluded(reason));
   }
 
   /**
@@ -123,8 +127,9 @@ final class CandidateDisks {
         candidates.remove(candidate);
         exclude(
             candidate.device(),
-            "it belongs to another array, %s (%s)"
-                .formatted(superblock.setName(), MdUuid.format(superblock.setUuid())));
+            "%s: it belongs to another array, %s (%s)"
+                .formatted(
+                    candidate.disk(), superblock.setName(), MdUuid.format(superblock.setUuid())));
       }
     }
   }
@@ -138,7 +143,7 @@ final class CandidateDisks {
     List<CandidateDisk> all =
         plan.placements().stream().map(AssemblyPlan.Placement::candidate).toList();
     List<AssemblyPlan.Placement> placements = new ArrayList<>();
-    List<String> notices = new ArrayList<>(plan.notices());
+    List<AssemblyNotice> notices = new ArrayList<>(plan.notices());
     for (AssemblyPlan.Placement placement : plan.placements()) {
       if (placement.isInSync() && placement.candidate().hasForeignPartition(all)) {
         placements.add(
@@ -147,8 +152,9 @@ final class CandidateDisks {
                 placement.role(),
                 new MemberState.Recovering(0, false, false)));
         notices.add(
-            "rebuilding: %s has a partition with data that no other member has"
-                .formatted(placement.candidate().disk()));
+            new AssemblyNotice.Remark(
+                "rebuilding: %s has a partition with data that no other member has"
+                    .formatted(placement.candidate().disk())));
       } else {
         placements.add(placement);
       }

@@ -81,7 +81,7 @@ public final class RollbackDetection {
    */
   AssemblyPlan excludeRolledBack(AssemblyPlan plan) {
     List<AssemblyPlan.Placement> placements = new ArrayList<>();
-    List<String> notices = new ArrayList<>(plan.notices());
+    List<AssemblyNotice> notices = new ArrayList<>(plan.notices());
     for (AssemblyPlan.Placement placement : plan.placements()) {
       Optional<CandidateDisk> newer = newerThan(placement, plan);
       if (newer.isEmpty()) {
@@ -93,11 +93,12 @@ public final class RollbackDetection {
           new AssemblyPlan.Placement(
               placement.candidate(), placement.role(), rebuildState(placement, covered)));
       notices.add(
-          "rebuilding%s: %s is in an older state than %s, as if restored from a snapshot"
-              .formatted(
-                  covered ? " only the changed chunks" : "",
-                  placement.candidate().disk(),
-                  newer.get().disk()));
+          new AssemblyNotice.Remark(
+              "rebuilding%s: %s is in an older state than %s, as if restored from a snapshot"
+                  .formatted(
+                      covered ? " only the changed chunks" : "",
+                      placement.candidate().disk(),
+                      newer.get().disk())));
     }
     return plan.with(placements, notices);
   }

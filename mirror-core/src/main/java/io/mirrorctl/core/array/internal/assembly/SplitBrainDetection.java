@@ -1,15 +1,14 @@
 package io.mirrorctl.core.array.internal.assembly;
 
-import static java.util.stream.Collectors.joining;
 import static java.util.stream.Collectors.toSet;
 
-import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.MemberState;
-import io.mirrorctl.core.array.internal.member.CandidateDisk;
+import io.mirrorctl.core.array.internal.assembly.StartEvidence.PlacedDisk;
 import io.mirrorctl.core.format.Superblock;
 import java.util.Collections;
 import java.util.HashSet;
 import java.util.List;
+import java.util.Optional;
 import java.util.Set;
 import java.util.stream.IntStream;
 
@@ -21,31 +20,21 @@ public final class SplitBrainDetection {
   private SplitBrainDetection() {}
 
   /**
-   * Refuses the assembly if two groups of members each continued without the other. Both groups
+   * Returns the evidence that two groups of members each continued without the other. Both groups
    * might hold acknowledged writes, and no counter shows which writes should be kept.
    */
-  static void check(List<AssemblyPlan.Placement> placements, Superblock freshest)
-      throws ArrayException {
-    String current =
-        placements.stream()
-            .filter(AssemblyPlan.Placement::isInSync)
-            .map(placement -> placement.candidate().disk())
-            .collect(joining(", "));
-    Set<CandidateDisk> connected = connected(placements);
-    for (AssemblyPlan.Placement placement : placements) {
-      Superblock own = placement.candidate().superblock();
+  static Optional<StartVerdict.Cause> find(List<PlacedDisk> placements, Superblock freshest) {
+    List<String> current =
+        placements.stream().filter(PlacedDisk::isInSync).map(PlacedDisk::name).toList();
+    Set<PlacedDisk> connected = connected(placements);
+    for (PlacedDisk placement : placements) {
+      Superblock own = placement.superblock();
       boolean hasDiverged =
-          own.isActive()
-              && (!connected.contains(placement.candidate()) || removedEachOther(own, freshest));
+          own.isActive() && (!connected.contains(placement) || removedEachOther(own, freshest));
       if (hasDiverged) {
-        throw ArrayException.refused(
-            ("%s (event count %d) and %s (event count %d) were used separately, so each"
-                    + " may hold data that the other lacks, and they cannot be merged. First"
-                    + " assemble each side alone with --readonly --run and copy what you need. Then"
-                    + " assemble the side to keep with --run, run zero-superblock on the disks of"
-                    + " the other side, and add them to the array; changes that only the other side"
-                    + " holds are lost")
-                .formatted(placement.candidate().disk(), own.events(), current, freshest.events()));
+        return Optional.of(
+            new StartVerdict.UsedSeparately(
+                placement.name(), own.events(), current, freshest.events()));
       }
       boolean sameEventsOtherRoles =
           placement.role() >= 0
@@ -56,15 +45,10 @@ public final class SplitBrainDetection {
                   freshest)
               && !sameRoles(own.settled(), freshest.settled());
       if (sameEventsOtherRoles) {
-        throw ArrayException.refused(
-            ("%s has the same event count (%d) as the other members but records different"
-                    + " roles, so their histories have diverged; first assemble each side alone"
-                    + " with --readonly --run and copy what you need. Then assemble one side with"
-                    + " --run; changes that only the other side holds are lost when that side is"
-                    + " added again")
-                .formatted(placement.candidate().disk(), own.events()));
+        return Optional.of(new StartVerdict.RolesDiffer(placement.name(), own.events()));
       }
     }
+    return Optional.empty();
   }
 
   /**
@@ -75,20 +59,20 @@ public final class SplitBrainDetection {
    * included if one of its peers is unavailable, because that peer might have recorded the removal.
    * A former member that meets neither condition is considered to have been used separately.
    */
-  private static Set<CandidateDisk> connected(List<AssemblyPlan.Placement> placements) {
-    Set<CandidateDisk> connected = new HashSet<>();
+  private static Set<PlacedDisk> connected(List<PlacedDisk> placements) {
+    Set<PlacedDisk> connected = new HashSet<>();
     Set<Integer> unconnectedNumbers = new HashSet<>();
-    for (AssemblyPlan.Placement placement : placements) {
-      unconnectedNumbers.add(placement.candidate().superblock().devNumber());
+    for (PlacedDisk placement : placements) {
+      unconnectedNumbers.add(placement.superblock().devNumber());
     }
     boolean grown = true;
     while (grown) {
       grown = false;
-      for (AssemblyPlan.Placement placement : placements) {
-        Superblock own = placement.candidate().superblock();
+      for (PlacedDisk placement : placements) {
+        Superblock own = placement.superblock();
         boolean inUse = !(placement.state() instanceof MemberState.Faulty);
         if ((inUse || otherMembers(own).anyMatch(number -> !unconnectedNumbers.contains(number)))
-            && connected.add(placement.candidate())) {
+            && connected.add(placement)) {
           unconnectedNumbers.remove(own.devNumber());
           grown = true;
         }

@@ -1,0 +1,154 @@
+package io.mirrorctl.core.array.internal.assembly;
+
+import static com.google.common.collect.ImmutableSortedSet.toImmutableSortedSet;
+
+import com.google.common.collect.ImmutableSortedSet;
+import io.mirrorctl.core.array.ClusterPort.AvailableDisks;
+import io.mirrorctl.core.array.ClusterPort.InSyncMembers;
+import io.mirrorctl.core.array.MemberState;
+import io.mirrorctl.core.format.Superblock;
+import java.util.Comparator;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.OptionalLong;
+import java.util.Set;
+import java.util.UUID;
+import java.util.stream.IntStream;
+
+/**
+ * The facts from which {@link StartRules} decides whether an array may start. They become available
+ * in stages, and there is one record for each stage, in the order of a start. Each stage can refuse
+ * the start, and none can overrule the refusal of another.
+ */
+public sealed interface StartEvidence {
+  /**
+   * What a node knows before it opens the disks.
+   *
+   * @param array the name under which the array is to start
+   * @param selected the disks from which the array is to start; at least one
+   * @param isComplete whether they include every member that their superblocks list
+   * @param visible all disks of the array that the node can find, under the names that a command
+   *     should use. Finding them can be slow, so the list may be empty unless {@link
+   *     StartRules#needsVisibleDisks} is true
+   * @param lastUse the node's own record of the array, if it has one
+   */
+  record Scan(
+      String array,
+      Consent consent,
+      List<Disk> selected,
+      boolean isComplete,
+      List<Disk> visible,
+      Optional<LastUse> lastUse)
+      implements StartEvidence {}
+
+  /**
+   * A selected disk that cannot be opened, in a start that may omit such disks.
+   *
+   * @param error the message of the failure, which names the disk
+   * @param superblock the disk's superblock, read after the other disks were opened
+   * @param opened the superblocks of the other disks
+   */
+  record UnopenedDisk(String error, Optional<Superblock> superblock, List<Superblock> opened)
+      implements StartEvidence {}
+
+  /**
+   * The superblocks of the open disks, read while no other node can change them.
+   *
+   * @param freshest the authoritative superblock
+   * @param alone whether no other node is using the array, so that no node writes to the members
+   *     that are missing on this node
+   */
+  record Superblocks(Consent consent, List<PlacedDisk> disks, Superblock freshest, boolean alone)
+      implements StartEvidence {}
+
+  /**
+   * The evidence that the cluster's record has missed no change of the members. Only a degraded
+   * start without an operator's consent needs it.
+   *
+   * @param record the record; empty if it does not exist or is unreadable
+   * @param uncountedJoins how often a node that does not maintain the record may have joined the
+   *     cluster; empty if that number is unknown
+   * @param voters the number of nodes that are entitled to vote, whether they are up or down
+   * @param votes the readable votes of those nodes
+   * @param inSync the disks that are in sync according to their superblocks, by name. The map is
+   *     empty while a node only checks whether an attempt is worthwhile
+   */
+  record Votes(
+      Optional<InSyncRecord> record,
+      OptionalLong uncountedJoins,
+      int voters,
+      List<Vote> votes,
+      Map<String, Superblock> inSync)
+      implements StartEvidence {}
+
+  /**
+   * The cluster's record, which the first node of a shared array reads while it holds the token.
+   * With {@code --run --force}, the node does not read the record.
+   */
+  record Cluster(AvailableDisks disks, StoredRecord record) implements StartEvidence {}
+
+  /** The options with which an operator accepts the risks of a start. */
+  record Consent(boolean run, boolean force, boolean readOnly) {
+    /** Returns whether the disks may be stale. Read-only access to stale disks does no harm. */
+    boolean acceptsStaleDisks() {
+      return run && (force || readOnly);
+    }
+  }
+
+  /** A disk that a scan has found. */
+  record Disk(String name, Superblock superblock) {}
+
+  /**
+   * The state of the array when this node last used it.
+   *
+   * @param holders the device UUIDs of the disks that held all data; empty if they are unknown
+   * @param names the names of the array's disks
+   */
+  record LastUse(Set<UUID> holders, List<String> names) {}
+
+  /** An open disk with its role and state. The role is -1 if the disk has no role. */
+  record PlacedDisk(String name, Superblock superblock, int role, MemberState state) {
+    boolean isInSync() {
+      return state instanceof MemberState.InSync;
+    }
+
+    /** Returns the numbers of the members for which none of the given disks is usable. */
+    static ImmutableSortedSet<Integer> missingNumbers(List<PlacedDisk> disks, Superblock freshest) {
+      return IntStream.range(0, freshest.raidDisks())
+          .flatMap(freshest::holders)
+          .filter(number ->
+              disks.stream()
+                  .noneMatch(disk -> disk.role() >= 0 && disk.superblock().devNumber() == number))
+          .boxed()
+          .collect(toImmutableSortedSet(Comparator.naturalOrder()));
+    }
+  }
+
+  /**
+   * A node's published copy of the cluster's record.
+   *
+   * @param isFromLiveNode whether the incarnation that published it is a member of the cluster
+   */
+  record Vote(InSyncMembers copy, boolean isFromLiveNode) {}
+
+  /** The result of reading the cluster's record of the in-sync disks. */
+  sealed interface StoredRecord {}
+
+  /** The cluster has no record of the array. */
+  record NoRecord() implements StoredRecord {}
+
+  /** The record is damaged or has an unknown version. */
+  record UnreadableRecord(String error) implements StoredRecord {}
+
+  /**
+   * The content of the cluster's record.
+   *
+   * @param dropped the last event count at which each former member was in sync
+   * @param since the event count at which the set of in-sync members last changed
+   * @param seal the number of uncounted joins when the record was last known to be complete; empty
+   *     if the record may be incomplete
+   */
+  record InSyncRecord(InSyncMembers members, Map<UUID, Long> dropped, long since, OptionalLong seal)
+      implements StoredRecord {}
+}

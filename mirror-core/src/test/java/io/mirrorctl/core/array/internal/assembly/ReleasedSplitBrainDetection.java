@@ -1,0 +1,139 @@
+package io.mirrorctl.core.array.internal.assembly;
+
+import static java.util.stream.Collectors.joining;
+import static java.util.stream.Collectors.toSet;
+
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.array.MemberState;
+import io.mirrorctl.core.array.internal.member.CandidateDisk;
+import io.mirrorctl.core.format.Superblock;
+import java.util.Collections;
+import java.util.HashSet;
+import java.util.List;
+import java.util.Set;
+import java.util.stream.IntStream;
+
+/**
+ * A detector for split brain, in which two groups of members each continued without the other. The
+ * detector uses only the superblocks.
+ */
+public final class ReleasedSplitBrainDetection {
+  private ReleasedSplitBrainDetection() {}
+
+  /**
+   * Refuses the assembly if two groups of members each continued without the other. Both groups
+   * might hold acknowledged writes, and no counter shows which writes should be kept.
+   */
+  static void check(List<ReleasedAssemblyPlan.Placement> placements, Superblock freshest)
+      throws ArrayException {
+    String current =
+        placements.stream()
+            .filter(ReleasedAssemblyPlan.Placement::isInSync)
+            .map(placement -> placement.candidate().disk())
+            .collect(joining(", "));
+    Set<CandidateDisk> connected = connected(placements);
+    for (ReleasedAssemblyPlan.Placement placement : placements) {
+      Superblock own = placement.candidate().superblock();
+      boolean hasDiverged =
+          own.isActive()
+              && (!connected.contains(placement.candidate()) || removedEachOther(own, freshest));
+      if (hasDiverged) {
+        throw ArrayException.refused(
+            ("%s (event count %d) and %s (event count %d) were used separately, so each"
+                    + " may hold data that the other lacks, and they cannot be merged. First"
+                    + " assemble each side alone with --readonly --run and copy what you need. Then"
+                    + " assemble the side to keep with --run, run zero-superblock on the disks of"
+                    + " the other side, and add them to the array; changes that only the other side"
+                    + " holds are lost")
+                .formatted(placement.candidate().disk(), own.events(), current, freshest.events()));
+      }
+      boolean sameEventsOtherRoles =
+          placement.role() >= 0
+              && own.events() == freshest.events()
+              && !sameRoles(
+                  own,
+                  // One superblock may still mark a member as leaving although it has stayed.
+                  freshest)
+              && !sameRoles(own.settled(), freshest.settled());
+      if (sameEventsOtherRoles) {
+        throw ArrayException.refused(
+            ("%s has the same event count (%d) as the other members but records different"
+                    + " roles, so their histories have diverged; first assemble each side alone"
+                    + " with --readonly --run and copy what you need. Then assemble one side with"
+                    + " --run; changes that only the other side holds are lost when that side is"
+                    + " added again")
+                .formatted(placement.candidate().disk(), own.events()));
+      }
+    }
+  }
+
+  /**
+   * Returns the disks that have not diverged from the array. The result always includes the members
+   * in use. A former member's superblock lists the other members that the array had when the former
+   * member was last in use. Only those peers can have recorded the former member's removal. The
+   * former member is therefore included in the result if one of its peers is included. It is also
+   * included if one of its peers is unavailable, because that peer might have recorded the removal.
+   * A former member that meets neither condition is considered to have been used separately.
+   */
+  private static Set<CandidateDisk> connected(List<ReleasedAssemblyPlan.Placement> placements) {
+    Set<CandidateDisk> connected = new HashSet<>();
+    Set<Integer> unconnectedNumbers = new HashSet<>();
+    for (ReleasedAssemblyPlan.Placement placement : placements) {
+      unconnectedNumbers.add(placement.candidate().superblock().devNumber());
+    }
+    boolean grown = true;
+    while (grown) {
+      grown = false;
+      for (ReleasedAssemblyPlan.Placement placement : placements) {
+        Superblock own = placement.candidate().superblock();
+        boolean inUse = !(placement.state() instanceof MemberState.Faulty);
+        if ((inUse || otherMembers(own).anyMatch(number -> !unconnectedNumbers.contains(number)))
+            && connected.add(placement.candidate())) {
+          unconnectedNumbers.remove(own.devNumber());
+          grown = true;
+        }
+      }
+    }
+    return connected;
+  }
+
+  /**
+   * Returns whether a disk and the most up-to-date disk have removed each other from the array,
+   * according to their superblocks. Two conditions must hold. First, the superblock {@code
+   * freshest} shows that the removal of the disk began but did not finish. Second, the disk's own
+   * superblock, {@code own}, assigns no role to the most up-to-date disk. The disks can have
+   * removed each other even if {@code own} has the lower event count, because a member change can
+   * take several attempts.
+   */
+  private static boolean removedEachOther(Superblock own, Superblock freshest) {
+    return freshest.isLeaving(own.devNumber())
+        && own.roleOf(freshest.devNumber()) >= own.raidDisks();
+  }
+
+  /** Returns the device numbers of the other members that a disk's superblock lists. */
+  private static IntStream otherMembers(Superblock own) {
+    return IntStream.range(0, own.devRoles().length())
+        .filter(number -> number != own.devNumber() && own.roleOf(number) < own.raidDisks());
+  }
+
+  /**
+   * Returns whether a disk might have been used on its own after leaving the array. The result is
+   * true if the disk's superblock lists no other member. It is also true if none of the roles in
+   * that superblock, including the disk's own, is currently in sync ({@code inSyncRoles}).
+   */
+  public static boolean mayHaveDiverged(Superblock own, Set<Integer> inSyncRoles) {
+    Set<Integer> others = otherMembers(own).map(own::roleOf).boxed().collect(toSet());
+    return others.isEmpty()
+        || (!inSyncRoles.contains(own.role()) && Collections.disjoint(others, inSyncRoles));
+  }
+
+  private static boolean sameRoles(Superblock one, Superblock other) {
+    int length = Math.max(one.devRoles().length(), other.devRoles().length());
+    for (int number = 0; number < length; number++) {
+      if (one.roleOf(number) != other.roleOf(number)) {
+        return false;
+      }
+    }
+    return true;
+  }
+}
