@@ -10,13 +10,11 @@ import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.dlm.lock.Lockspace;
 import io.mirrorctl.dlm.record.ClusterTextRecord;
 import io.mirrorctl.dlm.record.ClusterTextRecordStore;
-import io.mirrorctl.dlm.record.RecordUpdateResult;
 import java.io.IOException;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
-import java.util.OptionalInt;
 import java.util.Set;
 import java.util.UUID;
 
@@ -68,13 +66,9 @@ public final class DegradedStartSafetyCheck {
    * during the node's current incarnation.
    */
   public void vote() throws IOException {
-    String key = key(node.standing().node());
-    String text = node.standing().incarnation() + "\n" + localStore.load(array).orElse("");
-    Optional<ClusterTextRecord> stored = Await.uninterruptibly(votes().read(key), VOTE_ACTION);
-    if (!stored.map(ClusterTextRecord::text).equals(Optional.of(text))) {
-      OptionalInt version = stored.stream().mapToInt(ClusterTextRecord::version).findFirst();
-      RecordUpdateResult _ = Await.uninterruptibly(votes().put(key, text, version), VOTE_ACTION);
-    }
+    // Each attempt loads the copy again, so that a retry cannot replace a newer vote.
+    votes().update(key(node.standing().node()), VOTE_ACTION,
+        _ -> Optional.of(node.standing().incarnation() + "\n" + localStore.load(array).orElse("")));
   }
 
   /** Records that an operator has stopped the array on the last node that was using it. */

@@ -9,12 +9,9 @@ import io.mirrorctl.dlm.lock.Lockspace;
 import io.mirrorctl.dlm.log.Slf4jLoggerBridge;
 import io.mirrorctl.dlm.record.ClusterTextRecord;
 import io.mirrorctl.dlm.record.ClusterTextRecordStore;
-import io.mirrorctl.dlm.record.RecordUpdateResult;
-import io.mirrorctl.dlm.store.StoreException;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.util.Optional;
-import java.util.OptionalInt;
 import java.util.OptionalLong;
 import java.util.UUID;
 import java.util.function.Predicate;
@@ -47,7 +44,7 @@ final class InSyncDiskRecordStore {
     this.array = array;
     this.startOptions = startOptions;
 
-    this.records = new ClusterTextRecordStore(node, KIND);
+    this.records = ClusterTextRecordStore.overwritingUnreadable(node, KIND);
     this.key = array.toString();
   }
 
@@ -65,12 +62,12 @@ final class InSyncDiskRecordStore {
   }
 
   private StartEvidence.StoredRecord readAsEvidence() throws IOException {
-    Optional<ClusterTextRecord> stored = read();
+    Optional<String> stored = read();
     if (stored.isEmpty()) {
       return new StartEvidence.NoRecord();
     }
     try {
-      return InSyncDisksRecord.decode(stored.get().text()).asEvidence();
+      return InSyncDisksRecord.decode(stored.get()).asEvidence();
     } catch (IllegalArgumentException e) {
       return new StartEvidence.UnreadableRecord(String.valueOf(e.getMessage()));
     }
@@ -133,24 +130,11 @@ final class InSyncDiskRecordStore {
   }
 
   private void replace(UnaryOperator<Optional<InSyncDisksRecord>> change) throws IOException {
-    RecordUpdateResult outcome;
-    do {
-      Optional<ClusterTextRecord> stored = read();
+    records.update(key, "recording the in-sync disks", stored -> {
       Optional<InSyncDisksRecord> existing = stored.flatMap(this::decodeLeniently);
       Optional<InSyncDisksRecord> changed = change.apply(existing);
-      if (changed.equals(existing)) {
-        return;
-      }
-      InSyncDisksRecord next = changed.orElseThrow();
-      OptionalInt version = stored.stream().mapToInt(ClusterTextRecord::version).findFirst();
-      outcome =
-          Await.uninterruptibly(
-              records.put(key, next.encode(), version), "recording the in-sync disks");
-    } while (outcome instanceof RecordUpdateResult.VersionConflict);
-    if (outcome instanceof RecordUpdateResult.NotMember) {
-      throw new IOException(
-          "the in-sync disks cannot be recorded, because this node is no longer in the cluster");
-    }
+      return changed.equals(existing) ? stored : Optional.of(changed.orElseThrow().encode());
+    });
   }
 
   /**
@@ -158,9 +142,9 @@ final class InSyncDiskRecordStore {
    * unreadable record. Keeping the record would be unsafe: another release of mirrorctl might be
    * able to decode it, and would then trust its outdated content.
    */
-  private Optional<InSyncDisksRecord> decodeLeniently(ClusterTextRecord stored) {
+  private Optional<InSyncDisksRecord> decodeLeniently(String stored) {
     try {
-      return Optional.of(InSyncDisksRecord.decode(stored.text()));
+      return Optional.of(InSyncDisksRecord.decode(stored));
     } catch (IllegalArgumentException e) {
       LOG.log(
           Level.WARNING,
@@ -175,17 +159,8 @@ final class InSyncDiskRecordStore {
    * Reads the stored record. An entry with a damaged header is returned as an empty text, so that
    * it can be replaced.
    */
-  private Optional<ClusterTextRecord> read() throws IOException {
-    String what = "reading the record of in-sync disks";
-    try {
-      return Await.uninterruptibly(records.read(key), what);
-    } catch (IOException e) {
-      if (e.getCause() instanceof StoreException cause
-          && cause.kind() == StoreException.Kind.OTHER_FORMAT) {
-        return Await.uninterruptibly(node.store().read("/" + KIND + "/" + key), what)
-            .map(entry -> new ClusterTextRecord("", entry.version()));
-      }
-      throw e;
-    }
+  private Optional<String> read() throws IOException {
+    return Await.uninterruptibly(records.read(key), "reading the record of in-sync disks")
+        .map(ClusterTextRecord::text);
   }
 }
