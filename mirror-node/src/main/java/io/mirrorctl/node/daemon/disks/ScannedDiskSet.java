@@ -3,6 +3,7 @@ package io.mirrorctl.node.daemon.disks;
 import static com.google.common.collect.ImmutableList.toImmutableList;
 import static java.util.stream.Collectors.joining;
 
+import io.mirrorctl.core.array.internal.assembly.AssemblyPlan;
 import com.google.common.collect.ImmutableList;
 import io.mirrorctl.core.array.internal.assembly.StartEvidence;
 import io.mirrorctl.core.block.ShellQuoter;
@@ -175,11 +176,7 @@ record ScannedDiskSet(ImmutableList<FoundMember> list) {
    * longer needed.
    */
   boolean isStillNeeded(FoundMember found) {
-    Superblock superblock = found.superblock();
-    return freshest()
-        .filter(newest ->
-            superblock.isActive() && newest.roleOf(superblock.devNumber()) >= newest.raidDisks())
-        .isEmpty();
+    return freshest().filter(newest -> AssemblyPlan.isRemoved(found.superblock(), newest)).isEmpty();
   }
 
   /**
@@ -191,14 +188,6 @@ record ScannedDiskSet(ImmutableList<FoundMember> list) {
     return freshest()
         .filter(newest -> superblock.isActive() && !superblock.keepsUpWith(newest))
         .isPresent();
-  }
-
-  /** Returns whether a disk has a role in the array's current configuration. */
-  boolean hasRole(FoundMember found) {
-    return freshest().isPresent()
-        && found.superblock().isActive()
-        && isStillNeeded(found)
-        && !isStale(found);
   }
 
   /**

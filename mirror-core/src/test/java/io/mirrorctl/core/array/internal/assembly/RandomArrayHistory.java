@@ -13,9 +13,7 @@ import java.util.UUID;
  * Generates the superblocks that a random series of failures, replacements, interrupted updates and
  * split brains leaves on the disks of an array.
  */
-public final class RandomArrayHistory {
-  public static final UUID ARRAY = new UUID(1, 1);
-
+final class RandomArrayHistory {
   private static final int MAX_DISKS = 6;
 
   private final Random random;
@@ -26,7 +24,7 @@ public final class RandomArrayHistory {
   }
 
   /** Returns the superblocks of all disks that the array has ever had. */
-  public static List<Superblock> superblocks(Random random) {
+  static List<Superblock> superblocks(Random random) {
     var history = new RandomArrayHistory(random);
     history.create();
     for (int changes = random.nextInt(6); changes > 0; changes--) {
@@ -36,7 +34,7 @@ public final class RandomArrayHistory {
   }
 
   /** Returns at least one of the given elements, in random order. */
-  public static <T> List<T> someOf(List<T> all, Random random) {
+  static <T> List<T> someOf(List<T> all, Random random) {
     List<T> shuffled = new ArrayList<>(all);
     Collections.shuffle(shuffled, random);
     return shuffled.subList(0, 1 + random.nextInt(all.size()));
@@ -50,7 +48,7 @@ public final class RandomArrayHistory {
     }
     Superblock.Builder first =
         Superblock.builder()
-            .setUuid(ARRAY)
+            .setUuid(new UUID(1, 1))
             .setName("host:vol")
             .level(1)
             .raidDisks(members)
