@@ -67,8 +67,13 @@ public final class DegradedStartSafetyCheck {
    */
   public void vote() throws IOException {
     // Each attempt loads the copy again, so that a retry cannot replace a newer vote.
-    votes().update(key(node.standing().node()), VOTE_ACTION,
-        _ -> Optional.of(node.standing().incarnation() + "\n" + localStore.load(array).orElse("")));
+    votes()
+        .update(
+            key(node.standing().node()),
+            VOTE_ACTION,
+            _ ->
+                Optional.of(
+                    node.standing().incarnation() + "\n" + localStore.load(array).orElse("")));
   }
 
   /** Records that an operator has stopped the array on the last node that was using it. */

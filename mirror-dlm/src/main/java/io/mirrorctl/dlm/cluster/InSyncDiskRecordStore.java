@@ -130,11 +130,14 @@ final class InSyncDiskRecordStore {
   }
 
   private void replace(UnaryOperator<Optional<InSyncDisksRecord>> change) throws IOException {
-    records.update(key, "recording the in-sync disks", stored -> {
-      Optional<InSyncDisksRecord> existing = stored.flatMap(this::decodeLeniently);
-      Optional<InSyncDisksRecord> changed = change.apply(existing);
-      return changed.equals(existing) ? stored : Optional.of(changed.orElseThrow().encode());
-    });
+    records.update(
+        key,
+        "recording the in-sync disks",
+        stored -> {
+          Optional<InSyncDisksRecord> existing = stored.flatMap(this::decodeLeniently);
+          Optional<InSyncDisksRecord> changed = change.apply(existing);
+          return changed.equals(existing) ? stored : Optional.of(changed.orElseThrow().encode());
+        });
   }
 
   /**

@@ -3,8 +3,8 @@ package io.mirrorctl.node.daemon.disks;
 import static com.google.common.collect.ImmutableList.toImmutableList;
 import static java.util.stream.Collectors.joining;
 
-import io.mirrorctl.core.array.internal.assembly.AssemblyPlan;
 import com.google.common.collect.ImmutableList;
+import io.mirrorctl.core.array.internal.assembly.AssemblyPlan;
 import io.mirrorctl.core.array.internal.assembly.StartEvidence;
 import io.mirrorctl.core.block.ShellQuoter;
 import io.mirrorctl.core.format.Superblock;
@@ -176,7 +176,9 @@ record ScannedDiskSet(ImmutableList<FoundMember> list) {
    * longer needed.
    */
   boolean isStillNeeded(FoundMember found) {
-    return freshest().filter(newest -> AssemblyPlan.isRemoved(found.superblock(), newest)).isEmpty();
+    return freshest()
+        .filter(newest -> AssemblyPlan.isRemoved(found.superblock(), newest))
+        .isEmpty();
   }
 
   /**

@@ -11,7 +11,6 @@ import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.internal.assembly.ArrayAssemblyWarnings;
 import io.mirrorctl.core.array.internal.assembly.AssembledArrayState;
 import io.mirrorctl.core.array.internal.assembly.AssemblyPlan;
-import io.mirrorctl.core.array.internal.assembly.MissingMemberCheck;
 import io.mirrorctl.core.array.internal.atomic.AtomicWriteCrashRecovery;
 import io.mirrorctl.core.array.internal.integrity.ArrayChecksumManager;
 import io.mirrorctl.core.array.internal.io.ArrayIoHalter;
@@ -264,8 +263,7 @@ public final class ArrayLifecycle {
         members.current().legs().stream()
             .map(MirrorLeg::member)
             .collect(toImmutableMap(Member::uuid, member -> member.superblock().events()));
-    boolean membersMissing =
-        !MissingMemberCheck.of(plan.placements(), plan.freshest()).numbers().isEmpty();
+    boolean membersMissing = !plan.missingNumbers().isEmpty();
     cluster.refuseStale(new ClusterPort.AvailableDisks(eventCounts, disks, membersMissing));
   }
 

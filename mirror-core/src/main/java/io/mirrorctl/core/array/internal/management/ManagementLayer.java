@@ -2,7 +2,6 @@ package io.mirrorctl.core.array.internal.management;
 
 import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.internal.assembly.AssemblyPlan;
-import io.mirrorctl.core.array.internal.assembly.MissingMemberCheck;
 import io.mirrorctl.core.array.internal.atomic.RedoAreaReservation;
 import io.mirrorctl.core.array.internal.integrity.ArrayChecksumManager;
 import io.mirrorctl.core.array.internal.io.IoLayer;
@@ -64,7 +63,7 @@ public record ManagementLayer(
     var recordUpdater =
         new DiskFailureRecordUpdater(
             members,
-            MissingMemberCheck.of(plan.placements(), plan.freshest()).numbers(),
+            plan.missingNumbers(),
             cluster.otherSlots().isEmpty(),
             context.options().run() && context.options().force());
     return new ManagementLayer(
