@@ -14,6 +14,7 @@ import io.mirrorctl.net.Endpoint;
 import java.io.IOException;
 import java.lang.reflect.InvocationTargetException;
 import java.lang.reflect.Method;
+import java.nio.ByteBuffer;
 import java.nio.file.Path;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
@@ -25,6 +26,7 @@ final class UnreliableDisk implements AutoCloseable {
   private final Path socket;
   private volatile CompletableFuture<Void> gate = CompletableFuture.completedFuture(null);
   private volatile boolean failing;
+  private volatile long unreadableOffset = -1;
 
   UnreliableDisk(Path path) throws IOException {
     file = FileDevice.open(path, new DeviceAccess.Exclusive());
@@ -46,6 +48,11 @@ final class UnreliableDisk implements AutoCloseable {
       if (failing) {
         throw new DeviceException(IoFailure.MEDIUM, "injected error");
       }
+      if (method.getName().equals("read")
+          && unreadableOffset >= (long) arguments[0]
+          && unreadableOffset < (long) arguments[0] + ((ByteBuffer) arguments[1]).remaining()) {
+        throw new DeviceException(IoFailure.MEDIUM, "injected bad sector");
+      }
     }
     try {
       return method.invoke(file, arguments);
@@ -60,6 +67,11 @@ final class UnreliableDisk implements AutoCloseable {
 
   void failRequests() {
     failing = true;
+  }
+
+  /** Fails every read that includes the byte at the given offset. */
+  void failReadsAt(long offset) {
+    unreadableOffset = offset;
   }
 
   void recover() {

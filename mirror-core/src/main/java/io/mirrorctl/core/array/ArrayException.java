@@ -38,6 +38,9 @@ public final class ArrayException extends IOException {
   private final Reason reason;
   private final Remedy remedy;
 
+  /** The length of the prefix that {@link #about} added to the message. */
+  private int prefixLength;
+
   private ArrayException(Reason reason, String message, Throwable cause) {
     this(reason, Remedy.UNSPECIFIED, message, cause);
   }
@@ -65,9 +68,18 @@ public final class ArrayException extends IOException {
 
   /** Returns an equivalent exception whose message begins with the name of the array. */
   public ArrayException about(String array) {
-    return getMessage().startsWith(array + " ") || getMessage().startsWith(array + ":")
-        ? this
-        : new ArrayException(reason, array + ": " + getMessage(), this);
+    if (getMessage().startsWith(array + " ") || getMessage().startsWith(array + ":")) {
+      return this;
+    }
+    String prefix = array + ": ";
+    var named = new ArrayException(reason, prefix + getMessage(), this);
+    named.prefixLength = prefix.length();
+    return named;
+  }
+
+  /** Returns the message without the name of the array, if {@link #about} added that name. */
+  public String withoutArrayName() {
+    return getMessage().substring(prefixLength);
   }
 
   /** Returns an equivalent exception whose message begins with the given causes. */
@@ -79,7 +91,9 @@ public final class ArrayException extends IOException {
 
   /** Returns a copy of this exception with a remedy. */
   public ArrayException withRemedy(Remedy needed) {
-    return new ArrayException(reason, needed, getMessage(), getCause());
+    var copy = new ArrayException(reason, needed, getMessage(), getCause());
+    copy.prefixLength = prefixLength;
+    return copy;
   }
 
   /**

@@ -45,6 +45,21 @@ public enum DiskFailureCause {
     return this == UNREACHABLE || this == SHUTDOWN || this == NO_SPACE;
   }
 
+  /**
+   * Returns what an operator should do about a disk that failed for this cause, provided that its
+   * role is vacant and the in-sync members can read all data.
+   */
+  public DiskRemedy remedy() {
+    return switch (this) {
+      case NONE -> DiskRemedy.NONE;
+      case UNREACHABLE, SHUTDOWN, NO_SPACE -> DiskRemedy.WAIT;
+      case FLAPPING -> DiskRemedy.FIX_CONNECTION;
+      case SOURCE_ERRORS -> DiskRemedy.KEEP_AND_ADD_NEW;
+      case DISK_ERROR -> DiskRemedy.ADD_NEW;
+      case UNKNOWN, EXCLUDED, REPLACED, OPERATOR, REMOVED -> DiskRemedy.RE_ADD;
+    };
+  }
+
   /** Returns this cause or the other cause, whichever takes precedence. */
   public DiskFailureCause combinedWith(DiskFailureCause other) {
     return compareTo(other) >= 0 ? this : other;

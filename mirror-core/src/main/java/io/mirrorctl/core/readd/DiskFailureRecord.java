@@ -167,7 +167,7 @@ public record DiskFailureRecord(
     } catch (IllegalArgumentException e) {
       LOG.log(
           Level.WARNING,
-          "the record of disk failures is unreadable ({0}); use mirrorctl re-add for each disk that is currently faulty",
+          "the record of disk failures is unreadable ({0}); mirrorctl status shows what to do about each disk that is currently faulty",
           e.getMessage());
       return EMPTY;
     }

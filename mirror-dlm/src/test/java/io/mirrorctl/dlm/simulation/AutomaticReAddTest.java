@@ -7,6 +7,7 @@ import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.readd.DiskFailureCause;
+import io.mirrorctl.core.readd.DiskRemedy;
 import io.mirrorctl.core.readd.ReAddStatus;
 import io.mirrorctl.core.simulation.SimFault;
 import io.mirrorctl.dlm.cluster.ClusterArray;
@@ -129,6 +130,14 @@ class AutomaticReAddTest {
         .orElseThrow();
   }
 
+  private DiskRemedy remedy() {
+    return first.array().orElseThrow().array().reAdd().unusedDisks().stream()
+        .filter(unused -> unused.disk().equals(disk.name()))
+        .findFirst()
+        .orElseThrow()
+        .remedy();
+  }
+
   private ReAddStatus assertNeedsOperator() {
     disk.heal();
     ReAddStatus status = assertStaysOut(LONG_ENOUGH);
@@ -219,7 +228,11 @@ class AutomaticReAddTest {
     awaitReturn();
     run(first, array -> array.array().members().fail(disk.name()));
     restartAll(false);
-    assertThat(assertNeedsOperator().reason()).contains("since its failure was recorded");
+    // The failure record stores this text, and earlier releases read it.
+    assertThat(assertNeedsOperator().reason())
+        .contains(
+            "the disk has been used elsewhere or restored from a copy since its failure was recorded");
+    assertThat(remedy()).isEqualTo(DiskRemedy.RE_ADD);
   }
 
   private void restartAll(boolean earlierRelease) {
@@ -267,6 +280,7 @@ class AutomaticReAddTest {
     unplug();
     disk.heal();
     assertThat(assertStaysOut(Duration.ofSeconds(70)).cause()).isEqualTo(DiskFailureCause.FLAPPING);
+    assertThat(remedy()).isEqualTo(DiskRemedy.FIX_CONNECTION);
   }
 
   @Test
@@ -280,6 +294,7 @@ class AutomaticReAddTest {
             assertThatThrownBy(() -> array.device().read(0, ByteBuffer.allocate(512)))
                 .isInstanceOf(IOException.class));
     assertThat(assertNeedsOperator().cause()).isEqualTo(DiskFailureCause.SOURCE_ERRORS);
+    assertThat(remedy()).isEqualTo(DiskRemedy.KEEP_AND_ADD_NEW);
   }
 
   @Test

@@ -98,12 +98,19 @@ public final class MemberCommands {
     @Option(names = "--wait", description = "Wait until the disk is in sync.")
     private boolean wait;
 
+    @Option(
+        names = "--force",
+        description =
+            "Re-add the disk even if an in-sync disk has unreadable sectors. If this disk holds"
+                + " the only readable copy of those sectors, that copy is lost.")
+    private boolean force;
+
     @Mixin private DryRunOption dryRun;
 
     @Override
     protected ExitCode run(Console console) throws IOException, InterruptedException {
       String disk = disk(console);
-      var reAdd = new NodeRequest.ReAdd(array(), disk);
+      var reAdd = new NodeRequest.ReAdd(array(), disk, force);
       return dryRun.isGiven()
           ? performDryRun(console, reAdd)
           : change(console, reAdd, wait, array -> DiskChange.given(array, disk).sentence());

@@ -8,6 +8,7 @@ import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.content.DiskContentSize;
+import io.mirrorctl.core.readd.DiskRemedy;
 import io.mirrorctl.dlm.cluster.ClusterArray;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
@@ -55,6 +56,7 @@ final class ArrayManagementCommands {
   RunningArray add(NodeRequest.Add request, ControlServer.Listener listener)
       throws IOException, InterruptedException {
     RunningArray array = findWritable(request.array());
+    checkKeepsOnlyCopy(array, request);
     if (array.hasDisk(request.disk())) {
       DryRun.Entry _ = checkSameAddressDisk(array, request);
       RunningArray _ = change(array, () -> array.members().remove(request.disk()));
@@ -87,6 +89,7 @@ final class ArrayManagementCommands {
   private RunningArray reAdd(
       RunningArray array, NodeRequest.ReAdd request, ControlServer.Listener listener)
       throws IOException, InterruptedException {
+    checkKeepsOnlyCopy(array, request);
     if (array.hasDisk(request.disk())) {
       return change(array, () -> array.members().reAdd(request.disk()));
     }
@@ -96,6 +99,50 @@ final class ArrayManagementCommands {
         false,
         disk -> array.members().reAdd(disk),
         (shared, disk) -> shared.reAdd(disk, searchTimeout(array, disk, listener)));
+  }
+
+  /** Refuses to re-add a disk that may hold the only readable copy of some data, unless forced. */
+  private static void checkKeepsOnlyCopy(RunningArray array, NodeRequest.ReAdd request)
+      throws IOException {
+    if (!request.force()
+        && !array.nonFaultyDisks().contains(request.disk())
+        && array.mirror().reAdd().mayDiscardOnlyCopy()) {
+      throw onlyCopyRefusal(array, request.disk());
+    }
+  }
+
+  /** Applies the check for a re-add to {@code add}, which re-adds a former member. */
+  private void checkKeepsOnlyCopy(RunningArray array, NodeRequest.Add request) throws IOException {
+    if (request.force() || !array.mirror().reAdd().mayDiscardOnlyCopy()) {
+      return;
+    }
+    if (entryOf(array, request) != DryRun.Entry.NEW) {
+      throw onlyCopyRefusal(array, request.disk());
+    }
+  }
+
+  private DryRun.Entry entryOf(RunningArray array, NodeRequest.Add request) throws IOException {
+    if (array.hasDisk(request.disk())) {
+      return checkSameAddressDisk(array, request);
+    }
+    try (BlockDevice disk = arrays.openFor(array, request.disk(), request.force())) {
+      return array.members().dryRun().add(disk, request.force());
+    } catch (ArrayException e) {
+      throw e.about(array.name());
+    }
+  }
+
+  private static ArrayException onlyCopyRefusal(RunningArray array, String disk) {
+    DiskRemedy remedy = DiskRemedy.KEEP_AND_ADD_NEW;
+    return ArrayException.refused(
+        ("%s: an in-sync disk had read errors or has bad blocks, so %s may hold the only readable"
+                + " copy of some data; %s: %s. Otherwise, re-add --force returns the disk to the"
+                + " array, and that copy is lost")
+            .formatted(
+                array.name(),
+                disk,
+                remedy.advice(),
+                remedy.command(array.name(), disk).orElseThrow()));
   }
 
   RunningArray replace(NodeRequest.Replace request, ControlServer.Listener listener)
@@ -236,12 +283,17 @@ final class ArrayManagementCommands {
       case NodeRequest.Add r ->
           withArray(
               r.array(),
-              array ->
-                  array.hasDisk(r.disk())
-                      ? DryRunDescriber.describeAddition(
-                          array, r.disk(), checkSameAddressDisk(array, r))
-                      : describer.add(array, r));
-      case NodeRequest.ReAdd r -> withArray(r.array(), array -> describer.reAdd(array, r));
+              array -> {
+                checkKeepsOnlyCopy(array, r);
+                return DryRunDescriber.describeAddition(array, r.disk(), entryOf(array, r));
+              });
+      case NodeRequest.ReAdd r ->
+          withArray(
+              r.array(),
+              array -> {
+                checkKeepsOnlyCopy(array, r);
+                return describer.reAdd(array, r);
+              });
       case NodeRequest.Remove r -> withArray(r.array(), array -> describer.remove(array, r));
       case NodeRequest.Replace r -> withArray(r.array(), array -> describer.replace(array, r));
       case NodeRequest.Grow r -> withArray(r.array(), array -> dryRunGrow(array, r));

@@ -26,12 +26,6 @@ import java.util.Optional;
  */
 record DryRunDescriber(RunningArrayRegistry arrays) {
 
-  String add(RunningArray array, NodeRequest.Add request) throws IOException {
-    try (BlockDevice disk = arrays.openFor(array, request.disk(), request.force())) {
-      return describeAddition(array, request.disk(), dryRun(array).add(disk, request.force()));
-    }
-  }
-
   String reAdd(RunningArray array, NodeRequest.ReAdd request) throws IOException {
     if (array.mirror().reAdd().hasReturned(request.disk())) {
       return "%s has already been re-added, so nothing would change".formatted(request.disk());

@@ -1,7 +1,10 @@
 package io.mirrorctl.node.daemon.health;
 
+import com.google.common.base.Ascii;
 import com.google.errorprone.annotations.CanIgnoreReturnValue;
 import io.mirrorctl.core.block.ShellQuoter;
+import io.mirrorctl.core.readd.DiskRemedy;
+import io.mirrorctl.core.readd.UnusedDisk;
 import io.mirrorctl.node.daemon.Problem;
 import io.mirrorctl.node.daemon.ProblemCode;
 import io.mirrorctl.node.daemon.Severity;
@@ -49,6 +52,21 @@ final class HealthFinding {
     command =
         Optional.of(template.formatted(Arrays.stream(arguments).map(ShellQuoter::quote).toArray()));
     return this;
+  }
+
+  /** Sets the advice and the suggested command to the remedy for an unused disk. */
+  @CanIgnoreReturnValue
+  HealthFinding remedy(UnusedDisk disk) {
+    command = disk.command();
+    advice =
+        capitalize(disk.explanation())
+            + (disk.remedy() == DiskRemedy.NONE ? "" : ". " + capitalize(disk.remedy().advice()))
+            + (command.isPresent() ? ":" : ".");
+    return this;
+  }
+
+  private static String capitalize(String clause) {
+    return Ascii.toUpperCase(clause.substring(0, 1)) + clause.substring(1);
   }
 
   @CanIgnoreReturnValue

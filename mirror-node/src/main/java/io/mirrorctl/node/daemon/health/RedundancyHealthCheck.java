@@ -1,15 +1,16 @@
 package io.mirrorctl.node.daemon.health;
 
-import com.google.common.base.Ascii;
 import io.mirrorctl.core.array.ArrayStatus;
 import io.mirrorctl.core.array.MemberState;
-import io.mirrorctl.core.block.ShellQuoter;
 import io.mirrorctl.core.readd.DiskFailureCause;
+import io.mirrorctl.core.readd.DiskRemedy;
 import io.mirrorctl.core.readd.ReAddStatus;
+import io.mirrorctl.core.readd.UnusedDisk;
 import io.mirrorctl.node.daemon.ProblemCode;
 import io.mirrorctl.node.daemon.Severity;
 import io.mirrorctl.node.daemon.arrays.RunningArray;
 import java.util.ArrayList;
+import java.util.Comparator;
 import java.util.List;
 import java.util.Optional;
 import java.util.function.Consumer;
@@ -34,19 +35,7 @@ final class RedundancyHealthCheck {
       return;
     }
     for (ArrayStatus.MemberStatus member : inState(status, "faulty")) {
-      out.accept(
-          new HealthFinding(
-                  ProblemCode.DISK_FAILED,
-                  name,
-                  member.disk(),
-                  "%s has all its copies and no longer uses disk %s (%s)"
-                      .formatted(name, member.disk(), cause(member)))
-              .severity(
-                  ((MemberState.Faulty) member.state()).isPlanned()
-                      ? Severity.INFO
-                      : Severity.WARNING)
-              .advice("To remove the disk from the array, run:")
-              .command("mirrorctl remove %s %s", name, member.disk()));
+      out.accept(unneeded(array, status, member));
     }
     if (!inState(status, "replacing").isEmpty()) {
       out.accept(
@@ -65,6 +54,35 @@ final class RedundancyHealthCheck {
     }
   }
 
+  private static HealthFinding unneeded(
+      RunningArray array, ArrayStatus status, ArrayStatus.MemberStatus member) {
+    String name = array.name();
+    var finding =
+        new HealthFinding(
+                ProblemCode.DISK_FAILED,
+                name,
+                member.disk(),
+                "%s has all its copies and no longer uses disk %s (%s)"
+                    .formatted(name, member.disk(), cause(member)))
+            .severity(
+                ((MemberState.Faulty) member.state()).isPlanned()
+                    ? Severity.INFO
+                    : Severity.WARNING);
+    if (hasBadSectors(status)) {
+      return finding.advice(
+          "The array has bad sectors, so this disk may hold the only readable copy of some data; "
+              + DiskRemedy.KEEP.advice()
+              + ".");
+    }
+    return finding
+        .advice("To remove the disk from the array, run:")
+        .command("mirrorctl remove %s %s", name, member.disk());
+  }
+
+  private static boolean hasBadSectors(ArrayStatus status) {
+    return inState(status, "in-sync").stream().anyMatch(member -> member.badSectors() > 0);
+  }
+
   private static HealthFinding degraded(RunningArray array, ArrayStatus status) {
     String name = array.name();
     int copies = inState(status, "in-sync").size();
@@ -78,11 +96,11 @@ final class RedundancyHealthCheck {
     failed.forEach(member ->
         reasons.add("disk %s was marked faulty (%s)".formatted(member.disk(), cause(member))));
     rebuilding.forEach(member -> reasons.add("disk %s is being rebuilt".formatted(member.disk())));
-    List<ReAddStatus> unused =
-        array.mirror().reAdd().status().stream()
+    List<UnusedDisk> unused =
+        array.mirror().reAdd().unusedDisks().stream()
             .filter(disk -> disk.cause() != DiskFailureCause.REPLACED)
             .toList();
-    List<ReAddStatus> missing =
+    List<UnusedDisk> missing =
         unused.stream()
             .filter(disk -> !array.hasDisk(disk.disk()) && isFault(disk.cause()))
             .toList();
@@ -114,12 +132,24 @@ final class RedundancyHealthCheck {
     if (vacant <= 0) {
       return finding.advice("Keep the other disks running until the rebuild has finished.");
     }
-    Optional<ReAddStatus> next =
-        failed.isEmpty()
-            ? missing.stream().filter(disk -> disk.cause().isTransient()).findFirst()
-            : lookUp(failed.getFirst(), unused);
+    Optional<UnusedDisk> next =
+        unused.stream()
+            .filter(disk -> disk.remedy() == DiskRemedy.KEEP_AND_ADD_NEW)
+            .findFirst()
+            .or(() ->
+                failed.isEmpty()
+                    ? missing.stream()
+                        .min(Comparator.comparing(disk -> !disk.cause().isTransient()))
+                    : lookUp(failed.getFirst(), unused));
     if (next.isPresent()) {
-      return addReAddAdvice(finding, name, next.get());
+      return finding.remedy(next.get());
+    }
+    // The cause of the failure is not known, or not yet.
+    if (hasBadSectors(status)
+        || inState(status, "in-sync").stream().anyMatch(member -> member.readErrors() > 0)) {
+      return finding
+          .advice("An in-sync disk has errors. Keep the old disk unchanged, and add an empty one:")
+          .command("mirrorctl add %s NEW", name);
     }
     return failed.isEmpty()
         ? finding
@@ -128,23 +158,6 @@ final class RedundancyHealthCheck {
         : finding
             .advice("If the disk is defective, add a new one. If it works, run:")
             .command("mirrorctl re-add %s %s", name, failed.getFirst().disk());
-  }
-
-  private static HealthFinding addReAddAdvice(
-      HealthFinding finding, String name, ReAddStatus disk) {
-    String reason = Ascii.toUpperCase(disk.reason().substring(0, 1)) + disk.reason().substring(1);
-    // The reason can end with a command, whose arguments are already quoted.
-    int command = reason.indexOf(" run mirrorctl ");
-    if (command >= 0 && reason.endsWith(" " + ShellQuoter.quote(disk.disk()))) {
-      return finding
-          .advice(reason.substring(0, command) + " run:")
-          .command(reason.substring(command + " run ".length()).replace("%", "%%"));
-    }
-    return disk.state() == ReAddStatus.State.WAITING
-        ? finding
-            .advice(reason + ". If it will not return, add an empty disk:")
-            .command("mirrorctl add %s NEW", name)
-        : finding.advice(reason + ".");
   }
 
   /**
@@ -159,12 +172,12 @@ final class RedundancyHealthCheck {
         || cause == DiskFailureCause.DISK_ERROR;
   }
 
-  private static boolean isPlanned(ReAddStatus disk) {
+  private static boolean isPlanned(UnusedDisk disk) {
     return disk.cause() == DiskFailureCause.SHUTDOWN && disk.state() != ReAddStatus.State.MANUAL;
   }
 
-  private static Optional<ReAddStatus> lookUp(
-      ArrayStatus.MemberStatus member, List<ReAddStatus> unused) {
+  private static Optional<UnusedDisk> lookUp(
+      ArrayStatus.MemberStatus member, List<UnusedDisk> unused) {
     return unused.stream().filter(disk -> disk.disk().equals(member.disk())).findFirst();
   }
 

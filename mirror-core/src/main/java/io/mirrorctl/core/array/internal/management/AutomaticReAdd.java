@@ -13,7 +13,6 @@ import io.mirrorctl.core.array.internal.membership.DiskFailureRecorder;
 import io.mirrorctl.core.array.internal.membership.DiskReAddConsensus;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
 import io.mirrorctl.core.array.internal.membership.MemberSetManager;
-import io.mirrorctl.core.block.ShellQuoter;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.readd.DiskFailureCause;
 import io.mirrorctl.core.readd.DiskFailureHistory;
@@ -21,9 +20,11 @@ import io.mirrorctl.core.readd.DiskFailureRecord;
 import io.mirrorctl.core.readd.DiskFailureRecordStore;
 import io.mirrorctl.core.readd.DiskId;
 import io.mirrorctl.core.readd.DiskLocator;
+import io.mirrorctl.core.readd.DiskRemedy;
 import io.mirrorctl.core.readd.FailedDiskMonitor;
 import io.mirrorctl.core.readd.ReAddStatus;
 import io.mirrorctl.core.readd.ReAddStatus.State;
+import io.mirrorctl.core.readd.UnusedDisk;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.time.Duration;
@@ -62,7 +63,7 @@ public final class AutomaticReAdd {
     }
   }
 
-  private record Outcome(State state, String reason) {}
+  private record Outcome(State state, String explanation, DiskRemedy remedy) {}
 
   private final String array;
   private final MemberSetManager members;
@@ -74,9 +75,10 @@ public final class AutomaticReAdd {
   private final BooleanSupplier isClosing;
   private final Env env;
   private final Map<FailureKey, FailedDiskMonitor> monitors = new HashMap<>();
-  private volatile ImmutableList<ReAddStatus> status = ImmutableList.of();
+  private volatile ImmutableList<UnusedDisk> status = ImmutableList.of();
   private volatile boolean enabled;
   private long reconciledEvents = -1;
+  private boolean lackedData;
   private String lastProblem = "";
 
   public AutomaticReAdd(
@@ -123,6 +125,11 @@ public final class AutomaticReAdd {
    * block.
    */
   public ImmutableList<ReAddStatus> status() {
+    return unusedDisks().stream().map(UnusedDisk::toStatus).collect(toImmutableList());
+  }
+
+  /** Works like {@link #status}, but returns the remedies as values. */
+  public ImmutableList<UnusedDisk> unusedDisks() {
     List<String> inUse =
         members.current().notFaulty().stream().map(leg -> leg.member().disk()).toList();
     return status.stream().filter(disk -> !inUse.contains(disk.disk())).collect(toImmutableList());
@@ -141,6 +148,19 @@ public final class AutomaticReAdd {
             .find(member.get().uuid())
             .filter(entry -> entry.returned() || entry.cause().isTransient())
             .isPresent();
+  }
+
+  /**
+   * Returns whether a former member may hold the only readable copy of some data. A re-add would
+   * discard that copy, because the rebuild marks a sector that it cannot read as bad on the
+   * returning disk. This method may block.
+   */
+  public boolean mayDiscardOnlyCopy() throws IOException {
+    MemberSet set = members.current();
+    return set.hasVacantRole()
+        && (recordUpdater.mayLackData(set)
+            || recorder.read().disks().stream()
+                .anyMatch(entry -> entry.cause() == DiskFailureCause.SOURCE_ERRORS));
   }
 
   private void run(DiskLocator locator) {
@@ -170,13 +190,15 @@ public final class AutomaticReAdd {
     }
     MemberSet set = members.current();
     recordUpdater.sampleReadErrors(set);
-    if (set.isComplete() && set.events() == reconciledEvents) {
+    // The remedy for an unused disk depends on the bad blocks, which can change without an event.
+    boolean mayLackData = recordUpdater.mayLackData(set);
+    if (set.isComplete() && set.events() == reconciledEvents && mayLackData == lackedData) {
       return;
     }
     DiskFailureRecord record = recordUpdater.update(set, locator);
     monitors.keySet().retainAll(record.disks().stream().map(FailureKey::of).toList());
-    var next = ImmutableList.<ReAddStatus>builder();
-    for (DiskId disk : unusedDisks(set, record)) {
+    var next = ImmutableList.<UnusedDisk>builder();
+    for (DiskId disk : findUnused(set, record)) {
       Optional<DiskFailureHistory> history = record.find(disk.uuid());
       DiskFailureCause cause =
           history
@@ -185,29 +207,49 @@ public final class AutomaticReAdd {
               .combinedWith(DiskFailureCause.UNKNOWN);
       Outcome outcome;
       if (!set.hasVacantRole()) {
-        outcome =
-            new Outcome(
-                State.MANUAL,
-                "the array has no vacant role for it; to remove it, run "
-                    + command("remove", disk));
+        outcome = withoutRole(set, cause);
+      } else if (mayHoldOnlyCopy(set, cause)) {
+        outcome = manual(DiskFailureCause.SOURCE_ERRORS.description(), DiskRemedy.KEEP_AND_ADD_NEW);
       } else if (!cause.isTransient()) {
-        outcome = manual(disk, cause.description());
+        outcome = manual(cause.description(), cause.remedy());
       } else if (!enabled) {
-        outcome = manual(disk, "auto-re-add is off");
+        outcome = manual("auto-re-add is off", DiskRemedy.RE_ADD);
       } else if (cluster.isShared() && isUnplugged(set, disk)) {
-        outcome =
-            manual(
-                disk,
-                "it was unplugged from this host; reconnect it, and then run %s and %s"
-                    .formatted(command("remove", disk), command("re-add", disk)));
+        outcome = manual("it was unplugged from this host", DiskRemedy.REOPEN);
       } else {
         outcome = advance(disk, history.orElseThrow(), locator);
       }
-      next.add(new ReAddStatus(disk.name(), cause, outcome.state(), outcome.reason()));
+      next.add(
+          new UnusedDisk(
+              disk.name(),
+              cause,
+              outcome.state(),
+              outcome.explanation(),
+              outcome.remedy(),
+              outcome.remedy().command(array, disk.isIdentified() ? disk.name() : "DISK")));
     }
     publish(next.build());
     removeSuperseded(set);
     reconciledEvents = set.events();
+    lackedData = mayLackData;
+  }
+
+  private Outcome withoutRole(MemberSet set, DiskFailureCause cause) {
+    return cause == DiskFailureCause.SOURCE_ERRORS || recordUpdater.mayLackData(set)
+        ? new Outcome(
+            State.MANUAL,
+            "an in-sync disk had read errors or has bad blocks, so this one may hold the only readable copy of some data",
+            DiskRemedy.KEEP)
+        : new Outcome(State.MANUAL, "the array has no vacant role for it", DiskRemedy.REMOVE);
+  }
+
+  /**
+   * Returns whether a disk that failed for this cause may hold data that the array cannot read. For
+   * a transient cause, the failure record decides, so that all nodes agree.
+   */
+  private boolean mayHoldOnlyCopy(MemberSet set, DiskFailureCause cause) {
+    return cause == DiskFailureCause.SOURCE_ERRORS
+        || (!cause.isTransient() && recordUpdater.mayLackData(set));
   }
 
   /**
@@ -219,7 +261,7 @@ public final class AutomaticReAdd {
   }
 
   /** Returns the faulty members, and the missing members that could fill a vacant role. */
-  private static List<DiskId> unusedDisks(MemberSet set, DiskFailureRecord record) {
+  private static List<DiskId> findUnused(MemberSet set, DiskFailureRecord record) {
     Stream<DiskId> missing =
         record.disks().stream()
             .filter(entry ->
@@ -245,14 +287,19 @@ public final class AutomaticReAdd {
     }
   }
 
-  private void publish(ImmutableList<ReAddStatus> next) {
-    for (ReAddStatus disk : next) {
+  private void publish(ImmutableList<UnusedDisk> next) {
+    for (UnusedDisk disk : next) {
       if (!status.contains(disk)) {
         boolean alert =
             disk.cause() == DiskFailureCause.FLAPPING
-                || disk.cause() == DiskFailureCause.SOURCE_ERRORS;
+                || disk.remedy() == DiskRemedy.KEEP_AND_ADD_NEW
+                || disk.remedy() == DiskRemedy.KEEP;
         LOG.log(
-            alert ? Level.WARNING : Level.INFO, "{0}: {1}: {2}", array, disk.disk(), disk.reason());
+            alert ? Level.WARNING : Level.INFO,
+            "{0}: {1}: {2}",
+            array,
+            disk.disk(),
+            disk.toStatus().reason());
       }
     }
     status = next;
@@ -287,7 +334,7 @@ public final class AutomaticReAdd {
         && monitor.isStableFor(history.requiredStableTime().plus(PEER_GRACE_PERIOD))) {
       return isActive()
           ? waiting("all nodes reach it")
-          : manual(disk, "a node runs an earlier release or has auto-re-add off");
+          : manual("a node runs an earlier release or has auto-re-add off", DiskRemedy.RE_ADD);
     }
     if (ready && isAllowed(history) && consensus.isInitiator() && monitor.isAttemptDue()) {
       try {
@@ -298,10 +345,12 @@ public final class AutomaticReAdd {
     }
     if (history.lastError().isEmpty()) {
       return new Outcome(
-          State.RETURNING, "it responds again and is about to be re-added automatically");
+          State.RETURNING,
+          "it responds again and is about to be re-added automatically",
+          DiskRemedy.NONE);
     }
     return history.refused()
-        ? manual(disk, history.lastError())
+        ? manual(history.lastError(), ReAddAttempt.remedyFor(history.lastError()))
         : waiting("this error clears: " + history.lastError());
   }
 
@@ -355,26 +404,11 @@ public final class AutomaticReAdd {
   }
 
   private static Outcome waiting(String condition) {
-    return new Outcome(State.WAITING, "it will be re-added automatically when " + condition);
-  }
-
-  private Outcome manual(DiskId disk, String reason) {
-    String text = "it is not re-added automatically, because " + reason;
-    // A refusal of the re-add command itself already ends with its own advice.
     return new Outcome(
-        State.MANUAL,
-        reason.contains("; ")
-            ? text
-            : "%s; to overwrite it with the current data, run %s"
-                .formatted(text, command("re-add", disk)));
+        State.WAITING, "it will be re-added automatically when " + condition, DiskRemedy.WAIT);
   }
 
-  private String command(String name, DiskId disk) {
-    return String.join(
-        " ",
-        "mirrorctl",
-        name,
-        array,
-        disk.isIdentified() ? ShellQuoter.quote(disk.name()) : "DISK");
+  private static Outcome manual(String reason, DiskRemedy remedy) {
+    return new Outcome(State.MANUAL, "it is not re-added automatically, because " + reason, remedy);
   }
 }

@@ -24,7 +24,7 @@ import java.util.UUID;
  * the disk events that cause no I/O error: the absence of a member at startup, its return, and its
  * replacement. It also records read errors on the last in-sync member.
  *
- * <p>Threading: one thread at a time.
+ * <p>Threading: one thread at a time, except that any thread may query the errors.
  */
 public final class DiskFailureRecordUpdater {
   private final MemberSetManager members;
@@ -38,7 +38,7 @@ public final class DiskFailureRecordUpdater {
    * The read error count of each in-sync member, sampled the last time that the array had
    * redundancy. The array can correct read errors only while it has redundancy.
    */
-  private Map<UUID, Integer> correctedErrors = Map.of();
+  private volatile Map<UUID, Integer> correctedErrors = Map.of();
 
   private boolean startRecorded;
 
@@ -102,7 +102,9 @@ public final class DiskFailureRecordUpdater {
             set.has(entry.disk().uuid())
                 ? record.update(entry, old -> old.withCause(DiskFailureCause.REPLACED))
                 : record.without(entry::equals);
-      } else if (entry.cause().isTransient() && hasUncorrectedErrors(set)) {
+      } else if (entry.cause() != DiskFailureCause.NONE && hasUncorrectedErrors(set)) {
+        // The record informs the other nodes, and outlasts a restart. It keeps a cause that takes
+        // precedence.
         record = record.update(entry, old -> old.withCause(DiskFailureCause.SOURCE_ERRORS));
       }
     }
@@ -128,6 +130,15 @@ public final class DiskFailureRecordUpdater {
    */
   boolean hasUncorrectedErrors(MemberSet set) {
     return set.inSync().size() == 1 && hasUncorrectedErrors(set.inSync().getFirst().member());
+  }
+
+  /**
+   * Returns whether the array may have data that no in-sync member can read. A rebuild copies such
+   * a gap as a bad block, and only the rebuilt member records it.
+   */
+  boolean mayLackData(MemberSet set) {
+    return hasUncorrectedErrors(set)
+        || set.inSync().stream().anyMatch(leg -> !leg.member().badBlocks().isEmpty());
   }
 
   private boolean hasUncorrectedErrors(Member source) {

@@ -10,6 +10,7 @@ import io.mirrorctl.core.format.SuperblockFeature;
 import io.mirrorctl.core.readd.DiskFailureCause;
 import io.mirrorctl.core.readd.DiskFailureHistory;
 import io.mirrorctl.core.readd.DiskFailureRecord;
+import io.mirrorctl.core.readd.DiskRemedy;
 import java.io.IOException;
 import java.util.function.Predicate;
 
@@ -18,6 +19,14 @@ import java.util.function.Predicate;
  * command, and also refuses a disk that has changed since its failure was recorded.
  */
 final class ReAddAttempt implements ReAddPreconditionCheck {
+  // The failure record stores these texts, and it has no other field for the kind of a refusal.
+  // Every release reads them, so they must not be reworded.
+  static final String CHANGED_ELSEWHERE =
+      "the disk has been used elsewhere or restored from a copy since its failure was recorded";
+  static final String NOT_COVERED_BY_BITMAP =
+      "the bitmap does not cover the writes that the disk has missed, so the disk"
+          + " may be a backup or a snapshot";
+
   private final DiskFailureHistory history;
   private final MemberSetManager members;
   private final ClusterPort cluster;
@@ -40,21 +49,28 @@ final class ReAddAttempt implements ReAddPreconditionCheck {
     this.isAllowed = isAllowed;
   }
 
+  /**
+   * Returns the remedy for a recorded refusal. The {@code re-add} command overrides the refusals of
+   * this class. Any other refusal comes from the checks of that command, and has its own advice.
+   */
+  static DiskRemedy remedyFor(String refusal) {
+    return refusal.equals(CHANGED_ELSEWHERE) || refusal.equals(NOT_COVERED_BY_BITMAP)
+        ? DiskRemedy.RE_ADD
+        : DiskRemedy.NONE;
+  }
+
   @Override
   public void inspect(CandidateDisk disk, boolean coveredByBitmap) throws IOException {
     Superblock own = disk.superblock();
     if (!own.deviceUuid().equals(history.disk().uuid())
         || !history.failure().matchesEventCount(own.events())) {
-      throw ArrayException.refused(
-          "the disk has been used elsewhere or restored from a copy since its failure was recorded");
+      throw ArrayException.refused(CHANGED_ELSEWHERE);
     }
     boolean hasBitmap = members.current().superblock().has(SuperblockFeature.BITMAP_OFFSET);
     // A disk that was never used, or was still being rebuilt, holds no copy that is worth keeping.
     boolean holdsCopy = own.events() > 0 && !own.has(SuperblockFeature.RECOVERY_OFFSET);
     if (hasBitmap && !coveredByBitmap && holdsCopy) {
-      throw ArrayException.refused(
-          "the bitmap does not cover the writes that the disk has missed, so the disk"
-              + " may be a backup or a snapshot");
+      throw ArrayException.refused(NOT_COVERED_BY_BITMAP);
     }
     confirm();
     if (history.cause() == DiskFailureCause.NO_SPACE) {
