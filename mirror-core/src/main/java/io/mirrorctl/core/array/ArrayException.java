@@ -1,8 +1,11 @@
 package io.mirrorctl.core.array;
 
 import com.google.common.base.Throwables;
+import com.google.common.collect.ImmutableSet;
 import java.io.IOException;
+import java.util.EnumSet;
 import java.util.List;
+import java.util.Set;
 
 /**
  * Thrown when an operation on an array, or a request to create or assemble an array, was not
@@ -35,11 +38,32 @@ public final class ArrayException extends IOException {
     OPERATOR
   }
 
+  /** A command-line option that a message offers as a way to proceed. */
+  public enum Option {
+    RUN("--run"),
+    FORCE("--force"),
+    READ_ONLY("--readonly"),
+    SIZE("--size");
+
+    private final String flag;
+
+    Option(String flag) {
+      this.flag = flag;
+    }
+
+    /** Returns the option as it is written on the command line. */
+    public String flag() {
+      return flag;
+    }
+  }
+
   private final Reason reason;
   private final Remedy remedy;
 
   /** The length of the prefix that {@link #about} added to the message. */
   private int prefixLength;
+
+  private ImmutableSet<Option> options = ImmutableSet.of();
 
   private ArrayException(Reason reason, String message, Throwable cause) {
     this(reason, Remedy.UNSPECIFIED, message, cause);
@@ -93,7 +117,29 @@ public final class ArrayException extends IOException {
   public ArrayException withRemedy(Remedy needed) {
     var copy = new ArrayException(reason, needed, getMessage(), getCause());
     copy.prefixLength = prefixLength;
+    copy.options = options;
     return copy;
+  }
+
+  /** Returns a copy of this exception that records which options its message offers. */
+  public ArrayException offering(Option... offered) {
+    ArrayException copy = withRemedy(remedy);
+    copy.options = ImmutableSet.copyOf(offered);
+    return copy;
+  }
+
+  /** Returns the options that a failure and its chain of causes offer. */
+  public static Set<Option> optionsOf(Throwable failure) {
+    Set<Option> all = EnumSet.noneOf(Option.class);
+    for (Throwable cause : Throwables.getCausalChain(failure)) {
+      if (cause instanceof ArrayException e) {
+        all.addAll(e.options);
+        if (e.remedy == Remedy.DEGRADED_START) {
+          all.add(Option.RUN);
+        }
+      }
+    }
+    return all;
   }
 
   /**

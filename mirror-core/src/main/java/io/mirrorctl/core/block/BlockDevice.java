@@ -179,6 +179,14 @@ public interface BlockDevice extends Closeable {
   }
 
   /**
+   * Returns whether the device has been removed from this host. Does not access the device. By
+   * default, a device reports this condition with {@link DeviceException#UNPLUGGED}.
+   */
+  default boolean isUnplugged() {
+    return trouble().filter(trouble -> trouble.endsWith(DeviceException.UNPLUGGED)).isPresent();
+  }
+
+  /**
    * Checks whether the device's path still refers to the storage that was opened. The check may
    * wait for a file system or a server, but transfers no data. A device that wraps another device
    * is not required to forward this call to the wrapped device.

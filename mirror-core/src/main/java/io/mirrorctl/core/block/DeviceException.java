@@ -1,5 +1,7 @@
 package io.mirrorctl.core.block;
 
+import com.google.common.base.Throwables;
+import com.google.errorprone.annotations.CanIgnoreReturnValue;
 import java.io.IOException;
 
 /** An I/O error that is classified by an {@link IoFailure} kind. */
@@ -7,8 +9,8 @@ public class DeviceException extends IOException {
   private static final long serialVersionUID = 1L;
 
   /**
-   * The message suffix for a block device that has been unplugged. For such a device, the
-   * description from {@link BlockDevice#trouble} ends with this text.
+   * The suffix of the description from {@link BlockDevice#trouble} for a block device that has been
+   * unplugged. Implementations that do not override {@link BlockDevice#isUnplugged} rely on it.
    */
   public static final String UNPLUGGED = " was removed from this host";
 
@@ -16,6 +18,8 @@ public class DeviceException extends IOException {
 
   /** The error number of the system call that failed, or 0 if no error number is available. */
   private final int errno;
+
+  private boolean selfExplanatory;
 
   /**
    * Creates an exception.
@@ -37,6 +41,24 @@ public class DeviceException extends IOException {
     super(message, cause);
     this.failure = failure;
     this.errno = cause instanceof DeviceException d && d.failure == failure ? d.errno : 0;
+  }
+
+  /**
+   * Records that the message already says what to do, or that the general advice for this kind of
+   * error would mislead.
+   *
+   * @return this exception
+   */
+  @CanIgnoreReturnValue
+  public final DeviceException selfExplanatory() {
+    selfExplanatory = true;
+    return this;
+  }
+
+  /** Returns whether this error or one of its causes is {@link #selfExplanatory}. */
+  public final boolean isSelfExplanatory() {
+    return Throwables.getCausalChain(this).stream()
+        .anyMatch(cause -> cause instanceof DeviceException d && d.selfExplanatory);
   }
 
   /** Returns the kind of this error. */
