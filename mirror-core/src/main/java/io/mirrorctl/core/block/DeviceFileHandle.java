@@ -177,7 +177,10 @@ record DeviceFileHandle(
     int minBlockBytes = SECTOR_BYTES;
     int memoryAlign = 1;
     if (direct && file.directOffsetAlign() > 0) {
-      minBlockBytes = Math.max(SECTOR_BYTES, file.directOffsetAlign());
+      // Once a file has shared blocks, XFS asks for writes of whole blocks. That is only a
+      // preference, because it accepts smaller writes and passes them through the page cache.
+      int align = system == FileSystem.XFS ? file.directReadAlign() : file.directOffsetAlign();
+      minBlockBytes = Math.max(SECTOR_BYTES, align);
       memoryAlign = file.directMemoryAlign();
     } else if (direct) {
       minBlockBytes = probeBlockSize(fd, file.sizeBytes());

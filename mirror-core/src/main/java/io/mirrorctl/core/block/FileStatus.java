@@ -13,6 +13,7 @@ import java.util.Optional;
  *     kernel does not report it, or 0 if the file does not support direct I/O
  * @param directOffsetAlign the required alignment of offsets and lengths; -1 and 0 mean the same as
  *     for {@code directMemoryAlign}
+ * @param directReadAlign the same for reads, which may need less alignment than writes
  */
 record FileStatus(
     int mode,
@@ -25,12 +26,14 @@ record FileStatus(
     int fileSystemMajor,
     int fileSystemMinor,
     int directMemoryAlign,
-    int directOffsetAlign) {
+    int directOffsetAlign,
+    int directReadAlign) {
 
   /** Size of {@code struct statx}. */
   private static final int BYTES = 256;
 
   private static final int STATX_DIOALIGN = 0x2000;
+  private static final int STATX_DIO_READ_ALIGN = 0x20000;
 
   static FileStatus of(Path path) throws DeviceException {
     try (Arena arena = Arena.ofConfined()) {
@@ -74,6 +77,8 @@ record FileStatus(
 
   private static FileStatus decode(MemorySegment statx) {
     boolean directKnown = (int32(statx, 0) & STATX_DIOALIGN) != 0;
+    int offsetAlign = directKnown ? int32(statx, 156) : -1;
+    int readAlign = (int32(statx, 0) & STATX_DIO_READ_ALIGN) != 0 ? int32(statx, 180) : 0;
     return new FileStatus(
         Short.toUnsignedInt(statx.get(ValueLayout.JAVA_SHORT, 28)),
         statx.get(ValueLayout.JAVA_LONG, 32),
@@ -85,7 +90,8 @@ record FileStatus(
         int32(statx, 136),
         int32(statx, 140),
         directKnown ? int32(statx, 152) : -1,
-        directKnown ? int32(statx, 156) : -1);
+        offsetAlign,
+        readAlign > 0 ? readAlign : offsetAlign);
   }
 
   private static int int32(MemorySegment statx, long at) {

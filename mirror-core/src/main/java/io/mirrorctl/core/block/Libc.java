@@ -55,7 +55,7 @@ final class Libc {
   private static final int OFD_SETLKW = 38;
   private static final int AT_FDCWD = -100;
   private static final int AT_EMPTY_PATH = 0x1000;
-  private static final int STATX_BASIC_AND_DIOALIGN = 0x27ff;
+  private static final int STATX_BASIC_AND_DIOALIGN = 0x227ff;
 
   private static final ValueLayout.OfInt INT = ValueLayout.JAVA_INT;
   private static final ValueLayout.OfLong LONG = ValueLayout.JAVA_LONG;

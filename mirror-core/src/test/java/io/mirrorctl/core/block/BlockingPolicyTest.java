@@ -13,7 +13,8 @@ class BlockingPolicyTest {
   private static final long FILE_SYSTEM = 8L << 32 | 1;
 
   private static BlockingPolicy of(int mode) {
-    return new BlockingPolicy("disk", new FileStatus(mode, 1, 0, 0, 4096, 253, 7, 8, 1, -1, -1));
+    return new BlockingPolicy(
+        "disk", new FileStatus(mode, 1, 0, 0, 4096, 253, 7, 8, 1, -1, -1, -1));
   }
 
   @Test
