@@ -10,6 +10,7 @@ import java.net.BindException;
 import java.net.ConnectException;
 import java.net.InetAddress;
 import java.net.InetSocketAddress;
+import java.net.NetworkInterface;
 import java.net.StandardProtocolFamily;
 import java.net.StandardSocketOptions;
 import java.net.UnixDomainSocketAddress;
@@ -228,9 +229,20 @@ public final class ListeningSocket implements Closeable {
   }
 
   private boolean isAllowed(SocketChannel accepted) throws IOException {
-    return allowed.isEmpty()
-        || !(accepted.getRemoteAddress() instanceof InetSocketAddress peer)
-        || allowed.stream().anyMatch(range -> range.contains(peer.getAddress()));
+    if (allowed.isEmpty() || !(accepted.getRemoteAddress() instanceof InetSocketAddress peer)) {
+      return true;
+    }
+    // A program on this host may connect from any of the host's addresses, and could as well have
+    // chosen the one that it connects to.
+    InetAddress source = peer.getAddress();
+    return isListed(source)
+        || (!source.isLoopbackAddress()
+            && isListed(accepted.socket().getLocalAddress())
+            && NetworkInterface.getByInetAddress(source) != null);
+  }
+
+  private boolean isListed(InetAddress client) {
+    return allowed.stream().anyMatch(range -> range.contains(client));
   }
 
   /** Waits after a failure, and returns the delay that it used. */

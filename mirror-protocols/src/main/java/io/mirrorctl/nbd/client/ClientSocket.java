@@ -27,6 +27,8 @@ import java.nio.channels.Selector;
 import java.nio.channels.SocketChannel;
 import java.nio.channels.UnsupportedAddressTypeException;
 import java.time.Duration;
+import java.util.List;
+import java.util.Optional;
 import java.util.concurrent.FutureTask;
 import java.util.concurrent.TimeoutException;
 import javax.net.ssl.SSLEngine;
@@ -91,7 +93,8 @@ final class ClientSocket implements Closeable {
         } catch (IllegalArgumentException e) {
           throw new IOException("this is not a valid Unix socket path: " + e.getMessage(), e);
         }
-        yield connect(SocketChannel.open(StandardProtocolFamily.UNIX), address, deadline);
+        yield connect(
+            SocketChannel.open(StandardProtocolFamily.UNIX), Optional.empty(), address, deadline);
       }
       case Endpoint.Tcp(String host, int port) ->
           connectToAny(resolve(host, deadline), port, deadline);
@@ -161,13 +164,77 @@ final class ClientSocket implements Closeable {
     throw first;
   }
 
+  /**
+   * Connects to one address of a server. If the server hangs up before its greeting, as it does for
+   * an address that it does not allow, the other {@link SourceAddresses} of this host are tried.
+   */
   private static ClientSocket connectTo(InetSocketAddress server, Deadline deadline)
       throws IOException {
-    while (true) {
-      Deadline attemptDeadline =
-          Deadline.in(ATTEMPT_TIMEOUT, deadline.ticker()).orEarlier(deadline);
+    Optional<InetAddress> source = SourceAddresses.lastAcceptedBy(server);
+    ClientSocket first;
+    try {
+      first = connectFrom(source, server, deadline);
+    } catch (IOException e) {
+      SourceAddresses.forget(server);
+      throw e;
+    }
+    Optional<ClientSocket> better;
+    try {
+      better = first.replaceIfRejected(server, deadline);
+    } catch (IOException | RuntimeException e) {
+      first.abort();
+      throw e;
+    }
+    if (better.isPresent()) {
+      first.abort();
+    }
+    // If every address was rejected, the handshake reports that the server has hung up.
+    return better.orElse(first);
+  }
+
+  private Optional<ClientSocket> replaceIfRejected(InetSocketAddress server, Deadline deadline)
+      throws IOException {
+    List<InetAddress> others = SourceAddresses.alternativesTo(channel.socket().getLocalAddress());
+    if (others.isEmpty() || !isRejected(deadline)) {
+      return Optional.empty();
+    }
+    for (InetAddress source : others) {
       try {
-        return connect(SocketChannel.open(), server, attemptDeadline);
+        ClientSocket socket = connectFrom(Optional.of(source), server, attempt(deadline));
+        if (!socket.isRejected(deadline)) {
+          SourceAddresses.recordAccepted(server, source);
+          return Optional.of(socket);
+        }
+        socket.abort();
+      } catch (InterruptedIOException e) {
+        throw e;
+      } catch (IOException e) {
+        // The server is not reachable from this address.
+      }
+    }
+    return Optional.empty();
+  }
+
+  /** Waits for the server's greeting without reading it, and returns whether the server hung up. */
+  private boolean isRejected(Deadline deadline) {
+    try {
+      boolean readable = await(Math.max(1, deadline.millisLeft())) != 0;
+      return readable && channel.socket().getInputStream().available() == 0;
+    } catch (IOException e) {
+      return true;
+    }
+  }
+
+  private static Deadline attempt(Deadline deadline) {
+    return Deadline.in(ATTEMPT_TIMEOUT, deadline.ticker()).orEarlier(deadline);
+  }
+
+  private static ClientSocket connectFrom(
+      Optional<InetAddress> source, InetSocketAddress server, Deadline deadline)
+      throws IOException {
+    while (true) {
+      try {
+        return connect(SocketChannel.open(), source, server, attempt(deadline));
       } catch (DeviceException e) {
         if (e.failure() != IoFailure.TIMEOUT || deadline.isExpired()) {
           throw e;
@@ -176,14 +243,22 @@ final class ClientSocket implements Closeable {
     }
   }
 
-  /** Connects the channel, and closes it on failure. */
+  /**
+   * Connects the channel, and closes it on failure.
+   *
+   * @param source the local address; if empty, the kernel chooses one
+   */
   private static ClientSocket connect(
-      SocketChannel channel, SocketAddress address, Deadline deadline) throws IOException {
+      SocketChannel channel, Optional<InetAddress> source, SocketAddress address, Deadline deadline)
+      throws IOException {
     Selector selector = null;
     boolean ready = false;
     try {
       selector = Selector.open();
       channel.configureBlocking(false);
+      if (source.isPresent()) {
+        channel.bind(new InetSocketAddress(source.get(), 0));
+      }
       boolean connected = startConnect(channel, address);
       SelectionKey key = channel.register(selector, SelectionKey.OP_CONNECT);
       while (!connected) {
