@@ -10,10 +10,14 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.security.GeneralSecurityException;
 import java.security.KeyStore;
+import java.security.cert.CertificateFactory;
 import java.util.ArrayList;
 import java.util.Base64;
 import java.util.Collections;
+import java.util.HexFormat;
 import java.util.List;
+import java.util.regex.Matcher;
+import java.util.regex.Pattern;
 
 /**
  * The private certificate authority (CA) of a cluster, implemented with the JDK's {@code keytool}.
@@ -30,6 +34,16 @@ record CertificateAuthority(String keyStore) {
 
   private static final String CA = "ca";
   private static final String HOST = "host";
+
+  private static final Pattern IDENTITY =
+      Pattern.compile("(?s)-----BEGIN PRIVATE KEY-----(.*?)-----END PRIVATE KEY-----\n(.*)");
+
+  // These are the fixed parts of a P-256 key in PKCS#8 format (RFC 5915), as hexadecimal DER.
+  private static final String P256 = "301306072a8648ce3d020106082a8648ce3d030107";
+  private static final String BARE_KEY_HEADER = "3041020100" + P256 + "042730250201010420";
+  private static final String COMPLETE_KEY_HEADER = "308187020100" + P256 + "046d306b0201010420";
+  private static final String PUBLIC_KEY_HEADER = "a144034200";
+  private static final int POINT_BYTES = 65;
 
   CertificateAuthority {
     var _ = Base64.getDecoder().decode(keyStore);
@@ -76,7 +90,42 @@ record CertificateAuthority(String keyStore) {
             "-ext",
             "san=dns:%s,ip:%s".formatted(host.name(), host.address()));
     KeyStore.PrivateKeyEntry entry = entry(store, HOST);
-    return pem("PRIVATE KEY", entry.getPrivateKey().getEncoded()) + certificate(entry);
+    return withPublicKey(
+        pem("PRIVATE KEY", entry.getPrivateKey().getEncoded()) + certificate(entry));
+  }
+
+  /**
+   * Copies the public key from a host's certificate into its private key. Java omits this optional
+   * part, but GnuTLS, which QEMU and libnbd use, requires it. Any other key is returned unchanged.
+   *
+   * @param identity a private key and its certificate in PEM format
+   */
+  static String withPublicKey(String identity) throws IOException {
+    Matcher parts = IDENTITY.matcher(identity);
+    if (!parts.matches()) {
+      return identity;
+    }
+    String key = HexFormat.of().formatHex(Base64.getMimeDecoder().decode(parts.group(1)));
+    if (!key.startsWith(BARE_KEY_HEADER)) {
+      return identity;
+    }
+    String certificate = parts.group(2);
+    byte[] publicKey;
+    try {
+      publicKey =
+          CertificateFactory.getInstance("X.509")
+              .generateCertificate(new ByteArrayInputStream(certificate.getBytes(UTF_8)))
+              .getPublicKey()
+              .getEncoded();
+    } catch (GeneralSecurityException e) {
+      throw new IOException("this host's certificate is damaged", e);
+    }
+    String complete =
+        COMPLETE_KEY_HEADER
+            + key.substring(BARE_KEY_HEADER.length())
+            + PUBLIC_KEY_HEADER
+            + HexFormat.of().formatHex(publicKey, publicKey.length - POINT_BYTES, publicKey.length);
+    return pem("PRIVATE KEY", HexFormat.of().parseHex(complete)) + certificate;
   }
 
   /**

@@ -1,7 +1,6 @@
 package io.mirrorctl.cli.setup;
 
 import static com.google.common.base.Preconditions.checkArgument;
-import static java.nio.charset.StandardCharsets.UTF_8;
 import static java.util.Objects.requireNonNull;
 import static java.util.stream.Collectors.joining;
 
@@ -11,8 +10,8 @@ import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.CommandFailure;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.cluster.ZooKeeperLocation;
-import io.mirrorctl.node.daemon.inventory.VersionedJsonCodec;
 import java.io.IOException;
+import java.nio.charset.CharacterCodingException;
 import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.Comparator;
@@ -62,16 +61,18 @@ record ClusterDefinition(
   /** Reads a cluster file. */
   static ClusterDefinition read(Path file) throws CommandException {
     try {
-      var cluster =
-          VersionedJsonCodec.decode(
-              new String(SizeLimitedFileIo.read(file), UTF_8), ClusterDefinition.class);
+      ClusterDefinition cluster = ClusterFileParser.parse(SizeLimitedFileIo.readUnicode(file));
       var _ = cluster.authority().certificate();
       return cluster;
     } catch (IOException e) {
       throw new CommandException(
           ExitCode.USAGE,
           "cannot use %s as a cluster file: %s; copy /etc/mirrorctl/NAME.cluster from a host of the cluster"
-              .formatted(file, CommandFailure.of(e).text()),
+              .formatted(
+                  file,
+                  e instanceof CharacterCodingException
+                      ? "it is neither UTF-8 nor UTF-16"
+                      : CommandFailure.of(e).text()),
           e);
     }
   }

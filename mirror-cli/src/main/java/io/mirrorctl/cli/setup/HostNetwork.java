@@ -2,19 +2,59 @@ package io.mirrorctl.cli.setup;
 
 import com.google.common.net.InetAddresses;
 import java.io.IOException;
+import java.net.DatagramSocket;
 import java.net.InetAddress;
 import java.net.InetSocketAddress;
 import java.net.NetworkInterface;
 import java.net.ServerSocket;
 import java.net.Socket;
 import java.net.UnknownHostException;
+import java.util.List;
 import java.util.Optional;
-import java.util.stream.Stream;
 
 /** The network as seen from this host. All addresses are numeric IP addresses. */
 interface HostNetwork {
-  /** Returns an address of a host, other than a loopback address. */
-  Optional<String> resolve(String name);
+  /** Returns all addresses of a host, or an empty list if the name is unknown. */
+  List<InetAddress> lookUp(String name);
+
+  /**
+   * Returns the addresses of the local interface that leads to another host, or an empty list if
+   * there is no route.
+   */
+  List<InetAddress> addressesTowards(InetAddress other);
+
+  /**
+   * Returns an address of a host that other hosts can reach. Debian maps a host's own name to
+   * 127.0.1.1. Such a name stands for the address from which this host reaches the others, if there
+   * is exactly one.
+   */
+  default Optional<String> resolve(String name, List<String> others) {
+    List<InetAddress> found = lookUp(name);
+    if (found.stream().noneMatch(HostNetwork::isReachable)
+        && found.stream().anyMatch(InetAddress::isLoopbackAddress)
+        && !name.equals("localhost")) {
+      List<InetAddress> own =
+          others.stream()
+              .map(InetAddresses::forString)
+              .flatMap(other ->
+                  addressesTowards(other).stream()
+                      .filter(one -> one.getClass() == other.getClass()))
+              .filter(HostNetwork::isReachable)
+              .distinct()
+              .toList();
+      found = own.size() == 1 ? own : List.of();
+    }
+    return found.stream().filter(HostNetwork::isReachable).map(HostNetwork::format).findFirst();
+  }
+
+  private static boolean isReachable(InetAddress address) {
+    return !address.isLoopbackAddress() && !address.isLinkLocalAddress();
+  }
+
+  /** Formats an address without its IPv6 scope, which names an interface of this host. */
+  private static String format(InetAddress address) {
+    return InetAddresses.toAddrString(address).replaceFirst("%.*", "");
+  }
 
   boolean isLocal(String address) throws IOException;
 
@@ -29,14 +69,23 @@ interface HostNetwork {
     private static final int TIMEOUT_MILLIS = 2_000;
 
     @Override
-    public Optional<String> resolve(String name) {
+    public List<InetAddress> lookUp(String name) {
       try {
-        return Stream.of(InetAddress.getAllByName(name))
-            .filter(address -> !address.isLoopbackAddress() && !address.isLinkLocalAddress())
-            .map(InetAddresses::toAddrString)
-            .findFirst();
+        return List.of(InetAddress.getAllByName(name));
       } catch (UnknownHostException e) {
-        return Optional.empty();
+        return List.of();
+      }
+    }
+
+    @Override
+    public List<InetAddress> addressesTowards(InetAddress other) {
+      // Connecting a datagram socket selects a route, but sends nothing.
+      try (var socket = new DatagramSocket()) {
+        socket.connect(new InetSocketAddress(other, ClusterHost.NODE_PORT));
+        NetworkInterface route = NetworkInterface.getByInetAddress(socket.getLocalAddress());
+        return route == null ? List.of() : route.inetAddresses().toList();
+      } catch (IOException e) {
+        return List.of();
       }
     }
 

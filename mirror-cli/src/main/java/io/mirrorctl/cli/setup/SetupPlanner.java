@@ -4,6 +4,7 @@ import static com.google.common.base.Preconditions.checkArgument;
 
 import com.google.common.base.Splitter;
 import com.google.common.collect.Sets;
+import com.google.common.net.InetAddresses;
 import io.mirrorctl.core.block.ShellQuoter;
 import io.mirrorctl.core.format.content.ExistingDataDetector;
 import io.mirrorctl.node.answer.CommandException;
@@ -16,6 +17,7 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
 
@@ -62,7 +64,9 @@ record SetupPlanner(
         new HostSetupSettings(
             self.name(),
             Optional.of(cluster),
-            identity.isEmpty() ? cluster.authority().issue(self) : identity,
+            identity.isEmpty()
+                ? cluster.authority().issue(self)
+                : CertificateAuthority.withPublicKey(identity),
             witness,
             disks);
     for (int port :
@@ -164,21 +168,17 @@ record SetupPlanner(
   }
 
   private List<ClusterHost> parseHosts(List<ClusterHost> known) {
+    List<Map.Entry<String, Optional<String>>> listed =
+        options.hosts.stream().map(typed -> parseHost(typed, known)).toList();
+    List<String> resolved =
+        listed.stream()
+            .flatMap(host -> host.getValue().stream())
+            .filter(InetAddresses::isInetAddress)
+            .toList();
     List<ClusterHost> hosts = new ArrayList<>();
-    for (String typed : options.hosts) {
-      List<String> parts = Splitter.on('=').limit(2).trimResults().splitToList(typed);
-      String name = parts.getFirst();
-      ClusterHost.checkName(name);
-      Optional<String> address =
-          parts.stream()
-              .skip(1)
-              .findFirst()
-              .or(() ->
-                  known.stream()
-                      .filter(host -> host.name().equals(name))
-                      .map(ClusterHost::address)
-                      .findFirst())
-              .or(() -> network.resolve(name));
+    for (Map.Entry<String, Optional<String>> host : listed) {
+      String name = host.getKey();
+      Optional<String> address = host.getValue().or(() -> network.resolve(name, resolved));
       checkArgument(
           address.isPresent(),
           "%s does not resolve to an address that other hosts can reach; list it as %s=ADDRESS",
@@ -187,6 +187,24 @@ record SetupPlanner(
       hosts.add(new ClusterHost(name, address.get(), 0));
     }
     return hosts;
+  }
+
+  /** Returns the name of a host, and its address if that does not depend on the other hosts. */
+  private Map.Entry<String, Optional<String>> parseHost(String typed, List<ClusterHost> known) {
+    List<String> parts = Splitter.on('=').limit(2).trimResults().splitToList(typed);
+    String name = parts.getFirst();
+    ClusterHost.checkName(name);
+    return Map.entry(
+        name,
+        parts.stream()
+            .skip(1)
+            .findFirst()
+            .or(() ->
+                known.stream()
+                    .filter(host -> host.name().equals(name))
+                    .map(ClusterHost::address)
+                    .findFirst())
+            .or(() -> network.resolve(name, List.of())));
   }
 
   private ClusterHost findSelf(ClusterDefinition cluster) throws IOException {

@@ -2,10 +2,12 @@ package io.mirrorctl.cli.setup;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
+import com.google.common.base.Splitter;
 import io.mirrorctl.cli.command.Cli;
 import io.mirrorctl.cli.command.Mirrorctl;
 import io.mirrorctl.cli.command.NodeRig;
 import io.mirrorctl.cli.host.FakeSystemd;
+import io.mirrorctl.cli.host.HostSystem;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.NodeRequest;
@@ -16,14 +18,21 @@ import io.mirrorctl.node.daemon.process.NodeDaemon;
 import java.io.IOException;
 import java.io.PrintWriter;
 import java.io.StringWriter;
+import java.net.InetAddress;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.nio.file.attribute.PosixFilePermissions;
+import java.security.KeyFactory;
+import java.security.interfaces.ECPrivateKey;
+import java.security.spec.ECPrivateKeySpec;
+import java.security.spec.PKCS8EncodedKeySpec;
+import java.util.Base64;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
+import java.util.stream.Stream;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
@@ -45,6 +54,7 @@ class SetupCommandTest {
   private final class Machine implements HostNetwork {
     final int number;
     final FakeSystemd system;
+    final Set<String> moreAddresses = new HashSet<>();
 
     Machine(int number) throws IOException {
       this.number = number;
@@ -52,10 +62,21 @@ class SetupCommandTest {
     }
 
     @Override
-    public Optional<String> resolve(String name) {
-      return Optional.of(name)
-          .filter(text -> text.matches("h\\d"))
-          .map(text -> text.replace("h", "192.0.2."));
+    public List<InetAddress> lookUp(String name) {
+      if (name.equals("h" + number) || name.equals("localhost")) {
+        return List.of(InetAddress.ofLiteral("127.0.1.1")); // As in Debian's /etc/hosts
+      }
+      return name.matches("h\\d")
+          ? List.of(InetAddress.ofLiteral(name.replace("h", "192.0.2.")))
+          : List.of();
+    }
+
+    @Override
+    public List<InetAddress> addressesTowards(InetAddress other) {
+      return Stream.concat(
+              Stream.of("fe80::1", "2001:db8::1", "192.0.2." + number), moreAddresses.stream())
+          .map(InetAddress::ofLiteral)
+          .toList();
     }
 
     @Override
@@ -184,6 +205,7 @@ class SetupCommandTest {
           --cluster lab --hosts h1,h2                    | --witness
           --cluster lab --hosts h1,h2,h2                 | listed twice
           --cluster lab --hosts h1,h2,typo               | typo=ADDRESS
+          --cluster lab --hosts localhost,h2,h3          | localhost=ADDRESS
           --cluster lab --hosts h1,h2,h3=127.0.1.1       | cannot connect
           --cluster lab --hosts h1,h2,$(x)               | not a host name
           --cluster ../x --hosts h1,h2,h3                | cluster name
@@ -191,6 +213,42 @@ class SetupCommandTest {
           """)
   void invalidOptionsChangeNothing(String arguments, String message) throws IOException {
     assertThat(new Machine(1).setupWithoutChanges(2, arguments)).contains(message);
+  }
+
+  @Test
+  void aHostWithSeveralAddressesMustNameItsOwn() throws IOException {
+    var h1 = new Machine(1);
+    h1.moreAddresses.add("192.0.2.101");
+
+    assertThat(h1.setupWithoutChanges(2, "--cluster lab --hosts h1,h2,h3")).contains("h1=ADDRESS");
+    h1.setup(0, "--cluster lab --hosts h1=192.0.2.1,h2,h3");
+  }
+
+  @Test
+  void aKeyWithoutItsPublicPartIsRepairedWithoutARestart() throws Exception {
+    Machine h1 = firstHost("--tls");
+    Path identity = h1.path("/etc/mirrorctl/host.pem");
+    String complete = Files.readString(identity);
+    String keyText = Splitter.on("-----").splitToList(complete).get(2);
+    var keys = KeyFactory.getInstance("EC");
+    var key =
+        (ECPrivateKey)
+            keys.generatePrivate(new PKCS8EncodedKeySpec(Base64.getMimeDecoder().decode(keyText)));
+    byte[] bare =
+        keys.generatePrivate(new ECPrivateKeySpec(key.getS(), key.getParams())).getEncoded();
+    String bareText = "\n" + Base64.getEncoder().encodeToString(bare) + "\n";
+    assertThat(bareText.length()).isLessThan(keyText.length());
+    Files.writeString(identity, complete.replace(keyText, bareText));
+    Path state = h1.path(HostSystem.SETUP_STATE);
+    Files.writeString(
+        state,
+        Files.readString(state)
+            .replace(keyText.replace("\n", "\\n"), bareText.replace("\n", "\\n")));
+
+    h1.setup(0, "");
+
+    assertThat(identity).hasContent(complete);
+    assertThat(h1.system.commands).isEmpty();
   }
 
   @Test

@@ -6,6 +6,7 @@ import java.io.InputStream;
 import java.nio.ByteBuffer;
 import java.nio.channels.FileChannel;
 import java.nio.charset.CharacterCodingException;
+import java.nio.charset.Charset;
 import java.nio.charset.StandardCharsets;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -49,6 +50,21 @@ public final class SizeLimitedFileIo {
    */
   public static String readText(Path file) throws IOException {
     return StandardCharsets.UTF_8.newDecoder().decode(ByteBuffer.wrap(read(file))).toString();
+  }
+
+  /**
+   * Reads a file that a person may have saved with any editor. The text is UTF-16 if it begins with
+   * the byte order mark of that encoding, and UTF-8 otherwise.
+   *
+   * @throws CharacterCodingException if the file is in neither encoding
+   * @throws IOException as for {@link #read}
+   */
+  public static String readUnicode(Path file) throws IOException {
+    ByteBuffer bytes = ByteBuffer.wrap(read(file));
+    int mark = bytes.remaining() < Character.BYTES ? 0 : bytes.getChar(0);
+    Charset charset =
+        mark == 0xfeff || mark == 0xfffe ? StandardCharsets.UTF_16 : StandardCharsets.UTF_8;
+    return charset.newDecoder().decode(bytes).toString();
   }
 
   /**

@@ -7,10 +7,7 @@ import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.CommandFailure;
 import io.mirrorctl.node.answer.ExitCode;
 import java.io.IOException;
-import java.nio.ByteBuffer;
 import java.nio.charset.CharacterCodingException;
-import java.nio.charset.Charset;
-import java.nio.charset.StandardCharsets;
 import java.nio.file.FileSystemException;
 import java.nio.file.Path;
 import java.util.HashSet;
@@ -65,8 +62,7 @@ final class ConfigFileParser {
 
   private static String text(Path file) throws IOException {
     try {
-      byte[] bytes = SizeLimitedFileIo.read(file);
-      return charset(bytes).newDecoder().decode(ByteBuffer.wrap(bytes)).toString();
+      return SizeLimitedFileIo.readUnicode(file);
     } catch (CharacterCodingException e) {
       throw e;
     } catch (FileSystemException e) {
@@ -78,13 +74,6 @@ final class ConfigFileParser {
       throw new CommandException(
           ExitCode.USAGE, "%s is not a configuration file: %s".formatted(file, e.getMessage()), e);
     }
-  }
-
-  /** Returns UTF-16 if the bytes begin with its byte order mark, and UTF-8 otherwise. */
-  private static Charset charset(byte[] bytes) {
-    int mark = bytes.length < Character.BYTES ? 0 : ByteBuffer.wrap(bytes).getChar();
-    boolean hasByteOrderMark = mark == 0xfeff || mark == 0xfffe;
-    return hasByteOrderMark ? StandardCharsets.UTF_16 : StandardCharsets.UTF_8;
   }
 
   /**
