@@ -1,6 +1,10 @@
 package io.mirrorctl.it;
 
+import static io.mirrorctl.it.ReleasedProgram.FIRST;
 import static io.mirrorctl.it.ReleasedProgram.FOURTH;
+import static io.mirrorctl.it.ReleasedProgram.SECOND;
+import static io.mirrorctl.it.ReleasedProgram.THIRD;
+import static japicmp.model.JApiCompatibilityChangeType.METHOD_ABSTRACT_ADDED_IN_IMPLEMENTED_INTERFACE;
 import static java.util.stream.Collectors.joining;
 import static org.assertj.core.api.Assertions.assertThat;
 
@@ -18,16 +22,20 @@ import japicmp.model.JApiMethod;
 import japicmp.model.JApiParameter;
 import java.io.File;
 import java.io.IOException;
+import java.lang.reflect.Modifier;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Set;
+import java.util.TreeSet;
 import java.util.function.Predicate;
 import java.util.jar.JarEntry;
 import java.util.jar.JarOutputStream;
 import java.util.spi.ToolProvider;
 import java.util.stream.Stream;
+import javassist.CtClass;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -89,6 +97,30 @@ class ApiCompatibilityIT {
     assertThat(breaks(release.classes(), isDeclared, CURRENT)).isEmpty();
   }
 
+  @Tag("slow")
+  @Test
+  void theApiOfTheEarlierReleasesHasExactlyTheListedDifferences() throws IOException {
+    Set<String> found = new TreeSet<>();
+    for (String commit : List.of(SECOND, THIRD)) {
+      ReleasedProgram release = ReleasedProgram.of(commit);
+      found.addAll(breaks(release.classes(), ApiSurface.declaredIn(release.sources()), CURRENT));
+    }
+    // The first release declared no API; the second one declared which of its types were API. That
+    // release kept NodeRequest only as the enclosing type of NodeRequest.Assemble.
+    ReleasedProgram second = ReleasedProgram.of(SECOND);
+    Predicate<String> isDeclared =
+        ApiSurface.declaredIn(second.sources())
+            .and(type -> Files.exists(second.classes().resolve(ApiSurface.classFile(type))))
+            .and(type -> !type.equals("io.mirrorctl.cli.daemon.NodeRequest"));
+    found.addAll(breaks(ReleasedProgram.of(FIRST).classes(), isDeclared, CURRENT));
+
+    assertThat(found)
+        .containsExactlyInAnyOrderElementsOf(
+            Files.readAllLines(Path.of("src/test/resources/released/api-differences.txt")).stream()
+                .filter(line -> !line.isEmpty() && !line.startsWith("#"))
+                .toList());
+  }
+
   @Test
   void aRemovedConstructorIsABreakingChange() throws IOException {
     Path released = compile("public record Sample(int a) {}");
@@ -98,6 +130,19 @@ class ApiCompatibilityIT {
 
     assertThat(breaks(released, lost)).containsExactly("Sample.new(int): CONSTRUCTOR_REMOVED");
     assertThat(breaks(released, kept)).isEmpty();
+  }
+
+  @Test
+  void anInheritedAbstractMethodIsABreakingChangeUnlessItIsImplemented() throws IOException {
+    String outer = "public interface Outer { void run(); }";
+    Path released = compile("public interface Sample {}");
+    Path open = compile("public interface Sample extends Outer {}", outer);
+    Path implemented =
+        compile("public interface Sample extends Outer { default void run() {} }", outer);
+
+    assertThat(breaks(released, open))
+        .containsExactly("Sample: METHOD_ABSTRACT_ADDED_IN_IMPLEMENTED_INTERFACE");
+    assertThat(breaks(released, implemented)).isEmpty();
   }
 
   @Test
@@ -195,19 +240,41 @@ class ApiCompatibilityIT {
   }
 
   private static List<String> brokenParts(JApiClass type) {
+    String name = simpleName(type.getFullyQualifiedName());
+    if (type.getNewClass().isEmpty()) {
+      return List.of(name + ": CLASS_REMOVED");
+    }
+    if (type.getOldClass().orElseThrow().isInterface() != type.getNewClass().get().isInterface()) {
+      return List.of(name + ": CLASS_TYPE_CHANGED");
+    }
     List<JApiCompatibility> parts = new ArrayList<>(List.of(type, type.getSuperclass()));
     parts.addAll(type.getInterfaces());
     parts.addAll(type.getConstructors());
     parts.addAll(type.getMethods());
     parts.addAll(type.getFields());
-    String name = simpleName(type.getFullyQualifiedName());
     return parts.stream()
         .flatMap(part ->
             changes(part)
                 .flatMap(changed -> changed.getCompatibilityChanges().stream())
                 .filter(change -> !change.isBinaryCompatible() || !change.isSourceCompatible())
+                .filter(change ->
+                    change.getType() != METHOD_ABSTRACT_ADDED_IN_IMPLEMENTED_INTERFACE
+                        || hasNewAbstractMethod(type))
                 .map(change -> name + memberName(part) + ": " + change.getType()))
         .distinct()
+        .toList();
+  }
+
+  /** Unlike japicmp, takes into account that a default method implements an inherited method. */
+  private static boolean hasNewAbstractMethod(JApiClass type) {
+    return !abstractMethods(type.getOldClass().orElseThrow())
+        .containsAll(abstractMethods(type.getNewClass().orElseThrow()));
+  }
+
+  private static List<String> abstractMethods(CtClass type) {
+    return Stream.of(type.getMethods())
+        .filter(method -> Modifier.isAbstract(method.getModifiers()))
+        .map(method -> method.getName() + method.getSignature())
         .toList();
   }
 

@@ -112,10 +112,14 @@ final class ReleasedProgram {
     return directory.resolve("classes");
   }
 
+  /** Returns the class path of the release with its libraries. */
+  String classPath() {
+    return classes() + File.pathSeparator + libraries();
+  }
+
   /** Returns the command line that runs the release. */
   List<String> command(Object... arguments) {
-    String classPath = classes() + File.pathSeparator + libraries();
-    var command = new ArrayList<>(Jvm.java("-cp", classPath, "io.mirrorctl.cli.Main"));
+    var command = new ArrayList<>(Jvm.java("-cp", classPath(), "io.mirrorctl.cli.Main"));
     Arrays.stream(arguments).map(Object::toString).forEach(command::add);
     return command;
   }

@@ -270,7 +270,7 @@ public final class ReferencePages {
         """
         ## Java programs
 
-        A program that embeds the lock manager can exit with the statuses returned by `Status.exitCode()` and `HaltCode.exitCode()`. A `mirrorctl` node that halts rejoins the cluster instead of exiting.
+        A program that embeds the lock manager can exit with the statuses returned by `MembershipResultCode.exitCode()` and `HaltCode.exitCode()`. A `mirrorctl` node that halts rejoins the cluster instead of exiting.
         """,
         exitStatusTable("answer", MembershipResultCode.values()),
         exitStatusTable("halt code", HaltCode.values()));

@@ -198,6 +198,38 @@ public final class ArrayCreation {
           badBlockLog,
           0);
     }
+
+    /** Creates a request for an array with no missing members. */
+    public Request(
+        String setName,
+        List<? extends BlockDevice> members,
+        List<? extends BlockDevice> spares,
+        List<? extends BlockDevice> writeMostly,
+        BitmapKind bitmap,
+        int slots,
+        String clusterName,
+        long chunkBytes,
+        long sizeSectors,
+        boolean assumeClean,
+        boolean force,
+        boolean badBlockLog,
+        int logicalBlockSize) {
+      this(
+          setName,
+          members,
+          ImmutableSortedSet.of(),
+          spares,
+          writeMostly,
+          bitmap,
+          slots,
+          clusterName,
+          chunkBytes,
+          sizeSectors,
+          assumeClean,
+          force,
+          badBlockLog,
+          logicalBlockSize);
+    }
   }
 
   private final Request request;

@@ -34,6 +34,40 @@ public record ArrayStatus(
     long neededChunks,
     ImmutableList<MemberStatus> members) {
 
+  /** Creates the status of an array whose superblocks record no logical block size. */
+  public ArrayStatus(
+      UUID uuid,
+      String setName,
+      long sizeSectors,
+      long events,
+      int raidDisks,
+      boolean readOnly,
+      boolean degraded,
+      BitmapKind bitmapKind,
+      long bitmapChunkBytes,
+      int slots,
+      int slot,
+      long dirtyChunks,
+      long neededChunks,
+      ImmutableList<MemberStatus> members) {
+    this(
+        uuid,
+        setName,
+        sizeSectors,
+        events,
+        raidDisks,
+        readOnly,
+        degraded,
+        0,
+        bitmapKind,
+        bitmapChunkBytes,
+        slots,
+        slot,
+        dirtyChunks,
+        neededChunks,
+        members);
+  }
+
   /**
    * The status of one member.
    *

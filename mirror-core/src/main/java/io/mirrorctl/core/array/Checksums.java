@@ -70,7 +70,7 @@ public final class Checksums {
    * Enables checksums, which are then computed in the background. If the array already has
    * checksums, this method changes only which reads are verified.
    *
-   * @throws ArrayException if {@link #checkOn} fails, or if another node refuses the change
+   * @throws ArrayException if {@link #checkOn()} fails, or if another node refuses the change
    */
   public void turnOn(Verify reads) throws IOException {
     checksums.turnOn(reads);
@@ -91,6 +91,18 @@ public final class Checksums {
    */
   public void checkOn() throws IOException {
     checksums.checkCanEnable();
+  }
+
+  /**
+   * Works like {@link #checkOn()}. Every array that can have checksums supports all values of
+   * {@code reads}.
+   *
+   * @deprecated Use {@link #checkOn()}.
+   */
+  @Deprecated
+  @SuppressWarnings("InlineMeSuggester")
+  public void checkOn(Verify reads) throws IOException {
+    checkOn();
   }
 
   /**

@@ -1,12 +1,11 @@
 package io.mirrorctl.core.array;
 
-import java.io.IOException;
-
 /**
  * Thrown when another node cannot apply a change to the members of a clustered array. The change
  * has not been made.
  */
-public final class RefusedByPeerException extends IOException {
+@SuppressWarnings("deprecation")
+public final class RefusedByPeerException extends RefusedElsewhere {
   private static final long serialVersionUID = 1L;
 
   private final int slot;
@@ -38,11 +37,13 @@ public final class RefusedByPeerException extends IOException {
   }
 
   /** Returns the slot of the node that refused. */
+  @Override
   public int slot() {
     return slot;
   }
 
   /** Returns the node's human-readable reason. */
+  @Override
   public String reason() {
     return reason;
   }

@@ -20,10 +20,9 @@ import java.util.UUID;
  * reserved for the ownership records (claim blocks). The area has two locations for the note, and
  * writes alternate between them. The previous note therefore survives a power failure during a
  * write.
- *
- * @param startSector the device sector of the first location
  */
-public record ArrayNoteArea(long startSector) {
+@SuppressWarnings("deprecation")
+public sealed class ArrayNoteArea permits NoteArea {
   /** The maximum size of a note's text in bytes. */
   public static final int MAX_TEXT_BYTES = ArrayNoteArea.COPY_BYTES - ArrayNoteArea.HEADER_BYTES;
 
@@ -46,8 +45,16 @@ public record ArrayNoteArea(long startSector) {
   private static final int AT_ATTRIBUTES = 52;
   private static final int AT_SEAL = 56;
 
-  public ArrayNoteArea {
+  private final long startSector;
+
+  ArrayNoteArea(long startSector) {
     checkArgument(startSector > 0, "invalid note area at sector %s", startSector);
+    this.startSector = startSector;
+  }
+
+  /** Returns the device sector of the first location. */
+  public long startSector() {
+    return startSector;
   }
 
   /**

@@ -8,7 +8,8 @@ import java.util.concurrent.CompletionStage;
  * A factory for sessions with the servers of the store. The implementation decides how to connect.
  */
 @FunctionalInterface
-public interface CoordinationStoreConnector {
+@SuppressWarnings("deprecation")
+public interface CoordinationStoreConnector extends StoreConnector {
   /**
    * Opens a new session. The session's futures complete, and its change notifications are
    * delivered, on the event loop that this node's membership layer uses.
@@ -20,5 +21,6 @@ public interface CoordinationStoreConnector {
    *     and the join fails. After a failure that is not permanent, this method is called again
    *     until the join times out
    */
+  @Override
   CompletionStage<Store> connect(Duration sessionTimeout);
 }

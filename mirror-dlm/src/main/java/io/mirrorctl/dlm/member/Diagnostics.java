@@ -38,6 +38,34 @@ public record Diagnostics(
     peers = List.copyOf(peers);
   }
 
+  /** Creates the diagnostics of a cluster that does not require fencing. */
+  public Diagnostics(
+      Optional<Incarnation> self,
+      String state,
+      ClusterInfo cluster,
+      String cause,
+      boolean suspended,
+      Duration leaseLeft,
+      Duration leaseLength,
+      Duration sessionTimeout,
+      StoreCounts store,
+      long renewals,
+      List<Peer> peers) {
+    this(
+        self,
+        state,
+        cluster,
+        cause,
+        suspended,
+        leaseLeft,
+        leaseLength,
+        sessionTimeout,
+        store,
+        renewals,
+        false,
+        peers);
+  }
+
   /**
    * The state of one node in the cluster.
    *
@@ -57,7 +85,17 @@ public record Diagnostics(
       Optional<String> waiting,
       boolean unfenced,
       Agent fenceAgent,
-      Agent arbiter) {}
+      Agent arbiter) {
+    /** Creates a peer that awaits no fence, and whose agents are unknown. */
+    public Peer(
+        Incarnation node,
+        String state,
+        Optional<Stage> reached,
+        Duration sinceRenewal,
+        Optional<String> waiting) {
+      this(node, state, reached, sinceRenewal, waiting, false, Agent.NOT_KNOWN, Agent.NOT_KNOWN);
+    }
+  }
 
   /**
    * Indicates whether a node has a fence agent, or whether it has an arbiter, depending on the

@@ -1,7 +1,8 @@
 package io.mirrorctl.dlm.member;
 
 /** The general outcome of a membership operation, with the corresponding exit status. */
-public enum MembershipResultCode implements ProcessExitReason {
+@SuppressWarnings("deprecation")
+public enum MembershipResultCode implements ProcessExitReason, Status {
   JOINED(0, "the node is a member of the cluster"),
   DONE(0, "done"),
   ALREADY(0, "the node is already a member or is already joining"),

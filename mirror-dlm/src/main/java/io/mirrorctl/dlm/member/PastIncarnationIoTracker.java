@@ -12,7 +12,8 @@ import java.util.concurrent.CompletableFuture;
  *
  * <p>Threading: may be used from any thread.
  */
-public final class PastIncarnationIoTracker {
+@SuppressWarnings("deprecation")
+public final class PastIncarnationIoTracker extends PastLives {
   private static final int MAX_INCARNATIONS = 100;
 
   /**

@@ -3,7 +3,9 @@ package io.mirrorctl.dlm.store;
 import java.util.List;
 
 /** One operation of a commit to a {@link Store}. */
-public sealed interface StoreOp {
+@SuppressWarnings("deprecation")
+public sealed interface StoreOp
+    permits StoreOp.Check, StoreOp.Create, StoreOp.Put, StoreOp.Delete, Op {
   /** Returns the path of the entry to which the operation applies. */
   String path();
 
@@ -47,22 +49,33 @@ public sealed interface StoreOp {
   }
 
   /** Succeeds only if the entry has the given version. */
-  record Check(String path, int version) implements StoreOp {}
+  record Check(String path, int version) implements StoreOp, Op {}
 
   /** Creates an entry. Succeeds only if the entry does not exist and its parent does. */
-  record Create(String path, Bytes data, Lifetime life) implements StoreOp {}
+  record Create(String path, Bytes data, Lifetime life) implements StoreOp, Op {
+    /**
+     * Accepts the earlier type of the lifetime.
+     *
+     * @deprecated Use the canonical constructor.
+     */
+    @Deprecated
+    @SuppressWarnings("InlineMeSuggester")
+    public Create(String path, Bytes data, Op.Life life) {
+      this(path, data, (Lifetime) life);
+    }
+  }
 
   /**
    * Replaces the data of an entry and {@linkplain EntryVersionArithmetic#next advances} its
    * version. Succeeds only if the entry currently has the given version.
    */
-  record Put(String path, Bytes data, int version) implements StoreOp {}
+  record Put(String path, Bytes data, int version) implements StoreOp, Op {}
 
   /** Deletes an entry. Succeeds only if the entry has the given version and has no children. */
-  record Delete(String path, int version) implements StoreOp {}
+  record Delete(String path, int version) implements StoreOp, Op {}
 
   /** The lifetime of a created entry. */
-  enum Lifetime {
+  enum Lifetime implements Op.Life {
     /** The entry exists until it is deleted. */
     PERSISTENT,
     /**

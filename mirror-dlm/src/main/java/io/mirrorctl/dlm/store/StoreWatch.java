@@ -1,7 +1,8 @@
 package io.mirrorctl.dlm.store;
 
 /** A handle for a registered watch on a store path. */
-public interface StoreWatch extends AutoCloseable {
+@SuppressWarnings("deprecation")
+public interface StoreWatch extends Watch {
   /** Removes the watch. No further changes are reported. */
   @Override
   void close();

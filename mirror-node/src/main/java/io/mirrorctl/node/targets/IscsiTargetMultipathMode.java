@@ -9,7 +9,8 @@ import java.util.stream.Stream;
  * head, which initiators prefer. The mode determines how the heads other than the master handle
  * commands for a LUN.
  */
-public enum IscsiTargetMultipathMode {
+@SuppressWarnings("deprecation")
+public enum IscsiTargetMultipathMode implements TargetMode {
   /**
    * The heads other than the master also serve the LUN, and initiators use them when the master is
    * unreachable.
@@ -58,6 +59,7 @@ public enum IscsiTargetMultipathMode {
   }
 
   /** Returns the name of the mode as used by {@code target create --mode}. */
+  @Override
   public String word() {
     return word;
   }

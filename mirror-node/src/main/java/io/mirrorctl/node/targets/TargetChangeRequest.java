@@ -13,7 +13,15 @@ import java.util.OptionalInt;
 
 /** An operator's request to change a target, as it is sent over the control socket. */
 @JsonTypeInfo(use = JsonTypeInfo.Id.NAME, property = "change")
-public sealed interface TargetChangeRequest {
+@SuppressWarnings("deprecation")
+public sealed interface TargetChangeRequest
+    permits TargetChangeRequest.Create,
+        TargetChangeRequest.Delete,
+        TargetChangeRequest.Map,
+        TargetChangeRequest.Unmap,
+        TargetChangeRequest.Allow,
+        TargetChangeRequest.Deny,
+        TargetChange {
   /** The wildcard that matches every initiator. */
   String ANY = "any";
 
@@ -40,7 +48,7 @@ public sealed interface TargetChangeRequest {
    */
   @JsonTypeName("create")
   record Create(String target, Optional<IscsiTargetMultipathMode> mode)
-      implements TargetChangeRequest {
+      implements TargetChangeRequest, TargetChange {
     public Create {
       target = IscsiName.of(target);
     }
@@ -53,7 +61,7 @@ public sealed interface TargetChangeRequest {
 
   /** A request to delete a target. */
   @JsonTypeName("delete")
-  record Delete(String target) implements TargetChangeRequest {
+  record Delete(String target) implements TargetChangeRequest, TargetChange {
     public Delete {
       target = IscsiName.of(target);
     }
@@ -90,7 +98,7 @@ public sealed interface TargetChangeRequest {
           boolean moved,
       @JsonInclude(JsonInclude.Include.NON_DEFAULT) @JsonSetter(nulls = Nulls.AS_EMPTY)
           boolean copy)
-      implements TargetChangeRequest {
+      implements TargetChangeRequest, TargetChange {
     public Map {
       target = IscsiName.of(target);
       checkArgument(
@@ -126,6 +134,39 @@ public sealed interface TargetChangeRequest {
     /** Creates a map request with all options at their defaults. */
     public Map(String target, String array) {
       this(new Builder(target, array));
+    }
+
+    /**
+     * Creates a request for disks that are neither moved nor a copy.
+     *
+     * @deprecated Use {@link #builder}.
+     */
+    @Deprecated
+    @SuppressWarnings("InlineMeSuggester")
+    public Map(
+        String target,
+        String array,
+        OptionalInt lun,
+        Optional<Boolean> thin,
+        boolean removable,
+        boolean readOnly,
+        OptionalInt blockSize,
+        boolean sharedWithNbd,
+        boolean atomic,
+        boolean force) {
+      this(
+          target,
+          array,
+          lun,
+          thin,
+          removable,
+          readOnly,
+          blockSize,
+          sharedWithNbd,
+          atomic,
+          force,
+          false,
+          false);
     }
 
     private Map(Builder from) {
@@ -227,7 +268,7 @@ public sealed interface TargetChangeRequest {
 
   /** A request to unmap a LUN. */
   @JsonTypeName("unmap")
-  record Unmap(String target, int lun) implements TargetChangeRequest {
+  record Unmap(String target, int lun) implements TargetChangeRequest, TargetChange {
     public Unmap {
       target = IscsiName.of(target);
     }
@@ -246,7 +287,7 @@ public sealed interface TargetChangeRequest {
       String initiator,
       Optional<TargetRecord.ChapCredential> chap,
       Optional<TargetRecord.ChapCredential> mutual)
-      implements TargetChangeRequest {
+      implements TargetChangeRequest, TargetChange {
     public Allow {
       target = IscsiName.of(target);
       initiator = initiatorName(initiator);
@@ -260,11 +301,32 @@ public sealed interface TargetChangeRequest {
     public Allow(String target, String initiator) {
       this(target, initiator, Optional.empty(), Optional.empty());
     }
+
+    /**
+     * Accepts the earlier type of the credentials.
+     *
+     * @param none no arguments; this parameter keeps the signature distinct after erasure
+     * @deprecated Use the canonical constructor.
+     */
+    @Deprecated
+    @SuppressWarnings("InlineMeSuggester")
+    public Allow(
+        String target,
+        String initiator,
+        Optional<TargetRecord.Proof> chap,
+        Optional<TargetRecord.Proof> mutual,
+        Void... none) {
+      this(
+          target,
+          initiator,
+          chap.map(TargetRecord.Proof::credential),
+          mutual.map(TargetRecord.Proof::credential));
+    }
   }
 
   /** A request to revoke an initiator's permission to log in. */
   @JsonTypeName("deny")
-  record Deny(String target, String initiator) implements TargetChangeRequest {
+  record Deny(String target, String initiator) implements TargetChangeRequest, TargetChange {
     public Deny {
       target = IscsiName.of(target);
       initiator = initiatorName(initiator);

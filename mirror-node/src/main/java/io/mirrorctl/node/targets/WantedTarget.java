@@ -2,7 +2,6 @@ package io.mirrorctl.node.targets;
 
 import static java.util.stream.Collectors.toSet;
 
-import com.google.common.collect.ImmutableList;
 import io.mirrorctl.node.answer.CommandFailure;
 import java.io.IOException;
 import java.util.ArrayList;
@@ -23,9 +22,27 @@ public record WantedTarget(
     Optional<IscsiTargetMultipathMode> mode,
     List<TargetChangeRequest.Map> luns,
     List<TargetChangeRequest.Allow> initiators) {
+  @SuppressWarnings("deprecation")
   public WantedTarget {
-    luns = ImmutableList.copyOf(luns);
-    initiators = ImmutableList.copyOf(initiators);
+    luns = TargetChange$Map.requests(luns);
+    initiators = TargetChange$Allow.requests(initiators);
+  }
+
+  /**
+   * Accepts the earlier type of the mode.
+   *
+   * @param none no arguments; this parameter keeps the signature distinct after erasure
+   * @deprecated Use the canonical constructor.
+   */
+  @Deprecated
+  @SuppressWarnings("InlineMeSuggester")
+  public WantedTarget(
+      String name,
+      Optional<TargetMode> mode,
+      List<TargetChangeRequest.Map> luns,
+      List<TargetChangeRequest.Allow> initiators,
+      Void... none) {
+    this(name, mode.map(IscsiTargetMultipathMode.class::cast), luns, initiators);
   }
 
   /** Creates a failover target, which only one node serves at a time. */
@@ -46,6 +63,17 @@ public record WantedTarget(
       }
     }
     return problems;
+  }
+
+  /**
+   * The earlier name of {@link #secretFileProblems}.
+   *
+   * @deprecated Use {@link #secretFileProblems}.
+   */
+  @Deprecated
+  @SuppressWarnings("InlineMeSuggester")
+  public List<String> wrongSecrets() {
+    return secretFileProblems();
   }
 
   /** Returns whether a stored target already has exactly these settings. */

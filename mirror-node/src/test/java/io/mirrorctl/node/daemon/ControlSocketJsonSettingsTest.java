@@ -111,7 +111,10 @@ class ControlSocketJsonSettingsTest {
 
   private static List<Class<?>> records(Class<?> type) {
     return type.isSealed()
-        ? Stream.of(type.getPermittedSubclasses()).flatMap(one -> records(one).stream()).toList()
+        ? Stream.of(type.getPermittedSubclasses())
+            .flatMap(one -> records(one).stream())
+            .distinct()
+            .toList()
         : List.of(type);
   }
 }
