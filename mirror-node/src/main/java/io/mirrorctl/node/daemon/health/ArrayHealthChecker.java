@@ -6,6 +6,7 @@ import io.mirrorctl.core.array.ArrayEvent;
 import io.mirrorctl.core.array.ArrayStatus;
 import io.mirrorctl.core.array.ArrayWait;
 import io.mirrorctl.core.array.internal.integrity.DamagedSectorCounts;
+import io.mirrorctl.node.answer.ReportedState;
 import io.mirrorctl.node.daemon.ProblemCode;
 import io.mirrorctl.node.daemon.arrays.ArrayStatusReportBuilder;
 import io.mirrorctl.node.daemon.arrays.RunningArray;
@@ -45,7 +46,7 @@ final class ArrayHealthChecker {
     if (event instanceof ArrayEvent.Overruled(String reason)) {
       overruledReason = Optional.of(reason);
     } else if (event instanceof ArrayEvent.SyncFinished finished
-        && finished.action().equals("repair")) {
+        && ReportedState.OfSync.REPAIR.matches(finished.action())) {
       array.clientDevice().failures().clearReadFailures();
     }
   }
