@@ -24,6 +24,7 @@ import io.mirrorctl.cli.command.iscsi.HaCommand;
 import io.mirrorctl.cli.command.iscsi.TargetCommand;
 import io.mirrorctl.cli.command.server.ConfigCommand;
 import io.mirrorctl.cli.command.server.NodeCommand;
+import io.mirrorctl.cli.command.server.ProtectDisksCommand;
 import io.mirrorctl.cli.command.server.ServeDiskCommand;
 import io.mirrorctl.cli.command.server.ZooKeeperCommand;
 import io.mirrorctl.cli.command.watch.LocksCommand;
@@ -74,6 +75,7 @@ public enum CommandGroup {
       NodeCommand.class,
       ConfigCommand.class,
       ServeDiskCommand.class,
+      ProtectDisksCommand.class,
       ZooKeeperCommand.class,
       TargetCommand.class,
       HaCommand.class),

@@ -22,15 +22,18 @@ public record HostSystem(Path root, ProgramRunner programs) {
   /** The path of the file that records what {@code mirrorctl setup} has installed. */
   public static final String SETUP_STATE = "/etc/mirrorctl/setup.json";
 
+  /** The directory in which the services store their state. */
+  public static final String STATE_DIRECTORY = "/var/lib/mirrorctl";
+
   /** A runner for external programs. */
   @FunctionalInterface
   public interface ProgramRunner {
     /**
-     * Runs a program to completion.
+     * Runs a program to completion, and returns its output.
      *
      * @throws IOException with the program's output, if it fails
      */
-    void run(List<String> command) throws IOException;
+    String run(List<String> command) throws IOException;
   }
 
   /** Returns the running system. */
@@ -48,7 +51,12 @@ public record HostSystem(Path root, ProgramRunner programs) {
   }
 
   public void run(String... command) throws IOException {
-    programs.run(List.of(command));
+    var _ = output(command);
+  }
+
+  /** Runs a program, and returns what it has written to standard output and standard error. */
+  public String output(String... command) throws IOException {
+    return programs.run(List.of(command));
   }
 
   /** Runs a query such as {@code systemctl is-active}, and returns whether its exit status is 0. */
@@ -85,7 +93,7 @@ public record HostSystem(Path root, ProgramRunner programs) {
     SizeLimitedFileIo.replace(target, text.getBytes(UTF_8));
   }
 
-  private static void execute(List<String> command) throws IOException {
+  private static String execute(List<String> command) throws IOException {
     // Run the program through env, which searches the extended PATH. Java would search the original
     // PATH.
     var builder = new ProcessBuilder(Stream.concat(Stream.of("env"), command.stream()).toList());
@@ -99,5 +107,6 @@ public record HostSystem(Path root, ProgramRunner programs) {
       throw new IOException(
           "%s failed: %s".formatted(String.join(" ", command), output.strip().replace('\n', ' ')));
     }
+    return output;
   }
 }

@@ -90,7 +90,10 @@ public final class SetupCommand extends Subcommand {
                 }
               });
       Optional<HostSetupSettings> previous = state.map(SetupState::settings);
-      summary = remove ? uninstall(previous, installer) : install(previous, installer);
+      var exports =
+          new DiskExportPreparer(host, dryRun.isGiven(), note -> console.note("%s", note));
+      summary =
+          remove ? uninstall(previous, installer, exports) : install(previous, installer, exports);
     } catch (IllegalArgumentException e) {
       throw usage("%s", e.getMessage());
     }
@@ -119,7 +122,9 @@ public final class SetupCommand extends Subcommand {
   }
 
   private List<String> uninstall(
-      Optional<HostSetupSettings> previous, HostConfigInstaller installer)
+      Optional<HostSetupSettings> previous,
+      HostConfigInstaller installer,
+      DiskExportPreparer exports)
       throws IOException, InterruptedException {
     checkArgument(
         requireNonNull(spec().mixins().get("options")).options().stream()
@@ -130,6 +135,7 @@ public final class SetupCommand extends Subcommand {
       guard.checkNoAttachments();
       guard.checkUnused(previous.get(), previous.get().disks());
       installer.uninstall();
+      exports.forgetExcept(previous.get().disks(), List.of());
     }
     return List.of(
         host.runsSystemd()
@@ -138,10 +144,13 @@ public final class SetupCommand extends Subcommand {
         "The disks and the data in /var/lib/mirrorctl/ are unchanged.");
   }
 
-  private List<String> install(Optional<HostSetupSettings> previous, HostConfigInstaller installer)
+  private List<String> install(
+      Optional<HostSetupSettings> previous,
+      HostConfigInstaller installer,
+      DiskExportPreparer exports)
       throws IOException, InterruptedException {
     HostSetupSettings settings =
-        new SetupPlanner(options, previous, network).plan(HostName.local());
+        new SetupPlanner(options, previous, network, exports).plan(HostName.local());
     if (previous.isPresent()) {
       List<HostSetupSettings.Export> removed = new ArrayList<>(previous.get().disks());
       removed.removeAll(settings.disks());
@@ -152,7 +161,11 @@ public final class SetupCommand extends Subcommand {
           "a manually configured node is running on this host; keep using it without setup, or stop it first");
     }
     boolean majority = hasMajority(settings);
+    List<HostSetupSettings.Export> before =
+        previous.map(HostSetupSettings::disks).orElse(List.of());
+    exports.record(settings.disks().stream().filter(disk -> !before.contains(disk)).toList());
     installer.install(settings, majority);
+    exports.forgetExcept(before, settings.disks());
     return summary(settings, previous, majority);
   }
 

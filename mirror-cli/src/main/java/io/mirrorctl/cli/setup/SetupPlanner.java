@@ -13,7 +13,6 @@ import io.mirrorctl.node.daemon.disks.DiskOpener;
 import io.mirrorctl.node.daemon.disks.OpenDiskSet;
 import io.mirrorctl.node.daemon.disks.PersistentDeviceNameResolver;
 import java.io.IOException;
-import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.List;
@@ -23,13 +22,16 @@ import java.util.Set;
 
 /**
  * The planner that validates the options of {@code setup} against the host and computes the desired
- * settings. The planner does not modify the host. Invalid options cause an {@link
- * IllegalArgumentException}.
+ * settings. The planner does not modify the host, except through {@link
+ * DiskExportPreparer#excludeFromMd}. Invalid options cause an {@link IllegalArgumentException}.
  *
  * @param previous the settings of the last run
  */
 record SetupPlanner(
-    SetupOptions options, Optional<HostSetupSettings> previous, HostNetwork network) {
+    SetupOptions options,
+    Optional<HostSetupSettings> previous,
+    HostNetwork network,
+    DiskExportPreparer exports) {
   HostSetupSettings plan(String hostName) throws IOException {
     checkArgument(
         options.cluster.isEmpty() || options.join.isEmpty(),
@@ -250,24 +252,28 @@ record SetupPlanner(
       if (isExported(path, disks)) {
         continue;
       }
+      String recorded = PersistentDeviceNameResolver.HOST.preferredName(path.toString());
+      for (HostSetupSettings.Export other : disks) {
+        checkArgument(
+            !other.path().equals(recorded),
+            "the export %s was set up as %s, but that name now refers to another disk; to replace the export, add --remove-disk %s. To export both disks, specify a link to the new one, such as one in /dev/disk/by-path",
+            other.name(),
+            recorded,
+            other.name());
+      }
+      exports.excludeFromMd(path);
       checkUnused(path);
       while (!network.isPortFree(self.address(), port)) {
         port++;
       }
-      disks.add(
-          new HostSetupSettings.Export(
-              freeName(path, disks),
-              PersistentDeviceNameResolver.HOST.preferredName(path.toString()),
-              port++));
+      disks.add(new HostSetupSettings.Export(freeName(path, disks), recorded, port++));
     }
     return disks;
   }
 
-  private static boolean isExported(Path path, List<HostSetupSettings.Export> disks)
-      throws IOException {
+  private boolean isExported(Path path, List<HostSetupSettings.Export> disks) throws IOException {
     for (HostSetupSettings.Export disk : disks) {
-      Path exported = Path.of(disk.path());
-      if (Files.exists(exported) && Files.isSameFile(exported, path)) {
+      if (exports.isAt(disk, path)) {
         return true;
       }
     }

@@ -31,7 +31,7 @@ public final class FakeSystemd {
     host = new HostSystem(root, this::run);
   }
 
-  private void run(List<String> command) throws IOException {
+  private String run(List<String> command) throws IOException {
     List<String> words = command.subList(command.indexOf("systemctl") + 1, command.size());
     String unit = words.getLast();
     if (!words.getFirst().startsWith("is-")) {
@@ -51,6 +51,7 @@ public final class FakeSystemd {
       }
       default -> {}
     }
+    return "";
   }
 
   private static void require(boolean condition) throws IOException {

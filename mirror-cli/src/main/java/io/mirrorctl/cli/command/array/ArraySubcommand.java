@@ -2,9 +2,11 @@ package io.mirrorctl.cli.command.array;
 
 import io.mirrorctl.cli.command.base.NodeSubcommand;
 import io.mirrorctl.cli.command.base.SyncProgressDisplay;
+import io.mirrorctl.cli.host.MdadmAutoAssemblyExclusion;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.core.block.ShellQuoter;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.format.MdUuid;
 import io.mirrorctl.node.answer.ByteSize;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
@@ -80,10 +82,10 @@ abstract class ArraySubcommand extends NodeSubcommand {
       @Nullable Function<ArrayDetail, String> describeChange)
       throws IOException, InterruptedException {
     if (!wait) {
-      return ArrayStatusFormatter.printOutcome(console, send(console, request), describeChange);
+      return ArrayStatusFormatter.printOutcome(console, apply(console, request), describeChange);
     }
     ArrayDetail before = send(console, new NodeRequest.Detail(array()));
-    ArrayDetail _ = send(console, request);
+    ArrayDetail _ = apply(console, request);
     ArrayDetail after = await(console, NodeRequest.Wait.Until.IDLE);
     ExitCode exitCode = ArrayStatusFormatter.printOutcome(console, after, describeChange);
     checkNoBadBlocks(before, after);
@@ -91,6 +93,24 @@ abstract class ArraySubcommand extends NodeSubcommand {
       checkUndamaged();
     }
     return exitCode;
+  }
+
+  /** Sends a change. A new disk may be the array's first one that Linux md could claim at boot. */
+  private ArrayDetail apply(Console console, NodeRequest<ArrayDetail> request)
+      throws IOException, InterruptedException {
+    ArrayDetail detail = send(console, request);
+    var mdadm = MdadmAutoAssemblyExclusion.local(console);
+    if ((request instanceof NodeRequest.Add || request instanceof NodeRequest.Replace)
+        && mdadm.managesHost()
+        && MdadmAutoAssemblyExclusion.hasBlockDevice(detail)
+        && sendIfSupported(new NodeRequest.Autostart())
+            .filter(names ->
+                names.configured().contains(detail.name())
+                    || names.remembered().contains(detail.name()))
+            .isPresent()) {
+      mdadm.excludeInBackground(MdUuid.parse(detail.uuid()));
+    }
+    return detail;
   }
 
   private static List<ArrayDetail.Member> rebuiltMembers(ArrayDetail before, ArrayDetail after) {

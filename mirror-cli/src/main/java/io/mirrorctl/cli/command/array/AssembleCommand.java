@@ -1,8 +1,10 @@
 package io.mirrorctl.cli.command.array;
 
 import io.mirrorctl.cli.command.base.NodeSubcommand;
+import io.mirrorctl.cli.host.MdadmAutoAssemblyExclusion;
 import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.cli.output.Console;
+import io.mirrorctl.core.format.MdUuid;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.ArrayDetail;
 import io.mirrorctl.node.daemon.DiskScanResult;
@@ -106,6 +108,11 @@ public final class AssembleCommand extends NodeSubcommand {
       return ArrayStatusFormatter.printOutcome(console, detail, null);
     }
     var _ = send(console, new NodeRequest.Remember(array));
+    if (MdadmAutoAssemblyExclusion.hasBlockDevice(detail)) {
+      var mdadm = MdadmAutoAssemblyExclusion.local(console);
+      mdadm.exclude(MdUuid.parse(detail.uuid()), detail.bitmap().kind().equals("clustered"));
+      mdadm.updateInitramfsOrDefer();
+    }
     ClusterWideCheck.Result others = ClusterWideCheck.of(node(), array).awaitStarted(console);
     // The earlier details may contain a notice about the record that has just been replaced.
     detail = send(console, new NodeRequest.Detail(array));

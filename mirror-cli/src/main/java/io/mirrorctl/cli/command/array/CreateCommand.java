@@ -7,7 +7,6 @@ import static java.util.Objects.requireNonNullElse;
 
 import com.google.common.collect.ImmutableSortedSet;
 import io.mirrorctl.cli.command.base.DiskSubcommand;
-import io.mirrorctl.cli.host.HostSystem;
 import io.mirrorctl.cli.host.MdadmAutoAssemblyExclusion;
 import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.cli.output.Console;
@@ -22,20 +21,17 @@ import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.format.MemberLayout;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.core.format.SuperblockArrayName;
-import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.node.answer.ByteSize;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.control.NodeClient;
 import io.mirrorctl.node.daemon.disks.ConcurrentDiskAccessCheck;
 import io.mirrorctl.node.daemon.disks.OpenDiskSet;
 import java.io.IOException;
-import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Locale;
 import java.util.Optional;
-import java.util.UUID;
 import java.util.stream.IntStream;
 import org.jspecify.annotations.Nullable;
 import picocli.CommandLine.Command;
@@ -249,7 +245,8 @@ public final class CreateCommand extends DiskSubcommand {
       }
     }
     CommandOutputReport report;
-    UUID uuid;
+    var mdadm = MdadmAutoAssemblyExclusion.local(console);
+    boolean claimable = all.stream().anyMatch(MdadmAutoAssemblyExclusion::isBlockDevice);
     try (OpenDiskSet open = OpenDiskSet.openForOverwrite(disks(), all)) {
       List<BlockDevice> devices = open.devices();
       if (kind == BitmapKind.CLUSTERED && !force) {
@@ -276,20 +273,20 @@ public final class CreateCommand extends DiskSubcommand {
       }
       var plan = ArrayCreation.plan(request, Env.system());
       if (!dryRun) {
+        if (claimable) {
+          // Closing a disk makes udev run mdadm, so the exclusion must exist by then.
+          mdadm.exclude(plan.setUuid(), kind == BitmapKind.CLUSTERED);
+        }
         plan.overwrite();
       }
       report = ArrayCreationReportBuilder.of(name, request, plan, !dryRun);
-      uuid = plan.setUuid();
-    }
-    if (!dryRun
-        && kind != BitmapKind.CLUSTERED
-        && all.stream().anyMatch(CreateCommand::isBlockDevice)) {
-      MdadmAutoAssemblyExclusion.apply(HostSystem.local(), uuid, start)
-          .ifPresent(note -> console.note("%s", note));
     }
     if (starter.isPresent() && !dryRun) {
       ClusterWideCheck.Result others =
           starter.get().start(all, !missingRoles().isEmpty(), coherent, console);
+      if (claimable) {
+        mdadm.updateInitramfsOrDefer();
+      }
       report =
           CommandOutputReport.builder()
               .addAll(report)
@@ -338,13 +335,6 @@ public final class CreateCommand extends DiskSubcommand {
         .filter(role -> disks.get(role).equals(MISSING))
         .boxed()
         .collect(toImmutableSortedSet(naturalOrder()));
-  }
-
-  /**
-   * Returns whether a disk, which has already been opened successfully, is a local block device.
-   */
-  private static boolean isBlockDevice(String disk) {
-    return !NbdUri.hasNbdScheme(disk) && !Files.isRegularFile(Path.of(disk));
   }
 
   private BitmapKind bitmapKind() {

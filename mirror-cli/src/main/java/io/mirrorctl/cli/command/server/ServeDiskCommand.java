@@ -38,7 +38,11 @@ import picocli.CommandLine.Parameters;
           + " their data, and then for the nodes to stop using the disk."
     })
 public final class ServeDiskCommand extends Subcommand {
-  @Parameters(paramLabel = "DISK", description = "A file or block device.")
+  @Parameters(
+      paramLabel = "DISK",
+      description =
+          "A file or block device. A kernel name such as /dev/sdb stands for the disk that had"
+              + " this name when it was first exported.")
   private String disk;
 
   @Option(
@@ -96,12 +100,17 @@ public final class ServeDiskCommand extends Subcommand {
 
   @Override
   protected ExitCode run(Console console) throws IOException, InterruptedException {
-    DiskServer.Config config = config();
+    if (NbdUri.hasNbdScheme(disk)) {
+      throw usage("%s is already an NBD export; serve-disk requires a file or block device", disk);
+    }
+    Path configured = Path.of(disk(disk));
+    var tracker = new ExportedDiskTracker(configured, console);
+    DiskServer.Config config = config(configured, tracker.disk());
     Duration rebuildTimeout = rebuildTimeout();
     NbdListenOptions.warnIfExposed(
         config.nbd().addresses(), config.nbd().tls(), config.nbd().allowed(), console);
     HttpOption.warnIfExposed(config.http(), console);
-    DiskServer server = DiskServer.start(config, Env.system());
+    DiskServer server = DiskServer.start(config, tracker::superblockSeen, Env.system());
     ServerLifecycle.onShutdown(() ->
         GracefulServerShutdown.stop(
             server, () -> server.announceShutdown(rebuildTimeout), console));
@@ -123,19 +132,16 @@ public final class ServeDiskCommand extends Subcommand {
     }
   }
 
-  private DiskServer.Config config() throws IOException {
-    if (NbdUri.hasNbdScheme(disk)) {
-      throw usage("%s is already an NBD export; serve-disk requires a file or block device", disk);
-    }
+  /** The export name and the state file follow the configured path, even if the disk has moved. */
+  private DiskServer.Config config(Path path, Path current) throws IOException {
     try {
-      Path path = Path.of(disk(disk));
       String exportName = name.orElseGet(() -> String.valueOf(path.getFileName()));
       List<Endpoint> addresses = NbdListenOptions.addresses(nbd);
       if (addresses.isEmpty()) {
         throw usage("Missing required option: '--nbd=ADDR'");
       }
       return new DiskServer.Config(
-          path,
+          current,
           exportName,
           state.isPresent() ? state.get().toAbsolutePath().normalize() : stateFile(path),
           anonymousWriters,

@@ -2,6 +2,7 @@ package io.mirrorctl.cli.command.server;
 
 import static com.google.common.base.Strings.isNullOrEmpty;
 
+import io.mirrorctl.cli.host.HostSystem;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import java.nio.file.Files;
@@ -10,10 +11,15 @@ import java.util.Map;
 import java.util.stream.Stream;
 
 /** Locates the directory in which a process stores its persistent state. */
-final class StateDirectory {
+public final class StateDirectory {
   private static final Path HOME_SUBDIRECTORY = Path.of(".local", "state");
 
   private StateDirectory() {}
+
+  /** Returns the state directory that the services of a host use. */
+  public static Path forServices(HostSystem host) throws CommandException {
+    return host.runsSystemd() ? inUse(host.path(HostSystem.STATE_DIRECTORY)) : forCurrentUser();
+  }
 
   /**
    * Returns the state directory of this program for the current user.

@@ -149,7 +149,16 @@ public record PersistentDeviceNameResolver(Path dev, Path sys) {
     return lettered.matches() ? lettered.group(1) : numbered.matches() ? numbered.group(1) : name;
   }
 
-  private Optional<String> findByIdLink(Path device) {
+  /** Returns the link in {@code by-path} that names the port of a device. */
+  public Optional<String> findByPathLink(Path device) {
+    return list(dev.resolve("disk/by-path")).stream()
+        .filter(link -> target(link).equals(device))
+        .findFirst()
+        .map(Path::toString);
+  }
+
+  /** Returns the link in {@code by-id} that identifies a device best. */
+  public Optional<String> findByIdLink(Path device) {
     return list(dev.resolve("disk/by-id")).stream()
         .filter(link -> !CONTENT_DERIVED.matcher(name(link)).matches())
         .filter(link -> target(link).equals(device))

@@ -3,10 +3,12 @@ package io.mirrorctl.node.daemon.process;
 import static java.nio.charset.StandardCharsets.UTF_8;
 
 import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceAccess;
 import io.mirrorctl.core.block.FileDevice;
 import io.mirrorctl.core.block.LockFile;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.core.format.content.ExistingDataDetector;
 import io.mirrorctl.nbd.server.DiskFencingEnforcer;
 import io.mirrorctl.nbd.server.NbdExports;
@@ -28,6 +30,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.UUID;
+import java.util.function.Consumer;
 import java.util.stream.Collectors;
 
 /**
@@ -105,8 +108,22 @@ public final class DiskServer implements Closeable {
    * the disk.
    */
   public static DiskServer start(Config config, Env env) throws IOException {
+    return start(config, _ -> {}, env);
+  }
+
+  /**
+   * Starts the server like {@link #start(Config, Env)}.
+   *
+   * @param superblocks if the disk is a block device, receives its superblock before the server
+   *     accepts clients, and again before each write to the superblock completes. The value is
+   *     empty if the disk has no superblock
+   */
+  public static DiskServer start(Config config, Consumer<Optional<Superblock>> superblocks, Env env)
+      throws IOException {
     FileDevice disk = FileDevice.open(config.disk(), new DeviceAccess.Exclusive());
-    var metered = new MonitoredDiskExport(disk, config.state(), config.nbd().tls(), env);
+    BlockDevice exported =
+        Files.isRegularFile(config.disk()) ? disk : new SuperblockWatcher(disk, superblocks);
+    var metered = new MonitoredDiskExport(exported, config.state(), config.nbd().tls(), env);
     var metrics = new DiskServerMetrics(metered, env);
     LockFile lock = null;
     HttpEndpoint http = null;
@@ -131,6 +148,9 @@ public final class DiskServer implements Closeable {
               config.anonymousWriters(),
               env.ticker(),
               DRAIN_TIMEOUT);
+      if (exported instanceof SuperblockWatcher watcher) {
+        watcher.report();
+      }
       var exports = new NbdExports();
       exports.add(config.export(), metered, "disk " + config.disk());
       if (config.http().isPresent()) {
