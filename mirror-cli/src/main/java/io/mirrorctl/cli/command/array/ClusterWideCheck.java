@@ -209,7 +209,7 @@ final class ClusterWideCheck {
           describe("node %2$s still tries to start %1$s; run mirrorctl stop %3$s there", peer);
       case OFFLINE ->
           describe(
-              "node %2$s is not in the cluster now; when it returns, run mirrorctl status there to check that it does not keep %1$s",
+              "node %2$s is not in the cluster now; it may keep %1$s, so check that node with mirrorctl status when it returns",
               peer);
       case UNKNOWN -> unknown(peer);
     };
