@@ -3,6 +3,7 @@ package io.mirrorctl.core.array.internal.assembly;
 import static java.util.stream.Collectors.joining;
 
 import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.array.ArrayException.Option;
 import io.mirrorctl.core.array.internal.assembly.AssemblyNotice.FaultyMember;
 import io.mirrorctl.core.array.internal.assembly.StartVerdict.Refused;
 import io.mirrorctl.core.array.internal.assembly.StartVerdict.Remedy;
@@ -22,14 +23,11 @@ final class StartRefusalRenderer {
             : ArrayException.refused(message);
     return switch (refusal.remedy()) {
       case RECONNECT_OR_RUN -> exception.withRemedy(ArrayException.Remedy.DEGRADED_START);
-      case USE_CURRENT_DISKS_OR_FORCE -> exception.withRemedy(ArrayException.Remedy.OPERATOR);
-      case USE_CURRENT_DISKS,
-          USE_DISKS_OF_PEERS,
-          USE_REPLACEMENT,
-          USE_REPLACEMENT_OR_FORCE,
-          RECONNECT,
-          CHOOSE_ONE_SIDE ->
-          exception;
+      case USE_CURRENT_DISKS_OR_FORCE ->
+          exception.withRemedy(ArrayException.Remedy.OPERATOR).offering(Option.RUN, Option.FORCE);
+      case USE_REPLACEMENT_OR_FORCE -> exception.offering(Option.RUN, Option.FORCE);
+      case CHOOSE_ONE_SIDE -> exception.offering(Option.READ_ONLY, Option.RUN);
+      case USE_CURRENT_DISKS, USE_DISKS_OF_PEERS, USE_REPLACEMENT, RECONNECT -> exception;
     };
   }
 

@@ -4,6 +4,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import com.google.common.collect.ImmutableMap;
 import io.mirrorctl.core.Seeds;
+import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.ClusterPort.InSyncMembers;
 import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.array.internal.assembly.StartEvidence.Consent;
@@ -28,6 +29,7 @@ import java.util.SplittableRandom;
 import java.util.UUID;
 import java.util.function.Function;
 import java.util.stream.IntStream;
+import java.util.stream.Stream;
 import org.junit.jupiter.api.Test;
 
 /** Properties that the verdicts on generated arrays must have, however the rules change. */
@@ -113,6 +115,7 @@ class StartRulesPropertyTest {
       if (verdicts.apply(consent) instanceof Refused refused) {
         assertThat(mustAllow).as("seed %d: %s", seed, refused).isFalse();
         remedies.add(refused.remedy());
+        checkDeclaredOptions(StartRefusalRenderer.toException(refused));
         Optional<Consent> advised =
             switch (refused.remedy()) {
               case RECONNECT_OR_RUN -> Optional.of(RUN);
@@ -125,6 +128,15 @@ class StartRulesPropertyTest {
         mustAllow = true;
       }
     }
+  }
+
+  private static void checkDeclaredOptions(ArrayException refusal) {
+    assertThat(ArrayException.optionsOf(refusal))
+        .as(refusal.getMessage())
+        .containsExactlyInAnyOrderElementsOf(
+            Stream.of(ArrayException.Option.values())
+                .filter(option -> refusal.getMessage().contains(option.flag()))
+                .toList());
   }
 
   /**
