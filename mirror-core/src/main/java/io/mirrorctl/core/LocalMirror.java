@@ -4,6 +4,7 @@ import static com.google.common.base.Preconditions.checkArgument;
 
 import io.mirrorctl.core.array.ArrayCreation;
 import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.array.ArrayException.Option;
 import io.mirrorctl.core.array.ArrayOptions;
 import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.MirrorArray;
@@ -37,14 +38,14 @@ import java.util.Optional;
  * through the C library.
  */
 public final class LocalMirror implements Mirror {
-  private static final ApiErrorMessageRewriter ASSEMBLY_REWRITER =
-      new ApiErrorMessageRewriter(
+  private static final ApiOptionNames ASSEMBLY_OPTIONS =
+      new ApiOptionNames(
           Map.of(
-              "--run",
+              Option.RUN,
               "LocalMirror.openDegraded",
-              "--force",
+              Option.FORCE,
               "ArrayOptions.withForce(true)",
-              "--readonly",
+              Option.READ_ONLY,
               "ArrayOptions.withReadOnly(true)"));
 
   private static final long MAX_VERIFIED_BYTES = 16L << 30;
@@ -181,7 +182,7 @@ public final class LocalMirror implements Mirror {
       ArrayCreation.plan(spec.on(devices, Optional.empty()), Env.system()).overwrite();
     } catch (ArrayException e) {
       closeAll(devices, e);
-      throw ApiErrorMessageRewriter.CREATE.rewrite(e);
+      throw ApiOptionNames.CREATE.explain(e);
     } catch (IOException | RuntimeException | Error e) {
       closeAll(devices, e);
       throw e;
@@ -199,7 +200,7 @@ public final class LocalMirror implements Mirror {
     try {
       return assemble(name, openDevices(disks, options), options, Env.system());
     } catch (ArrayException e) {
-      throw ASSEMBLY_REWRITER.rewrite(e.after(problems));
+      throw ASSEMBLY_OPTIONS.explain(e.after(problems));
     }
   }
 
@@ -290,8 +291,8 @@ public final class LocalMirror implements Mirror {
       array.members().add(added, false);
     } catch (ArrayException e) {
       closeAll(List.of(added), e);
-      throw new ApiErrorMessageRewriter(Map.of("--force", "array().members().add(device, true)"))
-          .rewrite(e);
+      throw new ApiOptionNames(Map.of(Option.FORCE, "array().members().add(device, true)"))
+          .explain(e);
     } catch (IOException | RuntimeException e) {
       closeAll(List.of(added), e);
       throw e;

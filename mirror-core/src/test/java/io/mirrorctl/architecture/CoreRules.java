@@ -60,8 +60,7 @@ public final class CoreRules {
                     .and()
                     .doNotHaveFullyQualifiedName(core + "Mirror")
                     .and()
-                    .haveNameNotMatching(
-                        core + "(ApiErrorMessageRewriter|DiskInspectionResult)(\\$.*)?")
+                    .haveNameNotMatching(core + "(ApiOptionNames|DiskInspectionResult)(\\$.*)?")
                     .and()
                     .doNotHaveSimpleName("package-info")
                     .should()

@@ -1,7 +1,8 @@
 package io.mirrorctl.node;
 
-import io.mirrorctl.core.ApiErrorMessageRewriter;
+import io.mirrorctl.core.ApiOptionNames;
 import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.array.ArrayException.Option;
 import io.mirrorctl.core.array.NewArray;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.env.Await;
@@ -124,7 +125,7 @@ public final class MirrorNode implements Closeable {
    */
   public BlockDevice create(NewArray spec) throws IOException {
     return withApiErrorMessages(
-        ApiErrorMessageRewriter.CREATE,
+        ApiOptionNames.CREATE,
         () -> {
           node.create(spec);
           return device(spec.name());
@@ -158,31 +159,31 @@ public final class MirrorNode implements Closeable {
     var _ =
         send(
             NodeRequest.Assemble.of(array, names).withRun(degraded),
-            "--run",
+            Option.RUN,
             "MirrorNode.assembleDegraded");
     return device(array);
   }
 
   /**
-   * Sends a request to the node. In error messages, the command-line option {@code flag} is
-   * replaced by {@code method}, the name of the equivalent Java method.
+   * Sends a request to the node. An error that offers {@code option} also names {@code method}, the
+   * equivalent Java method.
    */
-  private <T> T send(NodeRequest<T> request, String flag, String method) throws IOException {
+  private <T> T send(NodeRequest<T> request, Option option, String method) throws IOException {
     return withApiErrorMessages(
-        new ApiErrorMessageRewriter(Map.of(flag, method)), () -> node.execute(request));
+        new ApiOptionNames(Map.of(option, method)), () -> node.execute(request));
   }
 
-  private static <T> T withApiErrorMessages(ApiErrorMessageRewriter rewriter, Await.Task<T> call)
+  private static <T> T withApiErrorMessages(ApiOptionNames names, Await.Task<T> call)
       throws IOException {
     try {
       return call.run();
     } catch (ArrayException e) {
-      throw rewriter.rewrite(e);
+      throw names.explain(e);
     } catch (CommandException e) {
-      String message = rewriter.rewrite(e.getMessage());
-      throw message.equals(e.getMessage())
-          ? e
-          : new CommandException(e.code(), message, e.getCause());
+      throw names
+          .messageOf(e)
+          .map(message -> new CommandException(e.code(), message, e.getCause()))
+          .orElse(e);
     }
   }
 
@@ -215,7 +216,8 @@ public final class MirrorNode implements Closeable {
   private DiskChange add(String array, String disk, boolean force) throws IOException {
     String name = DiskOpener.canonicalName(disk);
     return DiskChange.given(
-        send(new NodeRequest.Add(array, name, force), "--force", "MirrorNode.addWithForce"), name);
+        send(new NodeRequest.Add(array, name, force), Option.FORCE, "MirrorNode.addWithForce"),
+        name);
   }
 
   /**
@@ -241,7 +243,7 @@ public final class MirrorNode implements Closeable {
     return DiskChange.given(
         send(
             new NodeRequest.Replace(array, DiskOpener.canonicalName(oldDisk), name, force),
-            "--force",
+            Option.FORCE,
             "MirrorNode.replaceWithForce"),
         name);
   }

@@ -8,6 +8,7 @@ import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.dlm.store.StoreException;
 import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
 import io.mirrorctl.dlm.zookeeper.TcpProxy;
+import io.mirrorctl.node.answer.ReportedState.OfPeer;
 import io.mirrorctl.node.cluster.ClusterConfig;
 import io.mirrorctl.node.cluster.ClusterMembers;
 import io.mirrorctl.node.daemon.NodeConfig;
@@ -258,7 +259,7 @@ public final class TestCluster implements AutoCloseable {
    */
   private static Set<String> upIncarnations(ClusterMembers members) {
     return members.nodes().stream()
-        .filter(node -> node.state().equals("up"))
+        .filter(node -> OfPeer.UP.matches(node.state()))
         .map(node -> node.name() + " " + node.incarnation())
         .collect(toSet());
   }

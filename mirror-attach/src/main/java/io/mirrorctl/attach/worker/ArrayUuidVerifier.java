@@ -27,11 +27,12 @@ final class ArrayUuidVerifier {
     String uuid = found.group(1);
     if (expectedUuid != null && !uuid.equals(expectedUuid)) {
       throw new DeviceException(
-          IoFailure.GONE,
-          ("the node now serves a different array under this name (UUID %s instead of "
-                  + "%s); restore the original array on the node, or detach the device and attach"
-                  + " the new array")
-              .formatted(uuid, expectedUuid));
+              IoFailure.GONE,
+              ("the node now serves a different array under this name (UUID %s instead of "
+                      + "%s); restore the original array on the node, or detach the device and attach"
+                      + " the new array")
+                  .formatted(uuid, expectedUuid))
+          .selfExplanatory();
     }
     expectedUuid = uuid;
   }

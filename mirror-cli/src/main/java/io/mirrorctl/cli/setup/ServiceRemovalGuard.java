@@ -3,6 +3,7 @@ package io.mirrorctl.cli.setup;
 import io.mirrorctl.cli.host.HostSystem;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.answer.ReportedState.OfMember;
 import io.mirrorctl.node.daemon.ArrayDetail;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.control.NodeClient;
@@ -74,7 +75,7 @@ record ServiceRemovalGuard(HostSystem host, HostNetwork network, NodeClient node
         continue;
       }
       for (ArrayDetail.Member member : detail.members()) {
-        if (urls.contains(member.path()) && !member.state().equals("faulty")) {
+        if (urls.contains(member.path()) && !OfMember.FAULTY.matches(member.state())) {
           throw new CommandException(
               ExitCode.PROTECTED,
               "%1$s uses %2$s; first move its data with mirrorctl replace %1$s %2$s --with DISK, or run mirrorctl stop %1$s --forget"

@@ -78,6 +78,18 @@ class LastReadableCopyTest {
   }
 
   @Test
+  void theDiskCanBeRemovedOnceTheDataIsRestored() throws IOException {
+    node.succeed("add", "m", node.emptyDisk());
+    assertThat(node.awaitProblem(ProblemCode.DISK_FAILED, old).command()).isEmpty();
+
+    rig.node().device("m").write(SECTOR, ByteBuffer.allocate(4096));
+    await()
+        .atMost(TestTimeout.AFTER)
+        .until(() -> node.find(ProblemCode.DISK_FAILED).orElseThrow().command().isPresent());
+    node.applyRemedy(ProblemCode.DISK_FAILED, old);
+  }
+
+  @Test
   void noCommandReAddsTheDiskUnlessItIsForced() throws IOException {
     byte[] before = Files.readAllBytes(old);
     assertReAddIsRefused();

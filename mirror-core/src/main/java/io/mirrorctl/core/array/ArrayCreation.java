@@ -303,8 +303,9 @@ public final class ArrayCreation {
         request.sizeSectors() == 0 ? maxBytes : layout.size() * SectorRange.SECTOR_BYTES;
     if (requestedBytes > maxBytes || requestedBytes < ChecksumArea.BLOCK_BYTES) {
       throw ArrayException.failed(
-          "with checksums the array needs at least 4K, and the disks have room for %dK; change --size, or use larger disks"
-              .formatted(maxBytes >> 10));
+              "with checksums the array needs at least 4K, and the disks have room for %dK; change --size, or use larger disks"
+                  .formatted(maxBytes >> 10))
+          .offering(ArrayException.Option.SIZE);
     }
     return requestedBytes / SectorRange.SECTOR_BYTES;
   }
@@ -358,8 +359,9 @@ public final class ArrayCreation {
     Optional<String> existingData = ExistingDataDetector.find(disk);
     if (existingData.isPresent() && !force) {
       throw ArrayException.refused(
-          "%s holds %s; use an empty disk, or back this one up first; --force overwrites it, and its contents are lost"
-              .formatted(disk.name(), existingData.get()));
+              "%s holds %s; use an empty disk, or back this one up first; --force overwrites it, and its contents are lost"
+                  .formatted(disk.name(), existingData.get()))
+          .offering(ArrayException.Option.FORCE);
     }
   }
 

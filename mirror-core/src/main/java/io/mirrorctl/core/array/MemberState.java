@@ -34,8 +34,12 @@ public sealed interface MemberState {
     /** The state that a member enters when the disk that replaces it has been fully rebuilt. */
     public static final Faulty REPLACED = new Faulty("replaced");
 
-    /** The text that a member's failure cause contains if its disk server was stopped cleanly. */
-    static final String ANNOUNCED_SHUTDOWN = "its disk server announced a shutdown";
+    /**
+     * The text that a member's failure cause contains if its disk server was stopped cleanly. Nodes
+     * send this text and that of {@link #REPLACED} in events, and the monitors of every release
+     * derive the severity from them, so neither may be reworded.
+     */
+    public static final String ANNOUNCED_SHUTDOWN = "its disk server announced a shutdown";
 
     /** Returns whether the member left the array because of planned work instead of a fault. */
     public boolean isPlanned() {

@@ -84,19 +84,21 @@ final class AioContext {
   private static void checkResult(long result, String call) throws DeviceException {
     if (Errno.EAGAIN.is(result)) {
       throw new DeviceException(
-          IoFailure.BUSY,
-          call
-              + ": other programs have used up the fs.aio-max-nr limit; raise it"
-              + " (sysctl fs.aio-max-nr=1048576), then restart mirrorctl");
+              IoFailure.BUSY,
+              call
+                  + ": other programs have used up the fs.aio-max-nr limit; raise it"
+                  + " (sysctl fs.aio-max-nr=1048576), then restart mirrorctl")
+          .selfExplanatory();
     }
     if (result < 0 && !Errno.EINTR.is(result)) {
       DeviceException refused = Errno.exception(result, call);
       throw new DeviceException(
-          refused.failure(),
-          refused.getMessage()
-              + "; in a container, let the seccomp profile allow io_setup, io_submit, io_getevents"
-              + " and io_destroy, then restart mirrorctl",
-          refused);
+              refused.failure(),
+              refused.getMessage()
+                  + "; in a container, let the seccomp profile allow io_setup, io_submit, io_getevents"
+                  + " and io_destroy, then restart mirrorctl",
+              refused)
+          .selfExplanatory();
     }
   }
 

@@ -111,9 +111,10 @@ final class BlockingFileIo {
       long transferred = alignShortTransfer(count, length - done);
       if (transferred == 0) {
         throw new DeviceException(
-            IoFailure.GONE,
-            "%s ends at %d but had %d bytes when it was opened; it may have been truncated"
-                .formatted(name, offset + done + count, sizeBytes.getAsLong()));
+                IoFailure.GONE,
+                "%s ends at %d but had %d bytes when it was opened; it may have been truncated"
+                    .formatted(name, offset + done + count, sizeBytes.getAsLong()))
+            .selfExplanatory();
       }
       done += transferred;
     }

@@ -48,6 +48,11 @@ public abstract class DelegatingBlockDevice implements VolatileCacheDevice {
   }
 
   @Override
+  public boolean isUnplugged() {
+    return device.isUnplugged();
+  }
+
+  @Override
   public boolean isConnected() {
     return !(device instanceof VolatileCacheDevice disk) || disk.isConnected();
   }

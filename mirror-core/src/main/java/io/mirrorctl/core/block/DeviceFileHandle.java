@@ -112,7 +112,8 @@ record DeviceFileHandle(
       Path path, FileStatus file, DeviceAccess access, int result) {
     if (Errno.EBUSY.is(result) && file.isBlockDevice()) {
       return new DeviceException(
-          IoFailure.BUSY, DeviceHolderFinder.deviceInUseMessage(file, path.toString()));
+              IoFailure.BUSY, DeviceHolderFinder.deviceInUseMessage(file, path.toString()))
+          .selfExplanatory();
     }
     String purpose = access instanceof DeviceAccess.ReadOnly ? "reading" : "writing";
     return Errno.exception(result, "opening %s for %s".formatted(path, purpose));
@@ -124,8 +125,9 @@ record DeviceFileHandle(
     FileStatus file = FileStatus.of(fd, name);
     if (!file.isSameFile(found)) {
       throw new DeviceException(
-          IoFailure.GONE,
-          name + " was replaced by another file while it was being opened; try again");
+              IoFailure.GONE,
+              name + " was replaced by another file while it was being opened; try again")
+          .selfExplanatory();
     }
     FileLocks.acquire(fd, file, name, access);
     if (file.isRegularFile() && !(access instanceof DeviceAccess.ReadOnly)) {
@@ -141,9 +143,10 @@ record DeviceFileHandle(
     Optional<String> loop = DeviceHolderFinder.findLoopDevice(path);
     if (loop.isPresent()) {
       throw new DeviceException(
-          IoFailure.BUSY,
-          "%1$s is in use as the backing file of %2$s; detach that first (losetup --detach %2$s)"
-              .formatted(path, loop.get()));
+              IoFailure.BUSY,
+              "%1$s is in use as the backing file of %2$s; detach that first (losetup --detach %2$s)"
+                  .formatted(path, loop.get()))
+          .selfExplanatory();
     }
   }
 
@@ -156,10 +159,11 @@ record DeviceFileHandle(
     }
     if (!(access instanceof DeviceAccess.ReadOnly) && queryIoctl(fd, Libc.BLKROGET, name) != 0) {
       throw new DeviceException(
-          IoFailure.READ_ONLY,
-          ("%1$s is a read-only device; make it writable (blockdev --setrw %1$s), or use"
-                  + " it read-only (assemble --readonly)")
-              .formatted(name));
+              IoFailure.READ_ONLY,
+              ("%1$s is a read-only device; make it writable (blockdev --setrw %1$s), or use"
+                      + " it read-only (assemble --readonly)")
+                  .formatted(name))
+          .selfExplanatory();
     }
     int logical = (int) queryIoctl(fd, Libc.BLKSSZGET, name);
     int physical = (int) queryIoctl(fd, Libc.BLKPBSZGET, name);

@@ -1,6 +1,7 @@
 package io.mirrorctl.core.block;
 
 import com.google.common.base.Splitter;
+import io.mirrorctl.core.block.FileLockHolderFinder.Holder;
 import java.io.IOException;
 import java.nio.charset.StandardCharsets;
 import java.nio.file.DirectoryIteratorException;
@@ -10,6 +11,7 @@ import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
+import java.util.stream.Collectors;
 
 /**
  * Finds out what is using a file or disk, so that an error message can explain why locking it
@@ -30,17 +32,17 @@ final class DeviceHolderFinder {
    * holds a lock on it.
    */
   static String fileInUseMessage(FileStatus file, String name) {
-    List<String> holders = FileLockHolderFinder.find(PROC, file.inode());
+    List<Holder> holders = FileLockHolderFinder.find(PROC, file.inode());
     if (holders.isEmpty()) {
       return name
           + " is in use by another program or node that cannot be identified from"
           + " here; first stop the array or virtual machine that is using it";
     }
-    boolean heldBySelf = holders.contains(FileLockHolderFinder.THIS_PROCESS);
+    boolean heldBySelf = holders.stream().anyMatch(Holder::isThisProcess);
     return "%s is in use by %s; stop that first%s"
         .formatted(
             name,
-            String.join(", ", holders),
+            holders.stream().map(Holder::description).collect(Collectors.joining(", ")),
             heldBySelf
                 ? ", or if the disk was just removed, wait for its outstanding"
                     + " requests to complete"
@@ -70,7 +72,7 @@ final class DeviceHolderFinder {
     stackedDevices.forEach(holder -> uses.add("part of " + holder));
     uses.addAll(
         FileLockHolderFinder.find(PROC, device.inode()).stream()
-            .map(h -> "in use by " + h)
+            .map(h -> "in use by " + h.description())
             .toList());
     return "%s cannot be opened exclusively: %s; %s"
         .formatted(

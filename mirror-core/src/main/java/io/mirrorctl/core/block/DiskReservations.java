@@ -235,9 +235,10 @@ final class DiskReservations {
   static DeviceException toException(int result, String operation) {
     if (Errno.EPERM.is(result) || Errno.EACCES.is(result)) {
       return new DeviceException(
-          IoFailure.READ_ONLY,
-          operation
-              + ": not permitted; reservations need root, or CAP_SYS_ADMIN and CAP_SYS_RAWIO");
+              IoFailure.READ_ONLY,
+              operation
+                  + ": not permitted; reservations need root, or CAP_SYS_ADMIN and CAP_SYS_RAWIO")
+          .selfExplanatory();
     }
     if (Errno.EAGAIN.is(result)) {
       return unreachable(operation, "it has no usable path");

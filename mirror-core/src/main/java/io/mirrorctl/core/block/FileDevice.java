@@ -427,6 +427,19 @@ public final class FileDevice implements KernelDisk {
   }
 
   @Override
+  public boolean isUnplugged() {
+    int fd = descriptor.tryEnter();
+    if (fd < 0) {
+      return false;
+    }
+    try {
+      return truncationDetector.isUnplugged(fd);
+    } finally {
+      descriptor.leave();
+    }
+  }
+
+  @Override
   public Optional<String> trouble() {
     int fd = descriptor.tryEnter();
     if (fd < 0) {

@@ -17,7 +17,16 @@ import java.util.List;
  * only if none of the known programs holds the lock.
  */
 final class FileLockHolderFinder {
-  static final String THIS_PROCESS = "this process itself";
+  /** A process that holds a lock. */
+  record Holder(String pid, String program) {
+    boolean isThisProcess() {
+      return pid.equals(Long.toString(ProcessHandle.current().pid()));
+    }
+
+    String description() {
+      return isThisProcess() ? "this process itself" : "process %s (%s)".formatted(pid, program);
+    }
+  }
 
   private static final Splitter FIELDS = Splitter.on(' ').trimResults().omitEmptyStrings();
 
@@ -30,11 +39,11 @@ final class FileLockHolderFinder {
   }
 
   /**
-   * Returns human-readable descriptions of the processes that hold a lock on the file.
+   * Returns the processes that hold a lock on the file.
    *
    * @param proc the mount point of the proc file system
    */
-  static List<String> find(Path proc, long inode) {
+  static List<Holder> find(Path proc, long inode) {
     var holders = new FileLockHolderFinder(proc, inode);
     return holders.isLocked() ? holders.find() : List.of();
   }
@@ -48,7 +57,7 @@ final class FileLockHolderFinder {
     return locks.isEmpty() || locks.lines().anyMatch(this::isClaim);
   }
 
-  private List<String> find() {
+  private List<Holder> find() {
     List<String> likely = new ArrayList<>();
     List<String> others = new ArrayList<>();
     for (String pid : DeviceHolderFinder.listNames(proc)) {
@@ -56,7 +65,7 @@ final class FileLockHolderFinder {
         (isKnownLocker(program(pid)) ? likely : others).add(pid);
       }
     }
-    List<String> found = holdersAmong(likely);
+    List<Holder> found = holdersAmong(likely);
     return found.isEmpty() ? holdersAmong(others) : found;
   }
 
@@ -64,14 +73,8 @@ final class FileLockHolderFinder {
     return program.equals("java") || program.startsWith("qemu") || program.equals("kvm");
   }
 
-  private List<String> holdersAmong(List<String> pids) {
-    return pids.stream().filter(this::holdsLock).map(this::describe).toList();
-  }
-
-  private String describe(String pid) {
-    return pid.equals(Long.toString(ProcessHandle.current().pid()))
-        ? THIS_PROCESS
-        : "process %s (%s)".formatted(pid, program(pid));
+  private List<Holder> holdersAmong(List<String> pids) {
+    return pids.stream().filter(this::holdsLock).map(pid -> new Holder(pid, program(pid))).toList();
   }
 
   private String program(String pid) {

@@ -145,6 +145,7 @@ final class FileLocks {
     // Release this descriptor's locks first, so that the error message does not list this process
     // as a holder.
     Libc.setLock(fd, Libc.LOCK_NONE, 0, Long.MAX_VALUE);
-    return new DeviceException(IoFailure.BUSY, DeviceHolderFinder.fileInUseMessage(file, name));
+    return new DeviceException(IoFailure.BUSY, DeviceHolderFinder.fileInUseMessage(file, name))
+        .selfExplanatory();
   }
 }

@@ -189,12 +189,13 @@ public final class ReservationFencedDisk implements FenceableDevice {
             .collect(Collectors.joining(", "));
     if (!others.isEmpty()) {
       throw new DeviceException(
-          IoFailure.BUSY,
-          ("%s: hosts of another cluster are registered with the disk, with key %s; use"
-                  + " another disk, or stop those hosts first and then remove the keys with"
-                  + " sg_persist. Removing the keys disables their fencing, and two clusters that"
-                  + " write to one disk destroy its data")
-              .formatted(name, others));
+              IoFailure.BUSY,
+              ("%s: hosts of another cluster are registered with the disk, with key %s; use"
+                      + " another disk, or stop those hosts first and then remove the keys with"
+                      + " sg_persist. Removing the keys disables their fencing, and two clusters that"
+                      + " write to one disk destroy its data")
+                  .formatted(name, others))
+          .selfExplanatory();
     }
   }
 
@@ -363,12 +364,13 @@ public final class ReservationFencedDisk implements FenceableDevice {
   private void checkRegistered(boolean done) throws DeviceException {
     if (!done) {
       throw new DeviceException(
-          IoFailure.BUSY,
-          ("%s: this node is no longer registered with the disk, or another host has"
-                  + " reserved the disk. If no other host has reserved it, run mirrorctl eject"
-                  + " NODE on another node, where NODE is the name of this node; this node"
-                  + " registers again when it rejoins")
-              .formatted(disk.name()));
+              IoFailure.BUSY,
+              ("%s: this node is no longer registered with the disk, or another host has"
+                      + " reserved the disk. If no other host has reserved it, run mirrorctl eject"
+                      + " NODE on another node, where NODE is the name of this node; this node"
+                      + " registers again when it rejoins")
+                  .formatted(disk.name()))
+          .selfExplanatory();
     }
   }
 
@@ -414,6 +416,11 @@ public final class ReservationFencedDisk implements FenceableDevice {
   @Override
   public Optional<String> trouble() {
     return disk.trouble();
+  }
+
+  @Override
+  public boolean isUnplugged() {
+    return disk.isUnplugged();
   }
 
   @Override

@@ -59,15 +59,18 @@ final class TruncationDetector {
         .formatted(name, expectedSize.getAsLong());
   }
 
+  /** Returns whether the disk has been removed from the host, after which its length is zero. */
+  boolean isUnplugged(int fd) {
+    return isBlockDevice && Libc.lseek(fd, 0, Libc.SEEK_END) == 0;
+  }
+
   /**
    * Returns a human-readable description of the fault if the file has been truncated or the disk
-   * has been removed from the host. A removed disk is recognized by its length of zero.
+   * has been removed from the host.
    */
   Optional<String> describeFault(int fd) {
     if (isBlockDevice) {
-      return Libc.lseek(fd, 0, Libc.SEEK_END) == 0
-          ? Optional.of(name + DeviceException.UNPLUGGED)
-          : Optional.empty();
+      return isUnplugged(fd) ? Optional.of(name + DeviceException.UNPLUGGED) : Optional.empty();
     }
     return isIntact(fd) ? Optional.empty() : Optional.of(truncationMessage());
   }

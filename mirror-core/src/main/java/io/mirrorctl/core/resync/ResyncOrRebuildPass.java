@@ -117,10 +117,11 @@ final class ResyncOrRebuildPass implements SyncThread.Action {
     boolean done = pass.finish();
     if (firstReadError != null) {
       throw new DeviceException(
-          IoFailure.MEDIUM,
-          "%d chunks could not be read; the first error was: %s"
-              .formatted(skippedChunks, firstReadError.getMessage()),
-          firstReadError);
+              IoFailure.MEDIUM,
+              "%d chunks could not be read; the first error was: %s"
+                  .formatted(skippedChunks, firstReadError.getMessage()),
+              firstReadError)
+          .selfExplanatory();
     }
     return done;
   }

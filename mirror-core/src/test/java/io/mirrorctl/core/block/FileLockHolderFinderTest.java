@@ -28,7 +28,9 @@ class FileLockHolderFinderTest {
   }
 
   private List<String> findHolders() {
-    return FileLockHolderFinder.find(proc, INODE);
+    return FileLockHolderFinder.find(proc, INODE).stream()
+        .map(FileLockHolderFinder.Holder::description)
+        .toList();
   }
 
   @Test

@@ -34,6 +34,9 @@ final class ChecksumMessages {
    */
   static final String UNRECOGNIZED_REASON = "this lockspace is an array's";
 
+  /** The start of the refusal that a node sends for a kind of message that it cannot decode. */
+  static final String UNKNOWN_MESSAGE_PREFIX = "unknown message";
+
   /** The maximum number of blocks in one query. */
   static final int MAX_BLOCKS = 0xFFF;
 

@@ -177,7 +177,7 @@ final class ClusterChecksumCoordinator {
           .formatted(tooSmall.getAsInt());
     }
     return reason.equals(ChecksumMessages.UNRECOGNIZED_REASON)
-            || reason.startsWith("unknown message")
+            || reason.startsWith(ChecksumMessages.UNKNOWN_MESSAGE_PREFIX)
         ? "it runs an earlier release, which cannot follow a change of the checksums; upgrade it, or stop the array there first"
         : reason;
   }

@@ -49,7 +49,6 @@ final class EnsembleDiagnosis {
   /** The oldest supported ZooKeeper version, which introduced persistent watches. */
   private static final String MIN_VERSION = "3.6";
 
-  private static final String NO_QUORUM = "up, but not serving clients for lack of a quorum";
   private static final byte[] STATUS_COMMAND = "srvr".getBytes(StandardCharsets.US_ASCII);
 
   private final ZooKeeperOptions options;
@@ -70,7 +69,7 @@ final class EnsembleDiagnosis {
       Finding finding = probe(server);
       findings.add(server + ": " + finding.text);
       switch (finding.state) {
-        case UP -> up++;
+        case UP, NO_QUORUM -> up++;
         case TLS_REJECTED -> tlsRejected++;
         case UNREACHABLE -> {}
       }
@@ -110,25 +109,30 @@ final class EnsembleDiagnosis {
    * it.
    */
   boolean isUp(String server) {
-    return probe(server).state == ServerState.UP;
+    return probe(server).responds();
   }
 
   /** Returns whether the server responds and does not report a lack of quorum. */
   boolean isServing(String server) {
-    Finding finding = probe(server);
-    return finding.state == ServerState.UP && !finding.text.equals(NO_QUORUM);
+    return probe(server).state == ServerState.UP;
   }
 
   private enum ServerState {
-    /** The server responds. */
+    /** The server responds, and does not report a lack of quorum. */
     UP,
+    /** The server responds, but serves no clients. */
+    NO_QUORUM,
     /** The server or this node rejects the TLS connection, and a retry will not help. */
     TLS_REJECTED,
     UNREACHABLE
   }
 
   /** The result of probing one server. */
-  private record Finding(ServerState state, String text) {}
+  private record Finding(ServerState state, String text) {
+    boolean responds() {
+      return state == ServerState.UP || state == ServerState.NO_QUORUM;
+    }
+  }
 
   private Finding probe(String server) {
     int colon = server.lastIndexOf(':');
@@ -163,7 +167,7 @@ final class EnsembleDiagnosis {
     try (var socket = new Socket()) {
       socket.setSoTimeout(TIMEOUT_MILLIS);
       socket.connect(address, TIMEOUT_MILLIS);
-      if (queryStatus(socket).state == ServerState.UP) {
+      if (queryStatus(socket).responds()) {
         return new Finding(ServerState.TLS_REJECTED, "TLS failed: the server answers without TLS");
       }
     } catch (IOException _) {
@@ -277,7 +281,7 @@ final class EnsembleDiagnosis {
       throw new EOFException("connection closed without an answer" + tlsHint());
     }
     if (response.contains("not currently serving")) {
-      return new Finding(ServerState.UP, NO_QUORUM);
+      return new Finding(ServerState.NO_QUORUM, "up, but not serving clients for lack of a quorum");
     }
     if (response.startsWith("Zookeeper version")) {
       return new Finding(ServerState.UP, "up and serving now" + version(response));

@@ -16,6 +16,7 @@ import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.node.answer.ByteSize;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.answer.ReportedState.OfMember;
 import io.mirrorctl.node.answer.TerminalTextEscaper;
 import io.mirrorctl.node.daemon.ArrayDetail;
 import io.mirrorctl.node.daemon.NodeRequest;
@@ -213,7 +214,7 @@ final class DemoSteps {
     ArrayDetail array =
         SyncProgressDisplay.follow(console.progress(env).withoutDelay(), last().client(), wait);
     require(
-        array.members().stream().allMatch(member -> member.state().equals("in-sync")),
+        array.members().stream().allMatch(member -> OfMember.IN_SYNC.matches(member.state())),
         "after the resync, the members are %s",
         array.members());
     TestArrayMemberFiles.Inspection inspection = disks.inspect();

@@ -2,6 +2,7 @@ package io.mirrorctl.cli.soak;
 
 import com.google.common.collect.ImmutableMap;
 import io.mirrorctl.cli.soak.SoakNodeConnections.Incarnation;
+import io.mirrorctl.node.answer.ReportedState.OfMember;
 import io.mirrorctl.node.daemon.ArrayDetail;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.ScrubResult;
@@ -188,7 +189,8 @@ final class SoakFaultInjector {
   private boolean isInSync(int node, String disk) throws InterruptedException {
     try {
       return cluster.detail(node).members().stream()
-          .anyMatch(member -> member.path().equals(disk) && member.state().equals("in-sync"));
+          .anyMatch(
+              member -> member.path().equals(disk) && OfMember.IN_SYNC.matches(member.state()));
     } catch (IOException e) {
       return true; // The state is unknown.
     }
@@ -258,7 +260,7 @@ final class SoakFaultInjector {
     try {
       members =
           cluster.detail(0).members().stream()
-              .filter(member -> !member.state().equals("faulty"))
+              .filter(member -> !OfMember.FAULTY.matches(member.state()))
               .map(ArrayDetail.Member::path)
               .toList();
     } catch (IOException e) {

@@ -4,6 +4,8 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.nbd.client.NbdClientConfig;
 import io.mirrorctl.nbd.client.NbdDevice;
+import io.mirrorctl.node.answer.ReportedState.OfPeer;
+import io.mirrorctl.node.answer.ReportedState.OfSlot;
 import io.mirrorctl.node.cluster.ClusterMembers;
 import io.mirrorctl.node.daemon.ArrayDetail;
 import io.mirrorctl.node.daemon.NodeRequest;
@@ -136,7 +138,7 @@ public abstract class SoakNodeConnections implements AutoCloseable {
     try {
       ClusterMembers members = query(node, new NodeRequest.Members());
       return members.nodes().stream()
-          .filter(member -> member.name().equals(name(node)) && member.state().equals("up"))
+          .filter(member -> member.name().equals(name(node)) && OfPeer.UP.matches(member.state()))
           .map(member -> new Incarnation(node, member.incarnation()))
           .findFirst();
     } catch (IOException e) {
@@ -181,7 +183,7 @@ public abstract class SoakNodeConnections implements AutoCloseable {
     try {
       List<ArrayDetail.Slot> slots = detail(node).slots();
       return slots.size() == count
-          && slots.stream().allMatch(slot -> slot.state().equals("active"));
+          && slots.stream().allMatch(slot -> OfSlot.ACTIVE.matches(slot.state()));
     } catch (IOException e) {
       return false;
     }

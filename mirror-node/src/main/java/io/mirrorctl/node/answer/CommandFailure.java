@@ -1,6 +1,7 @@
 package io.mirrorctl.node.answer;
 
 import com.google.common.base.Strings;
+import com.google.common.base.Throwables;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.block.DeviceException;
 import java.io.IOException;
@@ -56,13 +57,11 @@ public record CommandFailure(ExitCode code, String text) {
     return Strings.isNullOrEmpty(e.getMessage()) ? "" : ": " + e.getMessage();
   }
 
-  /**
-   * Returns the exception's message, and appends advice if the message does not already contain
-   * any. By convention, the advice in an error message is the part after a semicolon.
-   */
+  /** Returns the exception's message, and appends general advice unless the message has its own. */
   private static String withAdvice(DeviceException e) {
     String message = e.getMessage();
-    if (message.contains(";")) {
+    if (e.isSelfExplanatory()
+        || Throwables.getCausalChain(e).stream().anyMatch(ArrayException.class::isInstance)) {
       return message;
     }
     if (e.isNoSuchFile()) {

@@ -1,6 +1,7 @@
 package io.mirrorctl.node.answer;
 
 import com.google.common.base.Ascii;
+import java.util.Arrays;
 
 /**
  * A state as a node reports it. Reports carry the state as a string, because their records are
@@ -63,7 +64,12 @@ public sealed interface ReportedState {
     READY,
     WAITING,
     LOST,
-    FOREIGN
+    FOREIGN;
+
+    /** Returns the reported state. A state of a later release counts as {@link #WAITING}. */
+    public static OfLun of(String reported) {
+      return Arrays.stream(values()).filter(one -> one.matches(reported)).findAny().orElse(WAITING);
+    }
   }
 
   /** The states of a node, a head or an interlink that clients act on. */

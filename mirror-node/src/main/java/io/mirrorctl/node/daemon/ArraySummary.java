@@ -2,6 +2,7 @@ package io.mirrorctl.node.daemon;
 
 import com.fasterxml.jackson.annotation.JsonInclude;
 import com.google.common.collect.ImmutableSet;
+import io.mirrorctl.node.answer.ReportedState.OfArray;
 import java.util.List;
 import java.util.Optional;
 
@@ -34,7 +35,7 @@ public record ArraySummary(
    * be listed: such an array has no members, so {@link #hasAllMembers} is false anyway.
    */
   private static final ImmutableSet<String> UNAVAILABLE_STATES =
-      ImmutableSet.of("failed", "halted", "path-lost");
+      ImmutableSet.of(OfArray.FAILED.word(), OfArray.HALTED.word(), OfArray.PATH_LOST.word());
 
   /**
    * Returns the summary of a configured array that has not started yet. Only the name of such an
@@ -44,7 +45,7 @@ public record ArraySummary(
     return new ArraySummary(
         name,
         Optional.empty(),
-        "waiting",
+        OfArray.WAITING.word(),
         false,
         0,
         0,

@@ -30,6 +30,12 @@ public record BlockedOperation(
     Optional<String> advice,
     List<BlockedOperation> because) {
 
+  /**
+   * The start of {@code who} for a command. Clients of every release recognize a waiting command by
+   * it, and earlier ones reject additional keys, so it must not be reworded.
+   */
+  private static final String COMMAND_PREFIX = "the command ";
+
   public BlockedOperation {
     because = List.copyOf(because);
   }
@@ -44,6 +50,16 @@ public record BlockedOperation(
         false,
         Optional.empty(),
         List.of());
+  }
+
+  /** Returns the wait of an operator's command. */
+  public static BlockedOperation ofCommand(String command, String what) {
+    return of(COMMAND_PREFIX + command, what);
+  }
+
+  /** Returns whether the waiting operation is an operator's command. */
+  public boolean concernsCommand() {
+    return who.startsWith(COMMAND_PREFIX);
   }
 
   public BlockedOperation in(String name) {

@@ -2,6 +2,8 @@ package io.mirrorctl.node.daemon;
 
 import io.mirrorctl.core.block.ShellQuoter;
 import io.mirrorctl.node.answer.ByteSize;
+import io.mirrorctl.node.answer.ReportedState.OfArray;
+import io.mirrorctl.node.answer.ReportedState.OfMember;
 import java.util.Optional;
 
 /**
@@ -24,16 +26,19 @@ public record DiskChange(String disk, String sentence, ArrayDetail array) {
     if (member.isEmpty()) {
       return disk + " is no longer in the array";
     }
-    return switch (member.get().state()) {
-      case "spare" ->
-          array.state().equals("degraded")
-              ? disk + " takes the place of a missing member"
-              : "%s is a spare and holds no data until it replaces a member; mirrorctl grow %s --members %d makes it a member"
-                  .formatted(disk, array.name(), array.raidDisks() + 1);
-      case "recovering", "replacing" -> disk + " is being rebuilt";
-      case "in-sync" -> disk + " holds all data" + badBytesSuffix(member.get().badBytes());
-      default -> disk + " has failed: " + member.get().cause().orElse("see the log of the node");
-    };
+    String state = member.get().state();
+    if (OfMember.SPARE.matches(state)) {
+      return OfArray.DEGRADED.matches(array.state())
+          ? disk + " takes the place of a missing member"
+          : "%s is a spare and holds no data until it replaces a member; mirrorctl grow %s --members %d makes it a member"
+              .formatted(disk, array.name(), array.raidDisks() + 1);
+    }
+    if (OfMember.RECOVERING.matches(state) || OfMember.REPLACING.matches(state)) {
+      return disk + " is being rebuilt";
+    }
+    return OfMember.IN_SYNC.matches(state)
+        ? disk + " holds all data" + badBytesSuffix(member.get().badBytes())
+        : disk + " has failed: " + member.get().cause().orElse("see the log of the node");
   }
 
   private static String badBytesSuffix(long badBytes) {
@@ -44,7 +49,8 @@ public record DiskChange(String disk, String sentence, ArrayDetail array) {
   public static DiskChange failed(ArrayDetail array, String disk) {
     boolean replaced =
         array.members().stream()
-            .anyMatch(m -> m.state().equals("spare") || m.state().equals("recovering"));
+            .anyMatch(
+                m -> OfMember.SPARE.matches(m.state()) || OfMember.RECOVERING.matches(m.state()));
     return new DiskChange(
         disk,
         "%s is no longer used%s; mirrorctl remove %s %s removes it from the array"

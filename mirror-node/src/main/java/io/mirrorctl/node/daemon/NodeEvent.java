@@ -2,8 +2,6 @@ package io.mirrorctl.node.daemon;
 
 import com.fasterxml.jackson.annotation.JsonInclude;
 import com.google.common.collect.ImmutableSet;
-import io.mirrorctl.core.array.MemberState;
-import io.mirrorctl.node.cluster.ClusterEvent;
 import java.time.Instant;
 import java.util.Optional;
 import java.util.stream.Collectors;
@@ -47,7 +45,7 @@ public record NodeEvent(
 
   /** Returns a human-readable description of the event, without its name. */
   public String sentence() {
-    if (message.startsWith("[")) {
+    if (EventWireTexts.problemCode(this).isPresent()) {
       return message; // The text of a problem names its own subject.
     }
     return Stream.of(array, node.orElse(""), disk.orElse(""), action.orElse(""), message)
@@ -72,11 +70,7 @@ public record NodeEvent(
    * reporting node runs.
    */
   public Severity severity() {
-    boolean planned =
-        (EventKind.NODE_DOWN.matches(this) && message.equals(ClusterEvent.LEFT))
-            || (EventKind.MEMBER_FAILED.matches(this)
-                && new MemberState.Faulty(message.replaceFirst("^failed: ", "")).isPlanned());
-    return planned
+    return EventWireTexts.isPlannedDeparture(this)
         ? Severity.INFO
         : EventKind.forName(event).map(EventKind::severity).orElse(Severity.INFO);
   }

@@ -1,6 +1,7 @@
 package io.mirrorctl.node.targets;
 
 import io.mirrorctl.ha.link.InterlinkConnectionManager.InterlinkStatus;
+import io.mirrorctl.node.answer.ReportedState.OfPeer;
 import io.mirrorctl.scsi.protocol.AccessState;
 import io.mirrorctl.scsi.protocol.PortGroup;
 import io.mirrorctl.scsi.state.LunMasterAssignment;
@@ -160,7 +161,7 @@ final class IscsiHeadsStatusBuilder {
             : states.getOrDefault(group, Set.of());
     return new IscsiHeadsStatus.Head(
         head.entry().node(),
-        waiting.isPresent() ? "dying" : head.isUp() ? "up" : "away",
+        waiting.isPresent() ? "dying" : head.isUp() ? OfPeer.UP.word() : "away",
         masters.contains(group) ? "master" : "slave",
         preferred.contains(group),
         accessStates.size() > 1
@@ -171,7 +172,7 @@ final class IscsiHeadsStatusBuilder {
 
   private static IscsiHeadsStatus.Link status(InterlinkStatus link, Optional<String> other) {
     return new IscsiHeadsStatus.Link(
-        link.up() ? "up" : "down", link.since(), link.lastError(), other);
+        link.up() ? OfPeer.UP.word() : OfPeer.DOWN.word(), link.since(), link.lastError(), other);
   }
 
   private static String displayName(AccessState state) {

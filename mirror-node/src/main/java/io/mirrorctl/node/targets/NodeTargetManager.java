@@ -6,6 +6,7 @@ import io.mirrorctl.ha.IscsiHeadGroupMembership;
 import io.mirrorctl.iscsi.IscsiTargetLookup;
 import io.mirrorctl.iscsi.IscsiTargetLookup.PortalAddress;
 import io.mirrorctl.net.Endpoint;
+import io.mirrorctl.node.answer.ReportedState.OfLun;
 import java.io.Closeable;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
@@ -182,7 +183,7 @@ public final class NodeTargetManager implements Closeable {
     return registry.list().stream()
         .filter(target -> target.mode().equals("failover"))
         .flatMap(target -> target.luns().stream())
-        .noneMatch(lun -> lun.state().equals("waiting"));
+        .noneMatch(lun -> OfLun.WAITING.matches(lun.state()));
   }
 
   /** Sets the addresses at which initiators find the failover targets. */

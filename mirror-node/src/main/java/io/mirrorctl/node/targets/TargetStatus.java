@@ -1,6 +1,7 @@
 package io.mirrorctl.node.targets;
 
 import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.node.answer.ReportedState.OfLun;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
@@ -111,10 +112,12 @@ public record TargetStatus(
 
   private static String state(Optional<LogicalUnitFactory.Unit> unit, BlockDevice medium) {
     if (unit.isPresent() && unit.get().state().isLost()) {
-      return "lost";
+      return OfLun.LOST.word();
     }
     boolean isForeign = unit.isPresent() && unit.get().foreignLabel().get().isPresent();
-    return medium.sizeBytes() == 0 ? "waiting" : isForeign ? "foreign" : "ready";
+    return medium.sizeBytes() == 0
+        ? OfLun.WAITING.word()
+        : isForeign ? OfLun.FOREIGN.word() : OfLun.READY.word();
   }
 
   private static Allowed of(TargetRecord.Initiator one) {

@@ -52,10 +52,17 @@ class CommandFailureTest {
     assertThat(
             CommandFailure.of(new DeviceException(IoFailure.TIMEOUT, "nbd://a/b: silence")).text())
         .startsWith("nbd://a/b: silence; check that the disk or its server ");
+  }
+
+  @Test
+  void adviceDoesNotDependOnPunctuation() {
+    DeviceException explained = new DeviceException(IoFailure.BUSY, "stop b").selfExplanatory();
+    assertThat(CommandFailure.of(explained).text()).isEqualTo("stop b");
     assertThat(
-            CommandFailure.of(new DeviceException(IoFailure.BUSY, "a is in use by b; stop it"))
-                .text())
-        .isEqualTo("a is in use by b; stop it");
+            CommandFailure.of(new DeviceException(IoFailure.BUSY, "a: stop b", explained)).text())
+        .isEqualTo("a: stop b");
+    assertThat(CommandFailure.of(new DeviceException(IoFailure.NO_SPACE, "/a;b: full")).text())
+        .startsWith("/a;b: full; free some space");
   }
 
   @Test

@@ -281,13 +281,10 @@ final class ClientHandshake {
     Reply reply = server.request(NbdProtocolConstants.OPT_IDENTIFY, encodeNodes(List.of(node)));
 
     if (reply.type() == NbdProtocolConstants.REP_ERR_POLICY) {
-      throw new DeviceException(
-          IoFailure.GONE, "the server does not serve %s%s".formatted(node, reply.messageSuffix()));
+      throw reply.toException(IoFailure.GONE, "the server does not serve " + node);
     }
     if (reply.type() == NbdProtocolConstants.REP_ERR_PLATFORM) {
-      throw new DeviceException(
-          IoFailure.GONE,
-          "the server cannot serve %s yet%s".formatted(node, reply.messageSuffix()));
+      throw reply.toException(IoFailure.GONE, "the server cannot serve %s yet".formatted(node));
     }
     if (reply.isError()) {
       return Optional.empty();
@@ -304,12 +301,10 @@ final class ClientHandshake {
   private void fence(List<NodeIdentity> victims) throws IOException {
     Reply reply = server.request(NbdProtocolConstants.OPT_FENCE, encodeNodes(victims));
     if (!reply.isAck()) {
-      throw new DeviceException(
+      throw reply.toException(
           reply.type() == NbdProtocolConstants.REP_ERR_POLICY ? IoFailure.BUSY : IoFailure.OTHER,
-          "the server has not fenced %s%s"
-              .formatted(
-                  victims.size() == 1 ? victims.getFirst() : victims.size() + " nodes",
-                  reply.messageSuffix()));
+          "the server has not fenced "
+              + (victims.size() == 1 ? victims.getFirst() : victims.size() + " nodes"));
     }
   }
 
@@ -328,14 +323,16 @@ final class ClientHandshake {
       }
       // The server verifies a client certificate only after the client considers the TLS handshake
       // complete.
-      throw new IOException(
-          "the server closed the connection after the start of TLS; it may "
-              + (tls.certificate().isPresent()
-                  ? "not accept this client's certificate; present one signed by an"
-                      + " authority that the server trusts"
-                  : "require a client certificate; provide one with --disk-tls-cert and"
-                      + " --disk-tls-key"),
-          e);
+      throw new DeviceException(
+              IoFailure.GONE,
+              "the server closed the connection after the start of TLS; it may "
+                  + (tls.certificate().isPresent()
+                      ? "not accept this client's certificate; present one signed by an"
+                          + " authority that the server trusts"
+                      : "require a client certificate; provide one with --disk-tls-cert and"
+                          + " --disk-tls-key"),
+              e)
+          .selfExplanatory();
     }
   }
 
@@ -449,16 +446,14 @@ final class ClientHandshake {
     String export = "export \"" + uri.export() + "\"";
     return switch (reply.type()) {
       case NbdProtocolConstants.REP_ERR_UNKNOWN ->
-          new DeviceException(
-              IoFailure.GONE, "the server has no " + export + reply.messageSuffix());
+          reply.toException(IoFailure.GONE, "the server has no " + export);
 
       case NbdProtocolConstants.REP_ERR_POLICY ->
-          new DeviceException(
+          reply.toException(
               identified ? IoFailure.BUSY : IoFailure.READ_ONLY,
-              "the server denies access to " + export + reply.messageSuffix());
+              "the server denies access to " + export);
       case NbdProtocolConstants.REP_ERR_SHUTDOWN ->
-          new DeviceException(
-              IoFailure.GONE, "the server is shutting down" + reply.messageSuffix());
+          reply.toException(IoFailure.GONE, "the server is shutting down");
       default ->
           new DeviceException(
               IoFailure.OTHER,

@@ -90,7 +90,8 @@ final class HandshakeOptionChannel {
     try {
       socket.startTls(engine(tls, uri), deadline);
     } catch (SSLException e) {
-      throw new IOException("cannot use the server: " + explain(e, tls), e);
+      throw new DeviceException(IoFailure.GONE, "cannot use the server: " + explain(e, tls), e)
+          .selfExplanatory();
     }
   }
 
@@ -115,10 +116,11 @@ final class HandshakeOptionChannel {
       requireBytes(10, "answer to EXPORT_NAME");
     } catch (EOFException e) {
       throw new DeviceException(
-          IoFailure.GONE,
-          "the server closed the connection when export \"%s\" was requested; the export may not exist"
-              .formatted(name),
-          e);
+              IoFailure.GONE,
+              "the server closed the connection when export \"%s\" was requested; the export may not exist"
+                  .formatted(name),
+              e)
+          .selfExplanatory();
     }
     ByteBuffer sizeAndFlags = ByteBuffer.allocate(10).putLong(in.getLong()).putShort(in.getShort());
     if (!noZeroes) {
@@ -236,6 +238,12 @@ final class HandshakeOptionChannel {
       if (type != NbdProtocolConstants.REP_ACK) {
         throw new ProtocolViolation("unexpected option reply %d".formatted(type));
       }
+    }
+
+    /** Returns the exception for this error reply. It includes the server's explanation, if any. */
+    DeviceException toException(IoFailure kind, String message) {
+      var refusal = new DeviceException(kind, message + messageSuffix());
+      return data.hasRemaining() ? refusal.selfExplanatory() : refusal;
     }
 
     /**

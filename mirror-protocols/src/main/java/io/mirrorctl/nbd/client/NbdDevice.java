@@ -484,10 +484,11 @@ public final class NbdDevice
   private void checkWritable() throws DeviceException {
     if (features.contains(DeviceFeature.READ_ONLY)) {
       throw new DeviceException(
-          IoFailure.READ_ONLY,
-          name
-              + ": the server offers it for reading only; make the export writable, or"
-              + " assemble the array read-only (assemble --readonly)");
+              IoFailure.READ_ONLY,
+              name
+                  + ": the server offers it for reading only; make the export writable, or"
+                  + " assemble the array read-only (assemble --readonly)")
+          .selfExplanatory();
     }
   }
 

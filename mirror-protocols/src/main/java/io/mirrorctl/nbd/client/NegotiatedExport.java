@@ -153,9 +153,10 @@ record NegotiatedExport(
     }
     if (!readOnly && has(NbdProtocolConstants.FLAG_READ_ONLY)) {
       throw new DeviceException(
-          IoFailure.READ_ONLY,
-          "the export is read-only; make it writable on its server (if the array is a"
-              + " LUN, use mirrorctl target unmap)");
+              IoFailure.READ_ONLY,
+              "the export is read-only; make it writable on its server (if the array is a"
+                  + " LUN, use mirrorctl target unmap)")
+          .selfExplanatory();
     }
     if (!readOnly && !has(NbdProtocolConstants.FLAG_SEND_FLUSH)) {
       throw new DeviceException(

@@ -5,6 +5,8 @@ import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.node.answer.ByteSize;
 import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.answer.ReportedState.OfMember;
+import io.mirrorctl.node.answer.ReportedState.OfSlot;
 import io.mirrorctl.node.daemon.ArrayDetail;
 import io.mirrorctl.node.daemon.SyncState;
 import java.util.List;
@@ -112,7 +114,7 @@ final class ArrayStatusFormatter {
                 .formatted(
                     slot.slot(),
                     slot.node(),
-                    slot.state().equals("active") ? "" : " (" + slot.state() + ")"))
+                    OfSlot.ACTIVE.matches(slot.state()) ? "" : " (" + slot.state() + ")"))
         .collect(Collectors.joining(", "));
   }
 
@@ -204,7 +206,7 @@ final class ArrayStatusFormatter {
   }
 
   private static CommandOutputReport summary(ArrayDetail array) {
-    long inSync = array.members().stream().filter(m -> m.state().equals("in-sync")).count();
+    long inSync = array.members().stream().filter(m -> OfMember.IN_SYNC.matches(m.state())).count();
     CommandOutputReport.Builder report =
         CommandOutputReport.builder()
             .line(

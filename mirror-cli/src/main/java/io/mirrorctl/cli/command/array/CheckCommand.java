@@ -8,6 +8,8 @@ import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.answer.ReportedState.OfArray;
+import io.mirrorctl.node.answer.ReportedState.OfSlot;
 import io.mirrorctl.node.daemon.ArrayDetail;
 import io.mirrorctl.node.daemon.ArraySummary;
 import io.mirrorctl.node.daemon.ConsistencyCheckResult;
@@ -131,7 +133,7 @@ public final class CheckCommand extends NodeSubcommand {
 
   private Optional<String> reasonToSkip(Console console, ArraySummary array)
       throws IOException, InterruptedException {
-    if (array.state().equals("waiting")) {
+    if (OfArray.WAITING.matches(array.state())) {
       return Optional.of("it is not running");
     }
     ArrayDetail detail = send(console, new NodeRequest.Detail(array.name()));
@@ -140,7 +142,7 @@ public final class CheckCommand extends NodeSubcommand {
     }
     // A node knows the dirty chunks of its own slot only.
     return detail.slots().stream()
-        .filter(slot -> slot.state().equals("active"))
+        .filter(slot -> OfSlot.ACTIVE.matches(slot.state()))
         .min(Comparator.comparingInt(ArrayDetail.Slot::slot))
         .filter(slot -> slot.dirtyChunks().isEmpty())
         .map(slot -> "node %s checks it".formatted(slot.node()));

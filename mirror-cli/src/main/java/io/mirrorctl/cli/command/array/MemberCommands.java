@@ -4,6 +4,7 @@ import static java.util.stream.Collectors.joining;
 
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.answer.ReportedState.OfMember;
 import io.mirrorctl.node.daemon.ArrayDetail;
 import io.mirrorctl.node.daemon.DiskChange;
 import io.mirrorctl.node.daemon.NodeRequest;
@@ -48,7 +49,7 @@ public final class MemberCommands {
       return members.stream().anyMatch(member -> member.path().equals(named))
           ? List.of(named)
           : members.stream()
-              .filter(member -> member.state().equals("faulty"))
+              .filter(member -> OfMember.FAULTY.matches(member.state()))
               .map(ArrayDetail.Member::path)
               .toList();
     }

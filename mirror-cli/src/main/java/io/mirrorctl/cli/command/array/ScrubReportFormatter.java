@@ -6,6 +6,7 @@ import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.core.block.ShellQuoter;
 import io.mirrorctl.node.answer.ByteSize;
+import io.mirrorctl.node.answer.ReportedState.OfSync;
 import io.mirrorctl.node.daemon.ConsistencyCheckResult;
 import io.mirrorctl.node.daemon.DamageReport;
 import io.mirrorctl.node.daemon.ScrubResult;
@@ -87,7 +88,7 @@ final class ScrubReportFormatter {
   }
 
   private static boolean isRepair(ScrubResult result) {
-    return result.action().equals("repair");
+    return OfSync.REPAIR.matches(result.action());
   }
 
   private static String differences(ScrubResult result) {

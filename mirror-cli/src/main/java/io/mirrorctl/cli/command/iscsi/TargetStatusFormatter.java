@@ -2,6 +2,7 @@ package io.mirrorctl.cli.command.iscsi;
 
 import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.cli.output.Console;
+import io.mirrorctl.node.answer.ReportedState.OfLun;
 import io.mirrorctl.node.targets.TargetStatus;
 import java.util.List;
 import java.util.Optional;
@@ -157,12 +158,12 @@ public final class TargetStatusFormatter {
                 lun.readOnly() ? "read-only" : "",
                 lun.sharedWithNbd() ? "shared with NBD clients" : "",
                 lun.atomic() ? "atomic writes" : "",
-                switch (lun.state()) {
-                  case "ready" -> "";
-                  case "lost" -> "not served: " + TargetStatus.lost(lun.array());
-                  case "foreign" ->
+                switch (OfLun.of(lun.state())) {
+                  case READY -> "";
+                  case LOST -> "not served: " + TargetStatus.lost(lun.array());
+                  case FOREIGN ->
                       "not served: " + TargetStatus.foreign(target, lun.lun(), lun.array());
-                  default -> "not ready, because the array is not available";
+                  case WAITING -> "not ready, because the array is not available";
                 })
             .filter(trait -> !trait.isEmpty())
             .collect(Collectors.joining(", "));

@@ -9,6 +9,7 @@ import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.answer.TerminalTextEscaper;
 import io.mirrorctl.node.daemon.EventKind;
+import io.mirrorctl.node.daemon.EventWireTexts;
 import io.mirrorctl.node.daemon.NodeEvent;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.Severity;
@@ -250,10 +251,12 @@ public final class MonitorCommand extends NodeSubcommand {
 
     /**
      * Returns the problem code if the event's name starts with {@code problem-}, and an empty
-     * string otherwise. The code is at the start of the event's message.
+     * string otherwise.
      */
     private static String code(NodeEvent event) {
-      return event.event().startsWith("problem-") ? event.message().split(" ", 2)[0] : "";
+      return event.event().startsWith("problem-")
+          ? EventWireTexts.problemCode(event).orElse("")
+          : "";
     }
 
     /**

@@ -76,7 +76,7 @@ public final class WaitReasonPrinter implements AutoCloseable {
               .advising("it may still be starting; see its log"));
     }
     return query.waiters.stream()
-        .filter(waiter -> waiter.who().startsWith("the command "))
+        .filter(BlockedOperation::concernsCommand)
         .reduce((_, last) -> last)
         .map(WaitReasonPrinter::rootCause);
   }

@@ -25,15 +25,15 @@ import java.util.function.Predicate;
  */
 record DiskContentSignature(
     String description, long offset, String bytes, boolean overwritesSuperblock) {
-  private static final String LVM = "an LVM physical volume";
-  private static final String EXT = "an ext2, ext3 or ext4 file system";
+  private static final String LVM_MAGIC = "LABELONE";
+  private static final String EXT_MAGIC = hex("53ef");
   private static final ImmutableList<DiskContentSignature> ALL = all();
 
   private static ImmutableList<DiskContentSignature> all() {
     var list = ImmutableList.<DiskContentSignature>builder();
     list.add(
         overwriting("a LUKS volume", 0, "LUKS" + hex("babe")),
-        overwriting(EXT, 1080, hex("53ef")),
+        overwriting("an ext2, ext3 or ext4 file system", 1080, EXT_MAGIC),
         overwriting("an xfs file system", 0, "XFSB"),
         overwriting("a btrfs file system", 0x10040, "_BHRfS_M"),
         overwriting("an NTFS file system", 3, "NTFS    "),
@@ -65,7 +65,7 @@ record DiskContentSignature(
         coexisting("a member of an Intel firmware RAID", -1024, "Intel Raid ISM Cfg Sig. "),
         coexisting("a member of an Intel firmware RAID", -8192, "Intel Raid ISM Cfg Sig. "));
     for (int sector = 0; sector < 4; sector++) {
-      list.add(coexisting(LVM, sector * 512L, "LABELONE"));
+      list.add(coexisting("an LVM physical volume", sector * 512L, LVM_MAGIC));
     }
     // The first page that is swapped out overwrites sector 8. Before that, the swap
     // space contains no data that could be lost.
@@ -89,11 +89,11 @@ record DiskContentSignature(
   }
 
   boolean isLvm() {
-    return description.equals(LVM);
+    return bytes.equals(LVM_MAGIC);
   }
 
   boolean isExt() {
-    return description.equals(EXT);
+    return bytes.equals(EXT_MAGIC);
   }
 
   /**

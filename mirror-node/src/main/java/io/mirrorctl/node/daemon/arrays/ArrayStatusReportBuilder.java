@@ -8,6 +8,8 @@ import io.mirrorctl.core.format.MdUuid;
 import io.mirrorctl.core.resync.SyncProgress;
 import io.mirrorctl.core.resync.SyncThread;
 import io.mirrorctl.dlm.cluster.ResyncLockHolder;
+import io.mirrorctl.node.answer.ReportedState.OfArray;
+import io.mirrorctl.node.answer.ReportedState.OfSync;
 import io.mirrorctl.node.daemon.ArrayDetail;
 import io.mirrorctl.node.daemon.ArraySummary;
 import io.mirrorctl.node.daemon.DiskIoMethodStatus;
@@ -25,8 +27,6 @@ public final class ArrayStatusReportBuilder {
    * The name of the sync action that computes checksums. No operation waits for this computation to
    * finish, and it is not a sign of a problem.
    */
-  private static final String CHECKSUMS = "checksums";
-
   private ArrayStatusReportBuilder() {}
 
   /**
@@ -109,18 +109,19 @@ public final class ArrayStatusReportBuilder {
     List<MemberState> states =
         status.members().stream().map(ArrayStatus.MemberStatus::state).toList();
     if (states.stream().noneMatch(MemberState.InSync.class::isInstance)) {
-      return "failed";
+      return OfArray.FAILED.word();
     }
     if (states.stream().anyMatch(MemberState.Recovering.class::isInstance)) {
-      return "recovering";
+      return OfArray.RECOVERING.word();
     }
     if (status.degraded()) {
-      return "degraded";
+      return OfArray.DEGRADED.word();
     }
-    if (status.neededChunks() > 0 || sync.filter(one -> one.work().equals("resync")).isPresent()) {
-      return "resyncing";
+    if (status.neededChunks() > 0
+        || sync.filter(one -> OfSync.RESYNC.matches(one.work())).isPresent()) {
+      return OfArray.RESYNCING.word();
     }
-    return status.dirtyChunks() > 0 ? "active" : "clean";
+    return status.dirtyChunks() > 0 ? OfArray.ACTIVE.word() : OfArray.CLEAN.word();
   }
 
   /** Returns a one-line summary of an array. */
@@ -151,9 +152,9 @@ public final class ArrayStatusReportBuilder {
   static SyncState remoteSync(ArrayStatus status, ResyncLockHolder.Work work, String node) {
     String action =
         switch (work) {
-          case COPY -> isRebuilding(status) ? "recovery" : "resync";
-          case CHECK -> "check";
-          case FILL -> CHECKSUMS;
+          case COPY -> isRebuilding(status) ? OfSync.RECOVERY.word() : OfSync.RESYNC.word();
+          case CHECK -> OfSync.CHECK.word();
+          case FILL -> OfSync.CHECKSUMS.word();
         };
     return new SyncState(action + " by " + node, 0, 0, -1, false, 0);
   }
@@ -170,7 +171,13 @@ public final class ArrayStatusReportBuilder {
         .or(() ->
             sync.isPaused() && !sync.isIdle()
                 ? Optional.of(
-                    new SyncState(settled ? CHECKSUMS : pendingAction(status), 0, 0, -1, true, 0))
+                    new SyncState(
+                        settled ? OfSync.CHECKSUMS.word() : pendingAction(status),
+                        0,
+                        0,
+                        -1,
+                        true,
+                        0))
                 : Optional.empty());
   }
 
@@ -185,7 +192,9 @@ public final class ArrayStatusReportBuilder {
   }
 
   private static String pendingAction(ArrayStatus status) {
-    return isRebuilding(status) ? "recovery" : status.neededChunks() > 0 ? "resync" : "check";
+    return isRebuilding(status)
+        ? OfSync.RECOVERY.word()
+        : status.neededChunks() > 0 ? OfSync.RESYNC.word() : OfSync.CHECK.word();
   }
 
   private static boolean isRebuilding(ArrayStatus status) {
@@ -193,7 +202,7 @@ public final class ArrayStatusReportBuilder {
   }
 
   public static boolean computesChecksums(SyncState sync) {
-    return sync.work().equals(CHECKSUMS);
+    return OfSync.CHECKSUMS.matches(sync.work());
   }
 
   /**

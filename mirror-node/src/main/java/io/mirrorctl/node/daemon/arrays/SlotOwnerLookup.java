@@ -6,6 +6,7 @@ import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.dlm.cluster.ClusterArray;
 import io.mirrorctl.dlm.cluster.ResyncLockHolder;
 import io.mirrorctl.dlm.lock.SlotState;
+import io.mirrorctl.node.answer.ReportedState.OfSlot;
 import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.cluster.OfflineNode;
 import io.mirrorctl.node.daemon.ArrayDetail;
@@ -135,7 +136,8 @@ public record SlotOwnerLookup(String self, Optional<ClusterMembership> membershi
       return of(array.shared().get(), membership.get(), status);
     }
     return List.of(
-        new ArrayDetail.Slot(status.slot(), self, "active", OptionalLong.of(status.dirtyChunks())));
+        new ArrayDetail.Slot(
+            status.slot(), self, OfSlot.ACTIVE.word(), OptionalLong.of(status.dirtyChunks())));
   }
 
   /** Returns the current slots of the other nodes. This method blocks. */
@@ -175,14 +177,17 @@ public record SlotOwnerLookup(String self, Optional<ClusterMembership> membershi
                 new ArrayDetail.Slot(
                     slot,
                     cluster.nameOf(member.node()),
-                    "active",
+                    OfSlot.ACTIVE.word(),
                     slot == status.slot()
                         ? OptionalLong.of(status.dirtyChunks())
                         : OptionalLong.empty()));
         case SlotState.NeedsTakeover dead ->
             found.add(
                 new ArrayDetail.Slot(
-                    slot, cluster.nameOf(dead.node()), "needs-takeover", OptionalLong.empty()));
+                    slot,
+                    cluster.nameOf(dead.node()),
+                    OfSlot.NEEDS_TAKEOVER.word(),
+                    OptionalLong.empty()));
       }
     }
     return found;

@@ -7,6 +7,7 @@ import io.mirrorctl.core.array.ArrayStatus;
 import io.mirrorctl.core.array.NextBitmap;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.format.MemberLayout;
+import io.mirrorctl.node.answer.ReportedState.OfSlot;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.arrays.RunningArray;
 import io.mirrorctl.node.daemon.arrays.RunningArrayRegistry;
@@ -193,7 +194,8 @@ record OfflineArrayReconfigurer(
     String others =
         slots.peerSlots(array).stream()
             .map(slot ->
-                slot.node() + (slot.state().equals("active") ? "" : " (" + slot.state() + ")"))
+                slot.node()
+                    + (OfSlot.ACTIVE.matches(slot.state()) ? "" : " (" + slot.state() + ")"))
             .collect(joining(", "));
     if (!others.isEmpty()) {
       throw ArrayException.refused(

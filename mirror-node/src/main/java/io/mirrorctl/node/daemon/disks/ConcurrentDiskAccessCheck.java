@@ -1,5 +1,6 @@
 package io.mirrorctl.node.daemon.disks;
 
+import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceFeature;
 import io.mirrorctl.nbd.NbdUri;
@@ -40,13 +41,15 @@ public final class ConcurrentDiskAccessCheck {
    */
   public static void check(BlockDevice disk) throws CommandException {
     if (!isConsistent(disk)) {
-      throw new CommandException(
-          ExitCode.PROTECTED,
-          ("%s: its server does not guarantee that all connections see the same data; use"
-                  + " mirrorctl serve-disk there or, if you know that the server is consistent, name"
-                  + " the disk '%s'. Using --force skips this check, at the risk that nodes read"
-                  + " stale data and overwrite newer data with it")
-              .formatted(disk.name(), NbdUri.parse(disk.name()).withMultiConn()));
+      ArrayException refusal =
+          ArrayException.refused(
+                  ("%s: its server does not guarantee that all connections see the same data; use"
+                          + " mirrorctl serve-disk there or, if you know that the server is consistent, name"
+                          + " the disk '%s'. Using --force skips this check, at the risk that nodes read"
+                          + " stale data and overwrite newer data with it")
+                      .formatted(disk.name(), NbdUri.parse(disk.name()).withMultiConn()))
+              .offering(ArrayException.Option.FORCE);
+      throw new CommandException(ExitCode.PROTECTED, refusal.getMessage(), refusal);
     }
   }
 }

@@ -4,6 +4,7 @@ import io.mirrorctl.core.array.ArrayEvent;
 import io.mirrorctl.core.format.MdUuid;
 import io.mirrorctl.node.cluster.ClusterEvent;
 import io.mirrorctl.node.daemon.EventKind;
+import io.mirrorctl.node.daemon.EventWireTexts;
 import io.mirrorctl.node.daemon.NodeEvent;
 import io.mirrorctl.node.daemon.Problem;
 import io.mirrorctl.node.daemon.Severity;
@@ -147,7 +148,8 @@ public final class NodeEventFactory {
   }
 
   public static NodeEvent memberFailed(Instant time, String array, String disk, String cause) {
-    return new EventContext(time, array).disk(EventKind.MEMBER_FAILED, disk, "failed: " + cause);
+    return new EventContext(time, array)
+        .disk(EventKind.MEMBER_FAILED, disk, EventWireTexts.memberFailed(cause));
   }
 
   public static NodeEvent memberAtRisk(Instant time, String array, String disk, String message) {

@@ -1,5 +1,7 @@
 package io.mirrorctl.node.daemon.health;
 
+import io.mirrorctl.node.answer.ReportedState.OfLun;
+import io.mirrorctl.node.answer.ReportedState.OfPeer;
 import io.mirrorctl.node.cluster.OfflineNode;
 import io.mirrorctl.node.daemon.ProblemCode;
 import io.mirrorctl.node.daemon.Severity;
@@ -41,7 +43,7 @@ record IscsiHealthCheck(
     for (TargetStatus target : targets) {
       if (target.heads().contains(self)) {
         target.luns().stream()
-            .filter(lun -> !lun.state().equals("ready"))
+            .filter(lun -> !OfLun.READY.matches(lun.state()))
             .map(lun -> unavailable(target, lun))
             .forEach(out);
       } else if (target.heads().isEmpty()
@@ -79,7 +81,7 @@ record IscsiHealthCheck(
                 node,
                 "Node %s listens on all addresses, so initiators may discover only one path"
                     .formatted(node))));
-    link.filter(status -> status.state().equals("down"))
+    link.filter(status -> OfPeer.DOWN.matches(status.state()))
         .ifPresent(down ->
             down.node()
                 .ifPresent(node ->
@@ -101,13 +103,13 @@ record IscsiHealthCheck(
                 target.iqn(),
                 "LUN %d of %s is not served, because %s"
                     .formatted(lun.lun(), target.iqn(), reason));
-    return switch (lun.state()) {
-      case "lost" ->
+    return switch (OfLun.of(lun.state())) {
+      case LOST ->
           findingFor
               .apply("ZooKeeper has lost its reservations")
               .advice("Stop the initiators that rely on reservations, and then run:")
               .command("mirrorctl ha renew %s", lun.array());
-      case "foreign" ->
+      case FOREIGN ->
           findingFor
               .apply("its disks are labelled as the LUN of another node")
               .advice(

@@ -6,6 +6,7 @@ import io.mirrorctl.core.readd.DiskFailureCause;
 import io.mirrorctl.core.readd.DiskRemedy;
 import io.mirrorctl.core.readd.ReAddStatus;
 import io.mirrorctl.core.readd.UnusedDisk;
+import io.mirrorctl.node.answer.ReportedState.OfMember;
 import io.mirrorctl.node.daemon.ProblemCode;
 import io.mirrorctl.node.daemon.Severity;
 import io.mirrorctl.node.daemon.arrays.RunningArray;
@@ -24,7 +25,7 @@ final class RedundancyHealthCheck {
 
   static void findProblems(RunningArray array, ArrayStatus status, Consumer<HealthFinding> out) {
     String name = array.name();
-    if (inState(status, "in-sync").isEmpty()) {
+    if (inState(status, OfMember.IN_SYNC).isEmpty()) {
       out.accept(
           new HealthFinding(
               ProblemCode.ARRAY_FAILED, name, name, name + " has failed: no member is in sync"));
@@ -34,10 +35,10 @@ final class RedundancyHealthCheck {
       out.accept(degraded(array, status));
       return;
     }
-    for (ArrayStatus.MemberStatus member : inState(status, "faulty")) {
+    for (ArrayStatus.MemberStatus member : inState(status, OfMember.FAULTY)) {
       out.accept(unneeded(array, status, member));
     }
-    if (!inState(status, "replacing").isEmpty()) {
+    if (!inState(status, OfMember.REPLACING).isEmpty()) {
       out.accept(
           new HealthFinding(
               ProblemCode.SYNC_RUNNING,
@@ -80,15 +81,15 @@ final class RedundancyHealthCheck {
   }
 
   private static boolean hasBadSectors(ArrayStatus status) {
-    return inState(status, "in-sync").stream().anyMatch(member -> member.badSectors() > 0);
+    return inState(status, OfMember.IN_SYNC).stream().anyMatch(member -> member.badSectors() > 0);
   }
 
   private static HealthFinding degraded(RunningArray array, ArrayStatus status) {
     String name = array.name();
-    int copies = inState(status, "in-sync").size();
-    List<ArrayStatus.MemberStatus> rebuilding = inState(status, "recovering");
+    int copies = inState(status, OfMember.IN_SYNC).size();
+    List<ArrayStatus.MemberStatus> rebuilding = inState(status, OfMember.RECOVERING);
     List<ArrayStatus.MemberStatus> failed =
-        inState(status, "faulty").stream()
+        inState(status, OfMember.FAULTY).stream()
             .filter(member -> !member.state().equals(MemberState.Faulty.REPLACED))
             .toList();
     int vacant = status.raidDisks() - copies - rebuilding.size();
@@ -146,7 +147,7 @@ final class RedundancyHealthCheck {
     }
     // The cause of the failure is not known, or not yet.
     if (hasBadSectors(status)
-        || inState(status, "in-sync").stream().anyMatch(member -> member.readErrors() > 0)) {
+        || inState(status, OfMember.IN_SYNC).stream().anyMatch(member -> member.readErrors() > 0)) {
       return finding
           .advice("An in-sync disk has errors. Keep the old disk unchanged, and add an empty one:")
           .command("mirrorctl add %s NEW", name);
@@ -185,7 +186,9 @@ final class RedundancyHealthCheck {
     return ((MemberState.Faulty) member.state()).cause().replace(member.disk() + ": ", "");
   }
 
-  private static List<ArrayStatus.MemberStatus> inState(ArrayStatus status, String state) {
-    return status.members().stream().filter(member -> member.state().word().equals(state)).toList();
+  private static List<ArrayStatus.MemberStatus> inState(ArrayStatus status, OfMember state) {
+    return status.members().stream()
+        .filter(member -> state.matches(member.state().word()))
+        .toList();
   }
 }

@@ -1,5 +1,6 @@
 package io.mirrorctl.node.daemon.iscsi;
 
+import io.mirrorctl.node.answer.ReportedState.OfPeer;
 import io.mirrorctl.node.daemon.events.EventFeed;
 import io.mirrorctl.node.daemon.events.NodeEventFactory;
 import io.mirrorctl.node.targets.IscsiHeadsStatus;
@@ -87,7 +88,7 @@ final class IscsiHeadEventReporter {
 
   private static Optional<String> findPeerHead(IscsiHeadsStatus now) {
     return now.heads().stream()
-        .filter(head -> head.state().equals("up") && !head.node().equals(now.self()))
+        .filter(head -> OfPeer.UP.matches(head.state()) && !head.node().equals(now.self()))
         .map(IscsiHeadsStatus.Head::node)
         .findFirst();
   }
@@ -98,7 +99,7 @@ final class IscsiHeadEventReporter {
       peer = expectedPeer;
       peerSince = now;
     }
-    if (link.state().equals("up")) {
+    if (OfPeer.UP.matches(link.state())) {
       if (reportedDown.isPresent()) { // The peer may be a different head by now.
         String node = expectedPeer.orElse(reportedDown.get());
         events.publish(NodeEventFactory.interlinkUp(now, node), LOG, Level.INFO);

@@ -45,6 +45,11 @@ public final class MeteredDisk extends MeteredDevice
   }
 
   @Override
+  public boolean isUnplugged() {
+    return device().isUnplugged();
+  }
+
+  @Override
   public boolean isConnected() {
     return !(device() instanceof VolatileCacheDevice disk) || disk.isConnected();
   }

@@ -102,7 +102,7 @@ final class ArrayWaitChainBuilder {
                       .since(command.millis()))
               : changeBlockers();
       all.add(node.commandWait(command, causes));
-      before = Optional.of(command.text());
+      before = Optional.of(command.text().toString());
     }
   }
 
@@ -111,7 +111,7 @@ final class ArrayWaitChainBuilder {
    * repair takes a long time but is not blocked.
    */
   private boolean isRunningScan(BlockedIoStateSnapshot.Command command) {
-    return array.syncAction().filter(action -> command.text().startsWith(action + " ")).isPresent();
+    return array.syncAction().filter(command.text().name()::equals).isPresent();
   }
 
   private List<BlockedOperation> changeBlockers() {

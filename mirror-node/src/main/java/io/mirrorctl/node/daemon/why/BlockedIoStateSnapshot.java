@@ -86,5 +86,5 @@ record BlockedIoStateSnapshot(
    * @param disk a failed disk of an array that is being stopped, if the command is waiting for that
    *     disk's outstanding requests
    */
-  record Command(String text, Optional<String> array, Optional<String> disk, long millis) {}
+  record Command(CommandText text, Optional<String> array, Optional<String> disk, long millis) {}
 }

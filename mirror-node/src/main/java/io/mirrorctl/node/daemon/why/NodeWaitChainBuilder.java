@@ -24,7 +24,7 @@ record NodeWaitChainBuilder(BlockedIoStateSnapshot snapshot) {
   BlockedOperation commandWait(
       BlockedIoStateSnapshot.Command command, List<BlockedOperation> causes) {
     BlockedOperation waiter =
-        BlockedOperation.of("the command " + command.text(), self() + " to execute it")
+        BlockedOperation.ofCommand(command.text().toString(), self() + " to execute it")
             .since(command.millis())
             .because(causes);
     return command.array().map(waiter::in).orElse(waiter);

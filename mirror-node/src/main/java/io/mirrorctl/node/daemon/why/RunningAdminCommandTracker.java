@@ -5,8 +5,8 @@ import io.mirrorctl.node.daemon.ControlSocketJsonSettings;
 import io.mirrorctl.node.daemon.NodeRequest;
 import java.util.List;
 import java.util.Optional;
-import java.util.StringJoiner;
 import java.util.concurrent.ConcurrentLinkedQueue;
+import java.util.stream.Stream;
 import tools.jackson.databind.JsonNode;
 
 /**
@@ -24,15 +24,14 @@ public final class RunningAdminCommandTracker {
 
   /** A command that is being executed. Closing this object marks the command as finished. */
   public final class RunningCommand implements AutoCloseable {
-    /** The command, approximately as the operator typed it. */
-    final String text;
+    final CommandText text;
 
     /** The array to which the command applies, if any. */
     final Optional<String> array;
 
     final long startMillis = env.millis();
 
-    private RunningCommand(String text, Optional<String> array) {
+    private RunningCommand(CommandText text, Optional<String> array) {
       this.text = text;
       this.array = array;
     }
@@ -47,14 +46,16 @@ public final class RunningAdminCommandTracker {
   RunningCommand begin(NodeRequest<?> request) {
     JsonNode json = ControlSocketJsonSettings.MAPPER.valueToTree(request);
     String verb = json.path("do").asString("");
-    var text = new StringJoiner(" ").add(commandName(request, verb));
-    for (String key : List.of("array", "disk", "node")) {
-      if (json.path(key).isString()) {
-        text.add(json.get(key).asString());
-      }
-    }
+    String[] arguments =
+        Stream.of("array", "disk", "node")
+            .map(json::path)
+            .filter(JsonNode::isString)
+            .map(JsonNode::asString)
+            .toArray(String[]::new);
     var command =
-        new RunningCommand(text.toString(), Optional.ofNullable(json.path("array").asString(null)));
+        new RunningCommand(
+            CommandText.of(commandName(request, verb), arguments),
+            Optional.ofNullable(json.path("array").asString(null)));
     if (!(request instanceof NodeRequest.Query)) {
       running.add(command);
     }

@@ -160,7 +160,10 @@ class WaitChainBuilderTest {
                         List.of(new ArrayWait.BitmapWritesInFlight(3, 800)),
                         Optional.of(shared(waits("token", 1, 900, "n1")))),
                     new BlockedIoStateSnapshot.Command(
-                        "fail m /b", Optional.of("m"), Optional.empty(), 900))))
+                        CommandText.of("fail", "m", "/b"),
+                        Optional.of("m"),
+                        Optional.empty(),
+                        900))))
         .isEmpty();
   }
 
@@ -198,9 +201,12 @@ class WaitChainBuilderTest {
                     List.of(),
                     Optional.of(shared(granted("token", 1, "EX"), waits("token", 0, 4000, "n2")))),
                 new BlockedIoStateSnapshot.Command(
-                    "fail m /b", Optional.of("m"), Optional.empty(), 4100),
+                    CommandText.of("fail", "m", "/b"), Optional.of("m"), Optional.empty(), 4100),
                 new BlockedIoStateSnapshot.Command(
-                    "remove m /b", Optional.of("m"), Optional.empty(), 2000)));
+                    CommandText.of("remove", "m", "/b"),
+                    Optional.of("m"),
+                    Optional.empty(),
+                    2000)));
 
     assertThat(chain)
         .containsExactly(
@@ -439,7 +445,7 @@ class WaitChainBuilderTest {
             List.of(),
             List.of(
                 new BlockedIoStateSnapshot.Command(
-                    "stop m", Optional.of("m"), Optional.of("/dev/b"), 4000)));
+                    CommandText.of("stop", "m"), Optional.of("m"), Optional.of("/dev/b"), 4000)));
 
     assertThat(render(snapshot))
         .containsExactly(
@@ -467,7 +473,8 @@ class WaitChainBuilderTest {
   @Test
   void aRunningCheckIsNotAWaitButAQueuedOneIs() {
     BlockedIoStateSnapshot.Command check =
-        new BlockedIoStateSnapshot.Command("check m", Optional.of("m"), Optional.empty(), 9000);
+        new BlockedIoStateSnapshot.Command(
+            CommandText.of("check", "m"), Optional.of("m"), Optional.empty(), 9000);
 
     assertThat(render(snapshot(Optional.empty(), working("check"), check))).isEmpty();
     assertThat(render(snapshot(Optional.empty(), working("recovery"), check)))

@@ -141,7 +141,8 @@ public final class AtomicWriteCrashRecovery {
                       + " discards the write, which may leave its blocks partly old and partly new")
                   .formatted(cause.getMessage()),
               cause)
-          .withRemedy(ArrayException.Remedy.OPERATOR);
+          .withRemedy(ArrayException.Remedy.OPERATOR)
+          .offering(ArrayException.Option.FORCE);
     }
     notices.add(
         "an atomic write may have been interrupted, and cannot be read: " + cause.getMessage());
@@ -231,7 +232,8 @@ public final class AtomicWriteCrashRecovery {
                         + " which may leave its blocks partly old and partly new")
                     .formatted(written.remaining(), offset, e.getMessage()),
                 e)
-            .withRemedy(ArrayException.Remedy.OPERATOR);
+            .withRemedy(ArrayException.Remedy.OPERATOR)
+            .offering(ArrayException.Option.FORCE);
       }
       reportInterrupted(offset, written, "could not be finished: " + e.getMessage());
     }

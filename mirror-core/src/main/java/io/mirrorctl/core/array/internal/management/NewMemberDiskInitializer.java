@@ -116,11 +116,12 @@ public final class NewMemberDiskInitializer {
     Optional<String> foreign = ExistingDataDetector.find(device);
     if (foreign.isPresent() && !force && !hasAnnouncement(device)) {
       throw ArrayException.refused(
-          device.name()
-              + " holds "
-              + foreign.get()
-              + "; use an empty disk, or back this one up first; --force overwrites it, and its"
-              + " contents are lost");
+              device.name()
+                  + " holds "
+                  + foreign.get()
+                  + "; use an empty disk, or back this one up first; --force overwrites it, and its"
+                  + " contents are lost")
+          .offering(ArrayException.Option.FORCE);
     }
   }
 

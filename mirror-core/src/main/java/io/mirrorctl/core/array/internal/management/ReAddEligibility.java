@@ -104,12 +104,13 @@ public final class ReAddEligibility {
                 : members.current().inSync().stream().map(MirrorLeg::member).toList());
     if (foreignData.isPresent()) {
       throw ArrayException.refused(
-          ("%s has %s, which may be newer than its md superblock. To keep that data, use another"
-                  + " disk. Otherwise, %sadd --force overwrites this disk, and that data is lost")
-              .formatted(
-                  candidate.disk(),
-                  foreignData.get(),
-                  attached == null ? "" : "remove the disk, then "));
+              ("%s has %s, which may be newer than its md superblock. To keep that data, use another"
+                      + " disk. Otherwise, %sadd --force overwrites this disk, and that data is lost")
+                  .formatted(
+                      candidate.disk(),
+                      foreignData.get(),
+                      attached == null ? "" : "remove the disk, then "))
+          .offering(ArrayException.Option.FORCE);
     }
     Superblock superblock = candidate.superblock();
     MemberSet set = members.current();

@@ -1,6 +1,7 @@
 package io.mirrorctl.core.array.internal.member;
 
 import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.array.WritesInFlightException;
 import io.mirrorctl.core.array.internal.member.DiskRequest.SlowReadException;
 import io.mirrorctl.core.block.AioEngine;
@@ -46,7 +47,7 @@ import org.jspecify.annotations.Nullable;
  */
 public final class AbandonableDevice extends DelegatingBlockDevice {
   /** The failure cause that is reported for a disk whose server is shutting down. */
-  public static final String SERVER_STOPPING = "its disk server announced a shutdown";
+  public static final String SERVER_STOPPING = MemberState.Faulty.ANNOUNCED_SHUTDOWN;
 
   private static final System.Logger LOG = System.getLogger(AbandonableDevice.class.getName());
 

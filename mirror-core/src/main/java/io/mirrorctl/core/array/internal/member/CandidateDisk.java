@@ -49,10 +49,12 @@ public record CandidateDisk(BlockDevice device, MemberMetadata metadata, Superbl
               "%s: not a member of an array: %s".formatted(device.name(), absent.reason()));
       case SuperblockReadResult.Corrupt corrupt ->
           throw ArrayException.failed(
-              ("%s: superblock is corrupt: %s is %s, expected %s; omit this disk (--run starts"
-                      + " a degraded array), and verify your data before you add the disk again, because"
-                      + " the rebuild overwrites it")
-                  .formatted(device.name(), corrupt.field(), corrupt.found(), corrupt.expected()));
+                  ("%s: superblock is corrupt: %s is %s, expected %s; omit this disk (--run starts"
+                          + " a degraded array), and verify your data before you add the disk again, because"
+                          + " the rebuild overwrites it")
+                      .formatted(
+                          device.name(), corrupt.field(), corrupt.found(), corrupt.expected()))
+              .offering(ArrayException.Option.RUN);
       case SuperblockReadResult.Unsupported unsupported ->
           throw ArrayException.failed(
               "%s: cannot be assembled: %s".formatted(device.name(), unsupported.reason()));
@@ -89,7 +91,8 @@ public record CandidateDisk(BlockDevice device, MemberMetadata metadata, Superbl
                         ? "; --force also takes the array from other nodes, which destroys data if they"
                             + " still write to it"
                         : ""))
-        .withRemedy(ArrayException.Remedy.OPERATOR);
+        .withRemedy(ArrayException.Remedy.OPERATOR)
+        .offering(ArrayException.Option.FORCE);
   }
 
   /**

@@ -124,8 +124,7 @@ public final class Member {
 
   /** Returns whether the member is a local block device that has been unplugged. */
   public boolean isUnplugged() {
-    return !device.isRemote()
-        && device.trouble().filter(text -> text.endsWith(DeviceException.UNPLUGGED)).isPresent();
+    return !device.isRemote() && device.isUnplugged();
   }
 
   /**

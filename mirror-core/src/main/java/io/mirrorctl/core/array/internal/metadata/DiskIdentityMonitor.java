@@ -178,9 +178,10 @@ public final class DiskIdentityMonitor {
     }
     var cause =
         new DeviceException(
-            IoFailure.GONE,
-            "a different disk has appeared at this address; the new disk has "
-                + mismatch.description());
+                IoFailure.GONE,
+                "a different disk has appeared at this address; the new disk has "
+                    + mismatch.description())
+            .selfExplanatory();
     String reason = "%s has %s".formatted(leg.member(), mismatch.description());
     if (mismatch.isUsedElsewhere()) {
       onForeignOwner.accept(reason);

@@ -176,6 +176,7 @@ public final class OwnershipClaimManager {
       }
       if (alone && !force) {
         throw ArrayException.refused(silentClaimMessage(silent))
+            .offering(ArrayException.Option.FORCE)
             .withRemedy(ArrayException.Remedy.OPERATOR);
       }
       notices.add(

@@ -450,7 +450,7 @@ public final class SyncCopyPass {
       boolean done = leg.isRecovering() && rebuilt.contains(leg.member());
       legs.add(
           isReplaced(leg, current, rebuilt)
-              ? leg.with(new MemberState.Faulty("replaced"))
+              ? leg.with(MemberState.Faulty.REPLACED)
               : done ? leg.with(new MemberState.InSync()) : leg);
     }
     return current.withLegs(ImmutableList.copyOf(legs));
