@@ -191,6 +191,13 @@ public final class NbdProtocolConstants {
    */
   public static final int OPT_HOST_REPORT = 0x4d52_0010;
 
+  /**
+   * A private option that asks whether an export has never been written. The data is the same as
+   * for {@link #OPT_CHECK_PATH}. The server sends {@link #REP_NEVER_WRITTEN} only if it has proof,
+   * and then an acknowledgement.
+   */
+  public static final int OPT_NEVER_WRITTEN = 0x4d52_0011;
+
   // ---- option replies ----------------------------------------------------------------------
 
   public static final int REP_ACK = 1;
@@ -209,6 +216,9 @@ public final class NbdProtocolConstants {
 
   /** A private reply to {@link #OPT_HOST_REPORT}: the report in UTF-8. */
   public static final int REP_HOST_REPORT = 0x4d52_0010;
+
+  /** A private reply to {@link #OPT_NEVER_WRITTEN}, without data. */
+  public static final int REP_NEVER_WRITTEN = 0x4d52_0011;
 
   /** The bit that is set in the type of every error reply to an option. */
   public static final int REP_FLAG_ERROR = 1 << 31;

@@ -75,7 +75,8 @@ public final class AttachCommand extends DiskSubcommand {
       paramLabel = "TYPE",
       description =
           "Create a file system, such as ext4, if the array is blank. An existing file system"
-              + " of this type is kept. Any other content is refused with exit status 4.")
+              + " of this type is kept. Any other content is refused with exit status 4. Unless the"
+              + " array is new and has never been written, all of it except holes is read first.")
   private Optional<String> mkfs;
 
   @Option(
@@ -183,8 +184,11 @@ public final class AttachCommand extends DiskSubcommand {
     boolean keep = false;
     try {
       if (fileSystem.isPresent()) {
-        Path device = AttachmentStateRecord.find(array).orElseThrow().device().orElseThrow();
-        fileSystem.get().apply(array, device, notes);
+        AttachmentStateRecord attached = AttachmentStateRecord.find(array).orElseThrow();
+        Path device = attached.device().orElseThrow();
+        try (ArrayUsage usage = NbdArrayUsage.of(found, attached.node(), Env.system())) {
+          fileSystem.get().apply(array, device, usage, console);
+        }
         if (directory.isPresent()) {
           ExternalProgramRunner.run(
               "mount",

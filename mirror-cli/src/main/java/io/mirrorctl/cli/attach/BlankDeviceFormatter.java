@@ -4,21 +4,23 @@ import static com.google.common.base.Preconditions.checkArgument;
 
 import io.mirrorctl.attach.ExternalProgramRunner;
 import io.mirrorctl.cli.host.HostSystem;
+import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceAccess;
 import io.mirrorctl.core.block.FileDevice;
+import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.content.ExistingDataDetector;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import java.io.IOException;
 import java.nio.file.Path;
 import java.util.Optional;
-import java.util.function.Consumer;
 
 /**
- * The implementation of {@code attach --mkfs}. A device is formatted only if a read confirms that
- * it is blank. The absence of a known signature is not sufficient, because a damaged file system
- * may also lack a signature.
+ * The implementation of {@code attach --mkfs}. A device is formatted only if a read of everything
+ * except holes confirms that it is blank. Neither the absence of a known signature nor a blank
+ * sample is sufficient, because a damaged file system may pass both checks. Only an array that has
+ * never been written is formatted after those checks alone.
  */
 record BlankDeviceFormatter(String type) {
   BlankDeviceFormatter {
@@ -34,10 +36,19 @@ record BlankDeviceFormatter(String type) {
   /**
    * Formats a blank device. A device that already has a file system of this type is left unchanged.
    */
-  void apply(String array, Path device, Consumer<String> notes) throws IOException {
+  void apply(String array, Path device, ArrayUsage usage, Console console) throws IOException {
     Optional<String> contents;
     try (BlockDevice disk = FileDevice.open(device, new DeviceAccess.ReadOnly())) {
       contents = ExistingDataDetector.find(disk);
+      if (contents.isEmpty() && !usage.isNeverWritten()) {
+        console.note(
+            "%s: reading the whole array to confirm that it is blank; if you interrupt this"
+                + " command, the array stays attached as %s",
+            array, device);
+        try (var progress = console.progress("blank check", disk.sizeBytes(), Env.system())) {
+          contents = ExistingDataDetector.findByFullRead(disk, usage, progress::update);
+        }
+      }
     } catch (IOException e) {
       throw new CommandException(
           ExitCode.PROTECTED,
@@ -47,11 +58,11 @@ record BlankDeviceFormatter(String type) {
     }
     if (contents.isEmpty()) {
       HostSystem.local().run("mkfs." + type, device.toString());
-      notes.accept("formatted as " + type);
+      console.note("%s: formatted as %s", array, type);
     } else if (ExternalProgramRunner.runUnchecked(
             "blkid", "-p", "-s", "TYPE", "-o", "value", device.toString())
         .equals(new ExternalProgramRunner.ExitResult(0, type))) {
-      notes.accept("keeping the existing %s file system".formatted(type));
+      console.note("%s: keeping the existing %s file system", array, type);
     } else {
       throw new CommandException(
           ExitCode.PROTECTED,

@@ -236,6 +236,10 @@ public final class ArrayCreation {
   private final UUID setUuid;
   private final ImmutableList<BlockDevice> disks;
   private final ImmutableList<MemberLayout> layouts;
+
+  /** Whether the disks looked blank, so that the array receives the never-written mark. */
+  private final boolean neverWritten;
+
   private final Env env;
 
   private ArrayCreation(
@@ -243,11 +247,13 @@ public final class ArrayCreation {
       UUID setUuid,
       ImmutableList<BlockDevice> disks,
       ImmutableList<MemberLayout> layouts,
+      boolean neverWritten,
       Env env) {
     this.request = request;
     this.setUuid = setUuid;
     this.disks = disks;
     this.layouts = layouts;
+    this.neverWritten = neverWritten;
     this.env = env;
   }
 
@@ -263,10 +269,13 @@ public final class ArrayCreation {
             .addAll(request.members())
             .addAll(request.spares())
             .build();
+    boolean neverWritten = !request.force();
     for (BlockDevice disk : disks) {
       DiskSizeCompatibilityChecker.checkLogicalBlockSize(disk, request.logicalBlockSize());
       checkEmpty(disk, request.force());
       InUseDiskGuard.check(disk, env);
+      // An array that is created again on its former members still holds its data.
+      neverWritten &= !ExistingDataDetector.wasMember(disk);
     }
     long smallest = disks.stream().mapToLong(ArrayCreation::sectors).min().orElseThrow();
     BlockDevice smallestDisk = smallestOf(disks, smallest);
@@ -282,7 +291,7 @@ public final class ArrayCreation {
     for (BlockDevice disk : disks) {
       layouts.add(requireFit(layout.forDeviceSize(sectors(disk)), disk));
     }
-    return new ArrayCreation(request, env.randomUuid(), disks, layouts.build(), env);
+    return new ArrayCreation(request, env.randomUuid(), disks, layouts.build(), neverWritten, env);
   }
 
   /**
@@ -431,7 +440,8 @@ public final class ArrayCreation {
     }
     Optional<BitmapArea> area = layout.bitmapArea();
     if (area.isPresent()) {
-      BitmapSlotInitializer.writeAll(disk, area.get(), header(layout), request.assumeClean());
+      BitmapSlotInitializer.writeAll(
+          disk, area.get(), header(layout), request.assumeClean(), neverWritten);
     }
     Optional<OwnershipClaimArea> claims = layout.claimArea();
     if (claims.isPresent() && OwnershipClaimArea.supportsDevice(disk)) {
@@ -491,6 +501,7 @@ public final class ArrayCreation {
             .ctime(now.getEpochSecond())
             .utime(Superblock.toRawTime(now))
             .keepsChecksums(request.checksums().isPresent())
+            .keepsNeverWrittenMark(neverWritten)
             .level(1)
             .size(layout.size())
             .raidDisks(request.raidDisks())

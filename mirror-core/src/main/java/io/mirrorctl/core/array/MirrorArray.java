@@ -29,6 +29,7 @@ import io.mirrorctl.core.array.internal.membership.MemberSet;
 import io.mirrorctl.core.array.internal.membership.MembershipLayer;
 import io.mirrorctl.core.array.internal.membership.UnreachableDiskHandler;
 import io.mirrorctl.core.array.internal.metadata.MetadataLayer;
+import io.mirrorctl.core.array.internal.metadata.NeverWrittenCheck;
 import io.mirrorctl.core.array.internal.metadata.SuperblockWriter;
 import io.mirrorctl.core.array.internal.peer.PeerRequestHandler;
 import io.mirrorctl.core.array.internal.sync.SyncLayer;
@@ -336,6 +337,15 @@ public final class MirrorArray implements Closeable {
    */
   public boolean isOutOfSpace() {
     return io.writes().isOutOfSpace();
+  }
+
+  /**
+   * Returns whether the disks prove that no program has written to the array since it was created
+   * without force on disks that looked blank. A result of false proves nothing. This method reads
+   * the metadata of the members.
+   */
+  public boolean isNeverWritten() {
+    return NeverWrittenCheck.passes(membership.members().current());
   }
 
   /** Returns the interface for copying data between members during resyncs and rebuilds. */

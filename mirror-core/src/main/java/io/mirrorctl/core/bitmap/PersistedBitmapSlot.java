@@ -4,6 +4,7 @@ import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapHeader;
 import io.mirrorctl.core.format.BitmapHeaderCodec;
+import io.mirrorctl.core.format.NeverWrittenMark;
 import io.mirrorctl.core.format.RollbackDetectionCounter;
 import java.io.IOException;
 import java.io.InterruptedIOException;
@@ -67,6 +68,12 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
    */
   private volatile boolean idle;
 
+  /**
+   * Whether the last page carries the tag of the {@link NeverWrittenMark}. A slot with the tag is
+   * always {@link #idle}, so no data is written before {@link #markActive} has removed the tag.
+   */
+  private boolean neverWritten;
+
   private volatile BitmapHeader header;
 
   private BitmapHeader encodedHeader;
@@ -102,6 +109,11 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
     durableTrace = found;
     minTraceNumber = atLeast;
     idle = isTraced();
+  }
+
+  /** Implements {@link WriteIntentBitmap#keepNeverWrittenMark}. */
+  void keepNeverWrittenMark() {
+    neverWritten = idle && NeverWrittenMark.hasRoom(bits.chunks());
   }
 
   /** Returns whether the slot's last page holds a rollback detection counter. */
@@ -142,6 +154,7 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
 
   void markActive() throws IOException {
     if (idle) {
+      neverWritten = false; // The tag is in the page that holds the trace.
       writeTraces();
       idle = false;
     }
@@ -320,6 +333,7 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
 
   void resize(long chunks) {
     ownTrace = RollbackDetectionCounter.NONE; // The trace moves to a different last page.
+    neverWritten = false;
     bits.resize(chunks);
     if (minTraceNumber > 0 && !isTraced()) {
       continueTracesFrom(
@@ -360,6 +374,7 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
     if (hasTrace(page) && trace.isKnown()) {
       trace.encodeInto(image);
     }
+    encodeNeverWrittenMark(page, image);
     image.clear().limit(BitmapPage.BYTES);
   }
 
@@ -376,6 +391,13 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
       long number = Math.max(trace.number() + 1, minTraceNumber);
       trace = new RollbackDetectionCounter(number, durableTrace.number(), trace.cleared());
       trace.encodeInto(into);
+    }
+    encodeNeverWrittenMark(page, into);
+  }
+
+  private void encodeNeverWrittenMark(int page, ByteBuffer into) {
+    if (neverWritten && hasTrace(page)) {
+      NeverWrittenMark.encodeInto(into);
     }
   }
 

@@ -10,6 +10,7 @@ import io.mirrorctl.core.format.BitmapGeometry;
 import io.mirrorctl.core.format.BitmapHeader;
 import io.mirrorctl.core.format.BitmapSlotImage;
 import io.mirrorctl.core.format.BitmapSlotImage.ChunkRange;
+import io.mirrorctl.core.format.NeverWrittenMark;
 import io.mirrorctl.core.format.RollbackDetectionCounter;
 import java.io.IOException;
 import java.io.InterruptedIOException;
@@ -632,6 +633,16 @@ public final class WriteIntentBitmap {
    */
   public void follow(RollbackDetectionCounter found, long atLeast) {
     runLocked(() -> slot.continueTracesFrom(found, atLeast));
+  }
+
+  /**
+   * Preserves this slot's tag of the {@link NeverWrittenMark}, which the next page write would
+   * otherwise remove. The tag is removed durably before {@link #startWrite} first returns. Call
+   * this method only for a valid mark, directly after {@link #follow(RollbackDetectionCounter,
+   * long)}.
+   */
+  public void keepNeverWrittenMark() {
+    runLocked(slot::keepNeverWrittenMark);
   }
 
   /**

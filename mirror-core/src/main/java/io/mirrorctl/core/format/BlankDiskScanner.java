@@ -2,21 +2,25 @@ package io.mirrorctl.core.format;
 
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.BlockDevice.Extent;
+import io.mirrorctl.core.block.SectorRange;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.OptionalLong;
 import java.util.TreeSet;
+import java.util.function.LongConsumer;
 
 /**
- * A scanner that checks whether a disk contains data of any kind. The scanner reads the first and
- * the last MiB completely, and samples the allocated ranges in between. Blocks of 0x00 bytes count
- * as blank. Blocks of 0xFF bytes also count as blank, because erased flash memory reads as 0xFF.
+ * A scanner that checks whether a disk contains data of any kind. {@link #findData} reads the first
+ * and the last MiB completely, and samples the allocated ranges in between. Only {@link
+ * #findAnyData} proves that a disk is blank. Blocks of 0x00 bytes count as blank. Blocks of 0xFF
+ * bytes also count as blank, because erased flash memory reads as 0xFF.
  */
 public final class BlankDiskScanner {
   private static final long EDGE_BYTES = 1 << 20;
   private static final int STEP_BYTES = 64 << 10;
+  private static final int FULL_READ_STEP_BYTES = 4 << 20;
   private static final int SAMPLE_BYTES = 4096;
   private static final int SAMPLES = 64;
   private static final int MAX_EXTENT_QUERIES = 64;
@@ -27,6 +31,12 @@ public final class BlankDiskScanner {
   public BlankDiskScanner(BlockDevice device, AlignedReader reader) {
     this.device = device;
     this.reader = reader;
+  }
+
+  /** A source of the extents of a device, with the contract of {@link BlockDevice#extents}. */
+  @FunctionalInterface
+  public interface AllocationMap {
+    List<Extent> extents(long offset, long length) throws IOException;
   }
 
   /** A byte range that may contain data. */
@@ -56,6 +66,45 @@ public final class BlankDiskScanner {
     return OptionalLong.empty();
   }
 
+  /**
+   * Returns the byte offset of the first sector that is not blank, or empty if there is none. This
+   * method reads every range that the allocation map does not report as zero.
+   *
+   * @param from the offset of the sector before which data is ignored
+   * @param progress receives the offset up to which the device is known to be blank
+   */
+  public OptionalLong findAnyData(long from, AllocationMap map, LongConsumer progress)
+      throws IOException {
+    long size = device.sizeBytes();
+    for (long at = 0; at < size; ) {
+      for (Extent extent : map.extents(at, size - at)) {
+        long end = Math.min(size, at + extent.length());
+        at = extent.zero() ? end : Math.max(at, Math.min(from, end));
+        while (at < end) {
+          int length = (int) Math.min(FULL_READ_STEP_BYTES, end - at);
+          OptionalLong found = firstDataSector(at, reader.read(at, length));
+          if (found.isPresent()) {
+            return found;
+          }
+          at += length;
+          progress.accept(at);
+        }
+      }
+      progress.accept(at);
+    }
+    return OptionalLong.empty();
+  }
+
+  private static OptionalLong firstDataSector(long offset, ByteBuffer bytes) {
+    int length = isBlank(bytes) ? 0 : bytes.remaining();
+    for (int at = 0; at < length; at += SectorRange.SECTOR_BYTES) {
+      if (!isBlank(bytes.slice(at, Math.min(SectorRange.SECTOR_BYTES, length - at)))) {
+        return OptionalLong.of(offset + at);
+      }
+    }
+    return OptionalLong.empty();
+  }
+
   private OptionalLong findIn(long from, long to) throws IOException {
     for (long at = from; at < to; at += STEP_BYTES) {
       if (containsData(at, (int) Math.min(STEP_BYTES, to - at))) {
@@ -66,8 +115,11 @@ public final class BlankDiskScanner {
   }
 
   private boolean containsData(long offset, int length) throws IOException {
-    ByteBuffer bytes = reader.read(offset, length);
-    return !isFilledWith((byte) 0, bytes) && !isFilledWith((byte) 0xFF, bytes);
+    return !isBlank(reader.read(offset, length));
+  }
+
+  private static boolean isBlank(ByteBuffer bytes) {
+    return isZero(bytes) || isFilledWith((byte) 0xFF, bytes);
   }
 
   /**

@@ -146,6 +146,9 @@ public record Superblock(
    */
   private static final long KEEPS_CHECKSUMS = 1L << 61;
 
+  /** The flag for {@link #keepsNeverWrittenMark}, which is also stored in {@code utime}. */
+  private static final long KEEPS_NEVER_WRITTEN_MARK = 1L << 62;
+
   private static final UUID NO_UUID = new UUID(0, 0);
   private static final ImmutableIntArray NO_ROLES = ImmutableIntArray.of();
   private static final Superblock ZERO =
@@ -324,7 +327,7 @@ public record Superblock(
 
   /** Returns the time at which this superblock was last updated. */
   public Instant utimeInstant() {
-    return toInstant(utime & ~(KEEPS_REDO | KEEPS_CHECKSUMS));
+    return toInstant(utime & ~(KEEPS_REDO | KEEPS_CHECKSUMS | KEEPS_NEVER_WRITTEN_MARK));
   }
 
   private static Instant toInstant(long raw) {
@@ -346,6 +349,15 @@ public record Superblock(
    */
   public boolean keepsChecksums() {
     return (utime & KEEPS_CHECKSUMS) != 0;
+  }
+
+  /**
+   * Returns whether the array was created with a {@link NeverWrittenMark}, and every later
+   * superblock was written by a program that maintains the mark; see {@link #keepsRedo}. The flag
+   * alone does not prove that the array has never been written.
+   */
+  public boolean keepsNeverWrittenMark() {
+    return (utime & KEEPS_NEVER_WRITTEN_MARK) != 0;
   }
 
   /**
@@ -567,6 +579,15 @@ public record Superblock(
      */
     public Builder keepsChecksums(boolean value) {
       utime = value ? utime | KEEPS_CHECKSUMS : utime & ~KEEPS_CHECKSUMS;
+      return this;
+    }
+
+    /**
+     * Sets the flag that {@link Superblock#keepsNeverWrittenMark} returns. A later call of {@link
+     * #utime} overwrites the flag.
+     */
+    public Builder keepsNeverWrittenMark(boolean value) {
+      utime = value ? utime | KEEPS_NEVER_WRITTEN_MARK : utime & ~KEEPS_NEVER_WRITTEN_MARK;
       return this;
     }
 

@@ -63,6 +63,7 @@ class MetadataFuzzTest {
             .with(SuperblockFeature.RECOVERY_OFFSET)
             .recoveryOffset(4096)
             .devRoles(ImmutableIntArray.of(0, 1, 0xFFFF))
+            .keepsNeverWrittenMark(true)
             .build();
     Superblock full = plain.toBuilder().devRoles(ImmutableIntArray.copyOf(new int[1920])).build();
     for (Samples.Head head :
@@ -138,6 +139,7 @@ class MetadataFuzzTest {
     assertThat(DIRECT_MEMORY.getMemoryUsed() - directBefore).isLessThan(MAX_ALLOCATED);
     assertThat(allocated).isLessThan(MAX_ALLOCATED);
     assertThat(device.bytesRead()).isLessThan(64 << 20);
+    var _ = NeverWrittenMark.isOn(device);
     count(metadata.superblock());
     metadata.superblock().examinable().ifPresent(MetadataFuzzTest::use);
     if (metadata.superblock() instanceof SuperblockReadResult.Valid(Superblock s)) {

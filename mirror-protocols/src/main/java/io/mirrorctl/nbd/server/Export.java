@@ -15,6 +15,7 @@ import java.util.List;
 import java.util.Set;
 import java.util.concurrent.locks.Condition;
 import java.util.concurrent.locks.ReentrantLock;
+import java.util.function.BooleanSupplier;
 import org.jspecify.annotations.Nullable;
 
 /**
@@ -48,6 +49,7 @@ final class Export {
   private final String description;
   private final AttachedClient attachedClient;
   private final ExportWriteAccessLock writerLock;
+  private final BooleanSupplier neverWritten;
 
   /** Guards the following fields. */
   private final ReentrantLock lock = new ReentrantLock();
@@ -68,7 +70,9 @@ final class Export {
       String description,
       boolean readOnly,
       AttachedClient attachedClient,
-      ExportWriteAccessLock writerLock) {
+      ExportWriteAccessLock writerLock,
+      BooleanSupplier neverWritten) {
+    this.neverWritten = neverWritten;
     this.attachedClient = attachedClient;
     this.writerLock = writerLock;
     this.name = name;
@@ -93,6 +97,11 @@ final class Export {
   /** Returns the lock that the server must acquire before it lets a client write to this export. */
   ExportWriteAccessLock writerLock() {
     return writerLock;
+  }
+
+  /** Returns whether there is proof that the device has never been written. May block. */
+  boolean isNeverWritten() {
+    return neverWritten.getAsBoolean();
   }
 
   String description() {

@@ -10,6 +10,7 @@ import java.time.Duration;
 import java.util.List;
 import java.util.Optional;
 import java.util.concurrent.ConcurrentSkipListMap;
+import java.util.function.BooleanSupplier;
 
 /**
  * The devices that an {@link NbdServer} exports, by name. A client that specifies no export sends
@@ -64,12 +65,34 @@ public final class NbdExports {
       boolean readOnly,
       ExclusiveClientAttachLock attachLock,
       ExportWriteAccessLock writerLock) {
+    add(name, device, description, readOnly, attachLock, writerLock, () -> false);
+  }
+
+  /**
+   * Exports a device with the given locks, and lets clients ask whether it has ever been written.
+   *
+   * @param neverWritten returns whether there is proof that the device has never been written
+   */
+  public void add(
+      String name,
+      BlockDevice device,
+      String description,
+      boolean readOnly,
+      ExclusiveClientAttachLock attachLock,
+      ExportWriteAccessLock writerLock,
+      BooleanSupplier neverWritten) {
     checkString("name", name);
     checkString("description", description);
     if (byName.putIfAbsent(
             name,
             new Export(
-                name, device, description, readOnly, new AttachedClient(attachLock), writerLock))
+                name,
+                device,
+                description,
+                readOnly,
+                new AttachedClient(attachLock),
+                writerLock,
+                neverWritten))
         != null) {
       throw new IllegalArgumentException("an NBD export named \"" + name + "\" already exists");
     }

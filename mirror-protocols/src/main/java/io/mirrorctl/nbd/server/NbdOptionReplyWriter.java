@@ -84,6 +84,10 @@ final class NbdOptionReplyWriter {
     writeStringReply(NbdProtocolConstants.REP_HOST_REPORT, text);
   }
 
+  void neverWritten() {
+    writeHeader(NbdProtocolConstants.REP_NEVER_WRITTEN, 0);
+  }
+
   private void writeStringReply(int type, String text) {
     byte[] bytes = text.getBytes(StandardCharsets.UTF_8);
     int length = Math.min(bytes.length, NbdProtocolConstants.MAX_STRING);

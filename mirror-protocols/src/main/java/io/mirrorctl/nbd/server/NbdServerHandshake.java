@@ -239,6 +239,7 @@ final class NbdServerHandshake {
         case NbdProtocolConstants.OPT_SESSION -> handleSession(data, replies);
         case NbdProtocolConstants.OPT_CHECK_PATH -> handleCheckPath(data, replies);
         case NbdProtocolConstants.OPT_HOST_REPORT -> handleHostReport(data, replies);
+        case NbdProtocolConstants.OPT_NEVER_WRITTEN -> handleNeverWritten(data, replies);
         case NbdProtocolConstants.OPT_POLL_SHUTDOWN -> handlePollShutdown(data, replies);
         case NbdProtocolConstants.OPT_ATTACH -> handleAttach(data, replies);
         default -> {
@@ -498,6 +499,16 @@ final class NbdServerHandshake {
     if (server.exports().find(name).map(Export::device).orElse(null)
         instanceof DiskServerHealthSource disk) {
       replies.hostReport(disk.hostReport());
+    }
+    replies.ack();
+  }
+
+  private void handleNeverWritten(OptionDataReader data, NbdOptionReplyWriter replies)
+      throws MalformedOptionException {
+    String name = data.string();
+    data.requireEnd();
+    if (server.exports().find(name).filter(Export::isNeverWritten).isPresent()) {
+      replies.neverWritten();
     }
     replies.ack();
   }

@@ -17,6 +17,7 @@ import java.nio.ByteBuffer;
 import java.util.List;
 import java.util.Optional;
 import java.util.OptionalLong;
+import java.util.function.LongConsumer;
 
 /**
  * Detects existing data on a disk that is about to become a member. The data can be an array, a
@@ -27,6 +28,7 @@ public final class ExistingDataDetector {
 
   /**
    * Returns a human-readable description of the device's contents, or empty if nothing was found.
+   * This method is quick, because it only samples the device; see {@link #findByFullRead}.
    *
    * @throws IOException if the device cannot be read
    */
@@ -54,6 +56,30 @@ public final class ExistingDataDetector {
         : findNonArrayData(device, reader);
   }
 
+  /**
+   * Returns whether the disk was a member of an array before its superblock was erased. {@link
+   * #find} reports nothing for such a disk, although it may still hold the data of that array.
+   */
+  public static boolean wasMember(BlockDevice device) throws IOException {
+    return wasMember(new AlignedReader(device));
+  }
+
+  /**
+   * Reads everything except holes, to confirm that a device for which {@link #find} reported
+   * nothing is really blank. This can take hours.
+   *
+   * @param holes reports the holes of the device
+   * @param progress receives the offset up to which the device is known to be blank
+   * @return a human-readable description of the first data, or empty if the device is blank
+   */
+  public static Optional<String> findByFullRead(
+      BlockDevice device, BlankDiskScanner.AllocationMap holes, LongConsumer progress)
+      throws IOException {
+    var reader = new AlignedReader(device);
+    return describeUnknown(
+        new BlankDiskScanner(device, reader).findAnyData(mbrBytes(reader), holes, progress));
+  }
+
   private static Optional<String> findNonArrayData(BlockDevice device, AlignedReader reader)
       throws IOException {
     List<DiskContentSignature> signatures = DiskContentSignature.find(reader, _ -> true);
@@ -75,7 +101,10 @@ public final class ExistingDataDetector {
 
   private static Optional<String> findUnknown(BlockDevice device, AlignedReader reader)
       throws IOException {
-    OptionalLong offset = new BlankDiskScanner(device, reader).findData(mbrBytes(reader));
+    return describeUnknown(new BlankDiskScanner(device, reader).findData(mbrBytes(reader)));
+  }
+
+  private static Optional<String> describeUnknown(OptionalLong offset) {
     return offset.isPresent()
         ? Optional.of("data of an unknown type, at byte " + offset.getAsLong())
         : Optional.empty();

@@ -18,6 +18,7 @@ import java.util.Optional;
 import java.util.Set;
 import java.util.UUID;
 import java.util.concurrent.locks.ReentrantLock;
+import java.util.function.BooleanSupplier;
 
 /**
  * A guard that prevents a node's NBD clients from writing to arrays that are iSCSI LUNs. The
@@ -76,6 +77,7 @@ public final class LunNbdWriteGuard {
       UUID array,
       String name,
       BlockDevice device,
+      BooleanSupplier neverWritten,
       ExclusiveClientAttachLock attached,
       Optional<NbdIscsiExclusionLock> exclusionLock) {
     lock.lock();
@@ -91,7 +93,8 @@ public final class LunNbdWriteGuard {
           attached,
           exclusionLock
               .<ExportWriteAccessLock>map(all -> all)
-              .orElse(ExportWriteAccessLock.ALLOW_ALL));
+              .orElse(ExportWriteAccessLock.ALLOW_ALL),
+          neverWritten);
       if (claimed.contains(array)) {
         reserveForLun(array);
       }

@@ -117,6 +117,7 @@ public final class NbdFrontEnd implements ProtocolFrontEnd {
         array.uuid(),
         array.name(),
         array.clientDevice(),
+        array.mirror()::isNeverWritten,
         attachLocks.apply(array),
         array
             .shared()

@@ -47,6 +47,7 @@ class LunNbdWriteGuardTest {
         VOL,
         name,
         new SimDisk("disk", 1 << 20),
+        () -> false,
         ExclusiveClientAttachLock.processLocal(),
         Optional.empty());
   }

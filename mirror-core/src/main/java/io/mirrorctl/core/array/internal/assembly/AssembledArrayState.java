@@ -548,17 +548,21 @@ public final class AssembledArrayState {
   /**
    * Clears the bitmap slots that this node has taken over. The caller must first copy the bits of
    * those slots into this node's own slot, and make that slot durable.
+   *
+   * @param neverWritten whether the array has a valid never-written mark, which the slots then keep
    */
-  public void clearAdoptedSlots(MemberWriteDispatcher writes, int ownSlot, long minTrace)
+  public void clearAdoptedSlots(
+      MemberWriteDispatcher writes, int ownSlot, long minTrace, boolean neverWritten)
       throws IOException {
     for (int slot = 0; slot < slots(); slot++) {
       if (slot != ownSlot && isOwnedSlot.test(slot)) {
-        clearSlot(writes, slot, traces.highestTrace(slot).next(minTrace));
+        clearSlot(writes, slot, traces.highestTrace(slot).next(minTrace), neverWritten);
       }
     }
   }
 
-  private void clearSlot(MemberWriteDispatcher writes, int slot, RollbackDetectionCounter trace)
+  private void clearSlot(
+      MemberWriteDispatcher writes, int slot, RollbackDetectionCounter trace, boolean neverWritten)
       throws IOException {
     BitmapHeader cleared = headerOf(slot);
     writes.runOnWritableMembers(leg -> {
@@ -568,7 +572,8 @@ public final class AssembledArrayState {
           BitmapSlotStorage.area(leg.member().superblock(), geometry(), slots()),
           slot,
           cleared,
-          trace);
+          trace,
+          neverWritten);
       device.flush();
     });
   }

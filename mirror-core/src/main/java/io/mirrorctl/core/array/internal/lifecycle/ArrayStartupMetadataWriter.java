@@ -10,6 +10,7 @@ import io.mirrorctl.core.array.internal.member.ParallelMemberIo;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
 import io.mirrorctl.core.array.internal.membership.MemberSetManager;
 import io.mirrorctl.core.array.internal.metadata.BitmapSlotStorage;
+import io.mirrorctl.core.array.internal.metadata.NeverWrittenCheck;
 import io.mirrorctl.core.array.internal.metadata.SuperblockWriter;
 import io.mirrorctl.core.bitmap.WriteIntentBitmap;
 import io.mirrorctl.core.block.SectorRange;
@@ -64,6 +65,10 @@ public final class ArrayStartupMetadataWriter {
     if (kind != BitmapKind.NONE) {
       bitmap.follow(assembly.lastTrace(cluster.slot()), minTrace);
     }
+    boolean neverWritten = NeverWrittenCheck.passes(members.current());
+    if (neverWritten) {
+      bitmap.keepNeverWrittenMark();
+    }
     boolean alreadyDirty = assembly.plan().freshest().resyncOffset() == 0;
     superblocks.resyncOffset(0);
     if (assembly.hasOutdatedDisk()) {
@@ -93,7 +98,7 @@ public final class ArrayStartupMetadataWriter {
     if (assembly.isBitmapLost()) {
       bitmap.updateHeader(header -> header.toBuilder().state(0).build());
     }
-    assembly.clearAdoptedSlots(writes, cluster.slot(), minTrace);
+    assembly.clearAdoptedSlots(writes, cluster.slot(), minTrace, neverWritten);
     if (!cluster.isShared()) {
       storage.ownAllSlots();
     }

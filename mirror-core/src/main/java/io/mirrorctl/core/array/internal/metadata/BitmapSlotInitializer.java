@@ -6,6 +6,7 @@ import io.mirrorctl.core.format.BitmapArea;
 import io.mirrorctl.core.format.BitmapGeometry;
 import io.mirrorctl.core.format.BitmapHeader;
 import io.mirrorctl.core.format.BitmapHeaderCodec;
+import io.mirrorctl.core.format.NeverWrittenMark;
 import io.mirrorctl.core.format.RollbackDetectionCounter;
 import java.io.IOException;
 import java.nio.ByteBuffer;
@@ -32,7 +33,23 @@ public final class BitmapSlotInitializer {
       BitmapHeader header,
       RollbackDetectionCounter trace)
       throws IOException {
-    write(device, area, slot, header, trace, ALL_CLEAR);
+    write(device, area, slot, header, trace, false);
+  }
+
+  /**
+   * Writes a slot in which no bit is set.
+   *
+   * @param neverWritten whether the slot keeps its tag of the {@link NeverWrittenMark}
+   */
+  public static void write(
+      BlockDevice device,
+      BitmapArea area,
+      int slot,
+      BitmapHeader header,
+      RollbackDetectionCounter trace,
+      boolean neverWritten)
+      throws IOException {
+    write(device, area, slot, header, trace, neverWritten, ALL_CLEAR);
   }
 
   /**
@@ -42,6 +59,17 @@ public final class BitmapSlotInitializer {
    */
   public static void writeAll(
       BlockDevice device, BitmapArea area, BitmapHeader header, boolean clean) throws IOException {
+    writeAll(device, area, header, clean, false);
+  }
+
+  /**
+   * Writes all slots like {@link #writeAll(BlockDevice, BitmapArea, BitmapHeader, boolean)}.
+   *
+   * @param neverWritten whether the slots receive the tags of the {@link NeverWrittenMark}
+   */
+  public static void writeAll(
+      BlockDevice device, BitmapArea area, BitmapHeader header, boolean clean, boolean neverWritten)
+      throws IOException {
     for (int slot = 0; slot < area.slots(); slot++) {
       write(
           device,
@@ -49,6 +77,7 @@ public final class BitmapSlotInitializer {
           slot,
           header,
           RollbackDetectionCounter.NONE,
+          neverWritten,
           slot == 0 && !clean ? ALL_SET : ALL_CLEAR);
     }
   }
@@ -59,6 +88,7 @@ public final class BitmapSlotInitializer {
       int slot,
       BitmapHeader header,
       RollbackDetectionCounter trace,
+      boolean neverWritten,
       byte bits)
       throws IOException {
     ByteBuffer page = ByteBuffer.allocate(PAGE_BYTES);
@@ -71,6 +101,9 @@ public final class BitmapSlotInitializer {
       boolean isLast = number == area.geometry().pages() - 1;
       if (isLast && trace.isKnown() && RollbackDetectionCounter.hasRoom(area.geometry().chunks())) {
         trace.encodeInto(page);
+      }
+      if (isLast && neverWritten && NeverWrittenMark.hasRoom(area.geometry().chunks())) {
+        NeverWrittenMark.encodeInto(page);
       }
       device.write(
           area.pageOffsetBytes(slot, number),

@@ -376,6 +376,7 @@ public final class SuperblockWriter {
             .utime(Superblock.toRawTime(env.wallClock().instant()))
             .keepsRedo(keepsRedo)
             .keepsChecksums(checksumArea.isPresent())
+            .keepsNeverWrittenMark(NeverWrittenCheck.isFlagged(set))
             .resyncOffset(resyncOffset)
             .ctime(ctime(own, set))
             .logicalBlockSize(sectorSize.logicalBlockSize())
