@@ -1,6 +1,5 @@
 package io.mirrorctl.dlm.simulation;
 
-import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.ArrayOptions;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.SectorRange;
@@ -18,6 +17,7 @@ import io.mirrorctl.dlm.member.Heartbeat;
 import io.mirrorctl.dlm.member.Lease;
 import io.mirrorctl.dlm.member.MemberSettings;
 import io.mirrorctl.dlm.member.PastIncarnationIoTracker;
+import io.mirrorctl.dlm.reconcile.StartPermission;
 import io.mirrorctl.dlm.simulation.SimulationFaultTriggers.TriggerPoint;
 import java.io.IOException;
 import java.nio.ByteBuffer;
@@ -33,11 +33,11 @@ import java.util.concurrent.CompletableFuture;
 import java.util.function.Predicate;
 import java.util.regex.Pattern;
 import java.util.stream.Stream;
-import org.jspecify.annotations.Nullable;
 
 /**
- * A simulated host with one node. Like a {@code mirrorctl node} process, the node joins the
- * cluster, starts the array, and rejoins after losing its membership.
+ * A simulated host with one node. Like a {@code mirrorctl node} process, the node joins the cluster
+ * and rejoins after losing its membership. The production reconciler starts and restarts the array;
+ * see {@link SimulatedArrayHost}.
  */
 final class SimulatedHost {
   /** The cluster membership settings for a session timeout of 1.2 s. */
@@ -77,20 +77,11 @@ final class SimulatedHost {
   private boolean served;
   private boolean earlierRelease;
 
-  /**
-   * Whether the next attempt to start the array allows a degraded start. Even with all disks
-   * available, a node can refuse a normal start and recommend a degraded start. The simulated
-   * operator follows that advice by setting this flag.
-   */
-  private boolean allowDegradedStart;
+  private SimulatedArrayHost arrays;
 
-  /**
-   * The only disk from which the current process starts the array, as with {@code --run}, or null
-   * for a normal start.
-   */
-  private @Nullable SimulatedSharedDisk onlyDisk;
+  /** The array that last ran on this host, which the host remembers across restarts. */
+  private Optional<UUID> lastArray = Optional.empty();
 
-  private @Nullable String refusal;
   private final LocalInSyncRecordStore inSyncRecords = new SimulatedInSyncRecordStore();
   private boolean needsSafetyCheck;
 
@@ -108,13 +99,13 @@ final class SimulatedHost {
 
   private void start() {
     processes++;
-    onlyDisk = null;
-    refusal = null;
+
     process = cluster.simulation().node("n" + number + "." + processes);
     process.drift((int) cluster.simulation().randomBetween(-MAX_DRIFT, MAX_DRIFT));
     env = process.threadedEnv();
     postLeaseWrites = new LateWriteRegistry();
     pastIo = new PastIncarnationIoTracker();
+    arrays = new SimulatedArrayHost(this, cluster, env);
     env.io().execute(this::runNode);
   }
 
@@ -164,7 +155,7 @@ final class SimulatedHost {
   /** Restarts the killed process, which then starts the array from the given disk alone. */
   void restartWithOnly(SimulatedSharedDisk disk) {
     restart();
-    onlyDisk = disk;
+    arrays.useOnly(disk);
   }
 
   /**
@@ -175,6 +166,15 @@ final class SimulatedHost {
     needsSafetyCheck = true;
   }
 
+  boolean needsSafetyCheck() {
+    return needsSafetyCheck;
+  }
+
+  /** Returns the UUID of the array if this host has a record of its in-sync disks. */
+  Optional<UUID> recordedArray() {
+    return lastArray.filter(array -> inSyncRecords.load(array).isPresent());
+  }
+
   /** Returns the array's {@link DegradedStartSafetyCheck} as the current incarnation sees it. */
   DegradedStartSafetyCheck safetyCheck(UUID array) {
     return new DegradedStartSafetyCheck(
@@ -183,7 +183,7 @@ final class SimulatedHost {
 
   /** Returns the reason why the current process last refused to assemble the array. */
   Optional<String> refusal() {
-    return Optional.ofNullable(refusal);
+    return arrays.refusal();
   }
 
   /**
@@ -199,9 +199,17 @@ final class SimulatedHost {
     return connectivity;
   }
 
-  /** Sets whether the array should be running on this host. */
+  /** Sets whether the operator wants the array to be running on this host. */
   void setArrayWanted(boolean next) {
     arrayWanted = next;
+  }
+
+  boolean isStartingArray() {
+    return arrays.isStarting();
+  }
+
+  boolean isArrayWanted() {
+    return arrayWanted;
   }
 
   /**
@@ -229,22 +237,18 @@ final class SimulatedHost {
   }
 
   private void runNode() {
-    while (true) {
-      try {
-        var next = new Incarnation();
-        next.join();
-        incarnation = Optional.of(next);
-        next.run();
-      } catch (IOException e) {
-        cluster.trace().log("%s is not in the cluster: %s", this, e.getMessage());
-      }
-      sleepBriefly();
-    }
-  }
-
-  private void sleepBriefly() {
     try {
-      env.sleep(POLL_INTERVAL);
+      while (true) {
+        try {
+          var next = new Incarnation();
+          next.join();
+          incarnation = Optional.of(next);
+          next.run();
+        } catch (IOException e) {
+          cluster.trace().log("%s is not in the cluster: %s", this, e.getMessage());
+        }
+        env.sleep(POLL_INTERVAL);
+      }
     } catch (InterruptedException e) {
       throw new IllegalStateException("unexpected interrupt", e);
     }
@@ -390,81 +394,77 @@ final class SimulatedHost {
           .log("%s has joined, incarnation %d", SimulatedHost.this, node.self().number());
     }
 
-    private void run() throws IOException {
+    private void run() throws IOException, InterruptedException {
       try {
-        while (!leaveRequested && node.endReason().isEmpty()) {
-          if (arrayWanted) {
-            runArray();
-          }
-          sleepBriefly();
+        arrays.onJoined();
+        while (isMember()) {
+          arrays.operate();
+          array.ifPresent(this::setSyncSpeed);
+          env.sleep(POLL_INTERVAL);
         }
         if (leaveRequested) {
-          node.leave();
+          while (arrays.isStarting()) {
+            env.sleep(POLL_INTERVAL);
+          }
+          withdraw();
+          node.leave(); // Leaving the cluster stops the array.
         }
       } finally {
-        cluster
-            .trace()
-            .log("%s is out: %s", SimulatedHost.this, node.endReason().orElse("it left"));
+        String reason = node.endReason().orElse("it left");
+        cluster.trace().log("%s is out: %s", SimulatedHost.this, reason);
+        arrays.onHalted(reason);
         node.close();
       }
     }
 
-    private void runArray() {
-      try {
-        List<SimulatedDiskPath> disks =
-            cluster.disks().stream()
-                .filter(disk -> !isCutFrom(disk) && cluster.bitmapChecker().wasEverMember(disk))
-                .filter(disk -> onlyDisk == null || disk.equals(onlyDisk))
-                .map(disk -> new SimulatedDiskPath(disk, this))
-                .toList();
-        ClusterArray assembled =
-            node.assemble(
-                "vol",
-                disks,
-                ArrayOptions.DEFAULT
-                    .withRun(allowDegradedStart || onlyDisk != null)
-                    .withDiskTimeout(
-                        Duration.ofMillis(cluster.profile().timing().diskTimeoutMillis())),
-                cluster.profile().coherence(),
-                this::find,
-                new ClusterNode.StartOptions(inSyncRecords, needsSafetyCheck));
-        cluster
-            .trace()
-            .log("%s has the array in use, slot %d", SimulatedHost.this, assembled.slot());
-        cluster.checksums().ifPresent(check -> check.watch(SimulatedHost.this, assembled));
-        if (cluster.profile().reAddsAutomatically() && !earlierRelease) {
-          assembled
-              .array()
-              .reAdd()
-              .start(
-                  assembled.failureStore(),
-                  new SimulatedDiskLocator(cluster.disks(), this, assembled),
-                  true);
-        }
-        array = Optional.of(assembled);
-        allowDegradedStart = false;
-        since = cluster.simulation().nanos();
-        while (arrayWanted && !leaveRequested && assembled.haltReason().isEmpty()) {
-          assembled.sync().speed(cluster.isFinalPhase() ? SyncSpeed.DEFAULT : speed);
-          sleepBriefly();
-        }
-        array = Optional.empty();
-        if (leaveRequested) {
-          return; // Leaving the cluster stops the array.
-        }
-        assembled.stop();
-        cluster.trace().log("%s has stopped the array", SimulatedHost.this);
-      } catch (IOException e) {
-        cluster.trace().log("%s cannot use the array: %s", SimulatedHost.this, e.getMessage());
-        if (e instanceof ArrayException) {
-          refusal = e.getMessage();
-        }
-        allowDegradedStart =
-            cluster.needsOperator()
-                && ArrayException.remedyOf(e) == ArrayException.Remedy.DEGRADED_START;
-      } finally {
-        array = Optional.empty();
+    private void setSyncSpeed(ClusterArray running) {
+      running.sync().speed(cluster.isFinalPhase() ? SyncSpeed.DEFAULT : speed);
+    }
+
+    /** Returns whether this incarnation is in the cluster and is not about to leave it. */
+    boolean isMember() {
+      return !leaveRequested && node.endReason().isEmpty();
+    }
+
+    ClusterArray assemble(String name, List<String> disks, StartPermission permission)
+        throws IOException {
+      return node.assemble(
+          name,
+          cluster.disks().stream()
+              .filter(disk -> disks.contains(disk.name()))
+              .map(disk -> new SimulatedDiskPath(disk, this))
+              .toList(),
+          ArrayOptions.DEFAULT
+              .withRun(permission.degraded() != StartPermission.Degraded.REFUSED)
+              .withForce(permission.force())
+              .withDiskTimeout(Duration.ofMillis(cluster.profile().timing().diskTimeoutMillis())),
+          cluster.profile().coherence(),
+          this::find,
+          new ClusterNode.StartOptions(
+              inSyncRecords, permission.degraded() == StartPermission.Degraded.IF_PROVEN));
+    }
+
+    /** Makes an assembled array available to the simulated clients. */
+    void serve(ClusterArray assembled, UUID uuid) {
+      cluster.trace().log("%s has the array in use, slot %d", SimulatedHost.this, assembled.slot());
+      cluster.checksums().ifPresent(check -> check.watch(SimulatedHost.this, assembled));
+      if (cluster.profile().reAddsAutomatically() && !earlierRelease) {
+        assembled
+            .array()
+            .reAdd()
+            .start(
+                assembled.failureStore(),
+                new SimulatedDiskLocator(cluster.disks(), this, assembled),
+                true);
       }
+      array = Optional.of(assembled);
+      lastArray = Optional.of(uuid);
+      since = cluster.simulation().nanos();
+      setSyncSpeed(assembled);
+    }
+
+    void withdraw() {
+      array = Optional.empty();
     }
 
     private PeerAddedDiskFinder.Result find(PeerAddedDiskFinder.Announcement announcement) {

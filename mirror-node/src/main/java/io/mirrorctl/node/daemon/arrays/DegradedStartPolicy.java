@@ -9,72 +9,61 @@ import io.mirrorctl.node.daemon.ScanConfig;
 import io.mirrorctl.node.daemon.disks.FileInSyncRecordStore;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
-import java.time.Duration;
 import java.util.Optional;
 import java.util.UUID;
 
 /**
  * This node's policy for starting a shared array when some members are still missing after an
- * outage. The node first waits for the missing members. After that wait, the node starts the array
- * only if a {@link DegradedStartSafetyCheck} shows that a degraded start is safe.
+ * outage. After the reconciler's grace period, the node starts the array only if a {@link
+ * DegradedStartSafetyCheck} shows that a degraded start is safe.
  *
  * <p>Threading: any thread. Methods block for as long as ZooKeeper is unreachable.
  */
 public final class DegradedStartPolicy {
   private static final System.Logger LOG = System.getLogger(DegradedStartPolicy.class.getName());
 
-  /**
-   * The time for which the node waits for missing disks. The value matches the grace period of
-   * mdadm.
-   */
-  static final Duration GRACE_PERIOD = Duration.ofSeconds(30);
-
-  private final ScanConfig config;
   private final Optional<ClusterMembership> membership;
   private final FileInSyncRecordStore inSyncRecords;
-  private final Env env;
 
   public DegradedStartPolicy(ScanConfig config, Optional<ClusterMembership> membership, Env env) {
-    this.config = config;
+
     this.membership = membership;
     this.inSyncRecords = new FileInSyncRecordStore(config.last(), env);
-    this.env = env;
   }
 
   LocalInSyncRecordStore inSyncRecords() {
     return inSyncRecords;
   }
 
-  /**
-   * Returns whether it is time to start the array without its missing disks. Called after an array
-   * has failed to start. This method also publishes this node's record of the in-sync disks to the
-   * cluster. When the array is then started degraded, the safety check is repeated while the
-   * array's {@code token} lock is held.
-   *
-   * @param sinceMillis when the node began to wait for the array
-   * @throws IOException if the start is due but cannot be proven safe; the message gives the reason
-   */
-  boolean isDue(String name, UUID array, long sinceMillis) throws IOException {
-    if (membership.isEmpty() || inSyncRecords.load(array).isEmpty()) {
+  /** Returns whether the node is in a cluster and its incarnation has not ended. */
+  boolean isClusterMember() {
+    try {
+      return membership.isPresent() && membership.get().node().endReason().isEmpty();
+    } catch (IOException outOfCluster) {
       return false;
     }
-    DegradedStartSafetyCheck safetyCheck = safetyCheck(array);
-    safetyCheck.vote();
-    if (env.millis() - sinceMillis < GRACE_PERIOD.toMillis()
-        || config.arrays().stream()
-            .anyMatch(one -> one.name().equals(name) && one.requiresAllDisks())) {
-      return false;
-    }
-    return !safetyCheck.currentDisks().isEmpty();
   }
 
   /**
-   * Returns a message that explains why an array failed to start normally, and why a degraded start
-   * was then refused.
+   * Publishes this node's record of the in-sync disks to the cluster. Returns false if the node has
+   * no such record.
    */
-  static String explain(String reason, IOException refusal) {
-    return "%s. It does not start degraded automatically: %s"
-        .formatted(reason, refusal.getMessage());
+  boolean vote(UUID array) throws IOException {
+    if (membership.isEmpty() || inSyncRecords.load(array).isEmpty()) {
+      return false;
+    }
+    safetyCheck(array).vote();
+    return true;
+  }
+
+  /**
+   * Returns whether the cluster knows any current disk of the array. When the array is then started
+   * degraded, the safety check is repeated while the array's {@code token} lock is held.
+   *
+   * @throws IOException if a degraded start cannot be proven safe; the message gives the reason
+   */
+  boolean proveCurrentDisks(UUID array) throws IOException {
+    return !safetyCheck(array).currentDisks().isEmpty();
   }
 
   /**

@@ -45,7 +45,7 @@ public interface ProtocolFrontEnd extends Closeable {
 
   /**
    * Makes an array available to clients. The node calls this method before the array becomes
-   * visible to operator commands. No other array starts or stops during this call. If this method
+   * visible to operator commands. Other arrays may start or stop during this call. If this method
    * throws, the array is withdrawn and stopped.
    */
   default void offer(RunningArray array) {}
@@ -53,7 +53,7 @@ public interface ProtocolFrontEnd extends Closeable {
   /**
    * Withdraws an array from clients before the array stops, and waits for the clients' requests to
    * complete. The node might also call this method for an array that it never offered to this front
-   * end. No other array starts or stops during this call.
+   * end. Other arrays may start or stop during this call.
    */
   default void withdraw(String array) throws InterruptedException {}
 

@@ -15,14 +15,15 @@ import io.mirrorctl.core.array.MirrorArray;
 import io.mirrorctl.core.env.BackgroundTasks;
 import io.mirrorctl.core.resync.SyncThread;
 import io.mirrorctl.dlm.cluster.ClusterArray;
+import io.mirrorctl.dlm.reconcile.DesiredArray;
+import io.mirrorctl.dlm.reconcile.StartedArray;
+import io.mirrorctl.node.daemon.ArraySummary;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.disks.AssemblyDiskSelector;
 import io.mirrorctl.node.daemon.disks.DiskSearchPatterns;
 import io.mirrorctl.node.daemon.disks.MemberDiskScanner;
-import io.mirrorctl.node.daemon.disks.ReassemblyParameters;
 import io.mirrorctl.node.daemon.meter.MeteredDevice;
 import java.io.IOException;
-import java.util.ArrayList;
 import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Optional;
@@ -38,7 +39,7 @@ import java.util.stream.Stream;
  *
  * <p>Threading: safe to call from any thread.
  */
-public final class RunningArray {
+public final class RunningArray implements StartedArray {
   private final NodeRequest.Assemble request;
   private final boolean foundByUuid;
   private final Mirror mirror;
@@ -56,6 +57,7 @@ public final class RunningArray {
   private final ReentrantLock changeLock = new ReentrantLock();
 
   private volatile boolean stopped;
+  private volatile Optional<ArraySummary> lastSummary = Optional.empty();
 
   /**
    * Whether this node has lost access to the disks of a clustered array and must stop the array.
@@ -119,6 +121,7 @@ public final class RunningArray {
     return request.array();
   }
 
+  @Override
   public UUID uuid() {
     return uuid;
   }
@@ -246,20 +249,41 @@ public final class RunningArray {
         .collect(toImmutableSet());
   }
 
-  /** Returns the parameters for reassembling the array with its current disks. */
-  ReassemblyParameters reassemblyParameters() {
+  @Override
+  public boolean isShared() {
+    return shared().isPresent();
+  }
+
+  /**
+   * Returns the request for restarting the array. It lists the current disks, and the requested
+   * disks that were not members at the start, because those may have been re-added since.
+   */
+  @Override
+  public DesiredArray restartRequest() {
     ArrayStatus status = status();
     // If a disk has several names, use the name under which the array currently knows it.
     Set<String> disks = new LinkedHashSet<>();
     status.members().forEach(member -> disks.add(member.disk()));
     request.disks().stream().filter(disk -> !initialDisks.contains(disk)).forEach(disks::add);
-    return new ReassemblyParameters(
-        NodeRequest.Assemble.of(name(), new ArrayList<>(disks)).withCoherent(request.coherent()),
-        status.uuid(),
+    return new DesiredArray(
+        name(),
+        DesiredArray.Source.RESTART,
+        Optional.of(uuid),
+        List.copyOf(disks),
         status.members().stream()
             .filter(member -> member.state() instanceof MemberState.Spare)
             .map(ArrayStatus.MemberStatus::disk)
-            .collect(toImmutableSet()));
+            .toList(),
+        new DesiredArray.Settings(request.readOnly(), request.coherent()));
+  }
+
+  /** Keeps the current summary, which {@code status} shows while the array is offline. */
+  void keepLastSummary() {
+    lastSummary = Optional.of(ArrayStatusReportBuilder.summary(this, List.of(), Optional.empty()));
+  }
+
+  ArraySummary lastSummary() {
+    return lastSummary.orElseThrow();
   }
 
   /** Returns whether the array is no longer usable, even if it has not stopped completely. */

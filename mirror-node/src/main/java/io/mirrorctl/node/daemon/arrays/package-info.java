@@ -1,9 +1,9 @@
 /**
  * The arrays that a node has in use.
  *
- * <p>{@link RunningArrayRegistry} starts them (through {@link ArrayAssembler}), stops them and
- * reassembles them. {@link ArrayAutoAssembler} starts the configured arrays. Clients reach the
- * arrays through the implementations of {@link ProtocolFrontEnd}.
+ * <p>{@link RunningArrayRegistry} connects them to the reconciler, which decides when they start
+ * and stop. {@link NodeArrayHost} executes those decisions. Clients reach the arrays through the
+ * implementations of {@link ProtocolFrontEnd}.
  *
  * <p>Not API: may change in any release.
  */

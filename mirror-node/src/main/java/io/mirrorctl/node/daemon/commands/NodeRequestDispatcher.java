@@ -18,10 +18,9 @@ import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.NodeRequest.Outcome;
 import io.mirrorctl.node.daemon.SyncState;
-import io.mirrorctl.node.daemon.arrays.ArrayAutoAssembler;
+import io.mirrorctl.node.daemon.arrays.ArrayScanCommand;
 import io.mirrorctl.node.daemon.arrays.ArrayStatusReportBuilder;
 import io.mirrorctl.node.daemon.arrays.AtRiskMemberMonitor;
-import io.mirrorctl.node.daemon.arrays.OfflineArray;
 import io.mirrorctl.node.daemon.arrays.PeerAddedDiskLocator;
 import io.mirrorctl.node.daemon.arrays.ProtocolFrontEnd;
 import io.mirrorctl.node.daemon.arrays.RunningArray;
@@ -52,7 +51,7 @@ import java.util.stream.Stream;
 public final class NodeRequestDispatcher {
   private final SlotOwnerLookup slots;
   private final RunningArrayRegistry arrays;
-  private final ArrayAutoAssembler autoAssembler;
+  private final ArrayScanCommand scan;
   private final IscsiFrontEnd iscsi;
   private final LockAndWaitReportCollector waitReports;
   private final NodeHealthMonitor health;
@@ -76,7 +75,7 @@ public final class NodeRequestDispatcher {
       NodeConfig config,
       SlotOwnerLookup slots,
       RunningArrayRegistry arrays,
-      ArrayAutoAssembler autoAssembler,
+      ArrayScanCommand scan,
       IscsiFrontEnd iscsi,
       LockAndWaitReportCollector waitReports,
       NodeHealthMonitor health,
@@ -88,7 +87,7 @@ public final class NodeRequestDispatcher {
       Env env) {
     this.slots = slots;
     this.arrays = arrays;
-    this.autoAssembler = autoAssembler;
+    this.scan = scan;
     this.iscsi = iscsi;
     this.waitReports = waitReports;
     this.health = health;
@@ -100,9 +99,7 @@ public final class NodeRequestDispatcher {
     this.syncWaits = new SyncWaitRequestHandler(arrays, slots, events, env);
     this.eventStreamer = new MonitorEventStreamer(arrays, health, events);
     this.damage = new DamageLogCommands(config, arrays, syncWaits);
-    this.config =
-        new RunningConfig(
-            config, arrays, autoAssembler, remembered::autostart, iscsi, nbdEndpoints);
+    this.config = new RunningConfig(config, arrays, remembered::autostart, iscsi, nbdEndpoints);
   }
 
   /** Executes a request and returns the response. */
@@ -121,15 +118,12 @@ public final class NodeRequestDispatcher {
       case NodeRequest.Assemble r -> {
         RunningArray array = arrays.assemble(r, Optional.empty());
         arrays.frontEnds().forEach(ProtocolFrontEnd::onArraysChanged);
+        remembered.onAssembled(array);
         yield detail(array);
       }
-      case NodeRequest.Scan _ -> autoAssembler.scan();
+      case NodeRequest.Scan _ -> scan.run();
       case NodeRequest.Stop r -> {
-        if (!autoAssembler.cancelRetries(r.array())) {
-          checkUnused(r.array());
-          arrays.stop(r.array());
-          arrays.frontEnds().forEach(ProtocolFrontEnd::onArraysChanged);
-        }
+        arrays.stop(r.array());
         yield new NodeRequest.Nothing();
       }
       case NodeRequest.Remember r -> {
@@ -144,7 +138,7 @@ public final class NodeRequestDispatcher {
       case NodeRequest.Placement r ->
           new ArrayPlacementFinder(slots.membership(), arrays, remembered, health).find(r);
       case NodeRequest.Discover _ -> addressRegistry.topology(remembered.sharedNames());
-      case NodeRequest.Detail r -> detail(r.array());
+      case NodeRequest.Detail r -> detail(arrays.find(r.array()));
       case NodeRequest.Status r ->
           r.setNames() ? status() : status().stream().map(ArraySummary::withoutSetName).toList();
       case NodeRequest.Add r -> detail(management.add(r, listener));
@@ -206,18 +200,10 @@ public final class NodeRequestDispatcher {
     };
   }
 
-  private ArrayDetail detail(String array) throws IOException {
-    Optional<String> missing = autoAssembler.notStartedReason(array);
-    if (missing.isPresent()) {
-      throw ArrayException.failed(
-          "%s has not been started yet (assembly is retried until you run stop %s): %s"
-              .formatted(array, array, missing.get()));
-    }
-    return detail(arrays.find(array));
-  }
-
   private ArrayDetail detail(RunningArray array) {
-    return ArrayStatusReportBuilder.detail(array, slots, arrays.configurationGap(array));
+    // Only a configured array has a gap, and its configuration overrides a record.
+    return ArrayStatusReportBuilder.detail(
+        array, slots, arrays.configurationGap(array).or(() -> remembered.settingsNotice(array)));
   }
 
   /**
@@ -244,26 +230,10 @@ public final class NodeRequestDispatcher {
             slots.syncStates(arrays.all()).entrySet().stream()
                 .filter(array -> arrays.isRunning(array.getKey().name()))
                 .map(array -> summary(array.getKey(), array.getValue(), current)),
-            arrays.offlineArrays().stream().map(OfflineArray::summary),
-            autoAssembler.neverStartedArrays().stream()
-                .map(missing -> ArraySummary.waiting(missing.array())))
+            arrays.notRunningSummaries().stream())
         .flatMap(all -> all)
         .sorted(Comparator.comparing(ArraySummary::name))
         .toList();
-  }
-
-  /**
-   * Refuses to stop an array that clients are using, because the clients' hosts might still have
-   * unwritten data.
-   */
-  private void checkUnused(String name) throws IOException {
-    if (!arrays.isRunning(name)) {
-      return;
-    }
-    RunningArray array = arrays.find(name);
-    for (ProtocolFrontEnd frontEnd : arrays.frontEnds()) {
-      frontEnd.checkUnused(array);
-    }
   }
 
   private ClusterMembership membership() throws IOException {

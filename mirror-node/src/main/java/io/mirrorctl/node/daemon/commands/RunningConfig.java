@@ -2,17 +2,16 @@ package io.mirrorctl.node.daemon.commands;
 
 import com.google.common.collect.Sets;
 import io.mirrorctl.core.format.MdUuid;
+import io.mirrorctl.dlm.reconcile.ArrayReconciler;
+import io.mirrorctl.dlm.reconcile.ArrayState;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.WantedArray;
-import io.mirrorctl.node.daemon.arrays.ArrayAutoAssembler;
-import io.mirrorctl.node.daemon.arrays.OfflineArray;
 import io.mirrorctl.node.daemon.arrays.RunningArray;
 import io.mirrorctl.node.daemon.arrays.RunningArrayRegistry;
 import io.mirrorctl.node.daemon.disks.DiskSearchPatterns;
 import io.mirrorctl.node.daemon.disks.PersistentDeviceNameResolver;
-import io.mirrorctl.node.daemon.disks.ReassemblyParameters;
 import io.mirrorctl.node.daemon.iscsi.IscsiFrontEnd;
 import java.util.ArrayList;
 import java.util.LinkedHashMap;
@@ -37,7 +36,6 @@ import java.util.function.Supplier;
 record RunningConfig(
     NodeConfig config,
     RunningArrayRegistry arrays,
-    ArrayAutoAssembler autoAssembler,
     Supplier<NodeRequest.Autostart.Names> autostart,
     IscsiFrontEnd iscsi,
     Supplier<List<Endpoint>> nbdEndpoints) {
@@ -102,16 +100,15 @@ record RunningConfig(
         all.add(wanted(array.request(), List.of(), Optional.of(array.uuid())));
       }
     }
-    for (OfflineArray offline : arrays.offlineArrays()) {
-      ReassemblyParameters parameters = offline.reassembly();
-      if (!omitted.contains(parameters.request().array())) {
-        addMissingPatterns(parameters.request().disks(), patterns);
-        all.add(wanted(parameters.request(), List.of(), Optional.of(parameters.array())));
+    for (ArrayReconciler.Entry<RunningArray> entry : arrays.table()) {
+      if (entry.state() instanceof ArrayState.Waiting) {
+        configured(entry.name()).ifPresent(all::add);
+      } else if (entry.state() instanceof ArrayState.Offline<RunningArray> offline
+          && !omitted.contains(entry.name())) {
+        addMissingPatterns(offline.restart().disks(), patterns);
+        all.add(wanted(offline.last().request(), List.of(), offline.restart().uuid()));
       }
     }
-    autoAssembler
-        .neverStartedArrays()
-        .forEach(missing -> configured(missing.array()).ifPresent(all::add));
     return all;
   }
 

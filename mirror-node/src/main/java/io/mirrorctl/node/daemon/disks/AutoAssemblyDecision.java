@@ -75,18 +75,22 @@ public record AutoAssemblyDecision(String name, Optional<UUID> uuid, Verdict ver
     }
     List<String> members = new ScannedDiskSet(scan.members()).ofArray(array.uuid().get()).names();
     return members.isEmpty()
-        ? new Verdict.Missing(
-            "%s is a member of %s%s"
-                .formatted(
-                    scan.probedCount() == 0
-                        ? "no block device of this host"
-                        : "none of the %d scanned disks, and no block device of this host,"
-                            .formatted(scan.probedCount()),
-                    MdUuid.format(array.uuid().get()),
-                    scan.exclusions().isEmpty()
-                        ? ""
-                        : "; left out: " + String.join("; ", scan.exclusions())))
+        ? new Verdict.Missing(notFoundReason(array.uuid().get(), scan))
         : start(array, members);
+  }
+
+  /** Explains that a scan has found no member of an array. */
+  static String notFoundReason(UUID array, MemberDiskScanner.Result scan) {
+    return "%s is a member of %s%s"
+        .formatted(
+            scan.probedCount() == 0
+                ? "no block device of this host"
+                : "none of the %d scanned disks, and no block device of this host,"
+                    .formatted(scan.probedCount()),
+            MdUuid.format(array),
+            scan.exclusions().isEmpty()
+                ? ""
+                : "; left out: " + String.join("; ", scan.exclusions()));
   }
 
   private static Verdict start(WantedArray array, List<String> disks) {

@@ -70,6 +70,28 @@ public record DiskCatalog(
             .toList());
   }
 
+  /**
+   * Scans for one array like {@link #scan}, but does not wait long for unrelated disks once all
+   * members have been found.
+   *
+   * @param hints the paths, patterns and URLs at which the array's members were last seen
+   */
+  MemberDiskScanner.Result scanFor(UUID array, List<String> hints) {
+    List<String> recorded = lastKnownDisks.disksOf(array);
+    List<String> expected =
+        Stream.concat(
+                recorded.stream(),
+                hints.stream().filter(hint -> !DiskSearchPatterns.hasWildcard(hint)))
+            .toList();
+    MemberDiskScanner.Result configured = scanner.probeFor(array, scanner.disks(), expected);
+    if (configured.containsArray(array)) {
+      return configured;
+    }
+    var host = new ScannedDiskSet(scanner.probeFor(array, hostDevices.get(), expected).members());
+    return configured.with(
+        ScannedDiskSet.NONE.verifiedMembersIn(host.ofArray(array), recorded).list());
+  }
+
   private ScannedDiskSet members(List<String> disks) {
     return ScannedDiskSet.fromProbes(scanner.probe(disks));
   }

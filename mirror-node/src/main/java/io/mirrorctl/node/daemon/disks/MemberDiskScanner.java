@@ -22,6 +22,7 @@ import java.lang.System.Logger.Level;
 import java.time.Duration;
 import java.util.Collection;
 import java.util.List;
+import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
 import java.util.UUID;
@@ -45,11 +46,18 @@ public final class MemberDiskScanner {
   /** The timeout for probing a disk, which equals the default disk timeout of an array. */
   private static final Duration PROBE_TIMEOUT = Duration.ofSeconds(30);
 
+  /** How long a search that has found all members of its array waits for the other disks. */
+  private static final Duration UNRELATED_DISK_TIMEOUT = Duration.ofSeconds(2);
+
   private final ImmutableList<String> patterns;
   private final OpenDiskSet.Opener opener;
   private final Duration probeTimeout;
   private final Env env;
   private volatile List<String> remembered = List.of();
+
+  /** The latest probe that {@link #probeFor} has started for each disk. */
+  private final Map<String, CompletableFuture<ProbeResult>> sharedProbes =
+      new ConcurrentHashMap<>();
 
   /**
    * The disks whose probe has timed out. Each of these disks occupies a thread until the disk
@@ -244,10 +252,58 @@ public final class MemberDiskScanner {
 
   /** Probes all disks. */
   Result probe() {
-    List<String> names = disks();
-    List<ProbeResult> probes = probe(names);
+    return resultOf(probe(disks()));
+  }
+
+  /**
+   * Probes disks in search of one array. Once the array is complete and all expected disks have
+   * been probed, the other disks get only {@link #UNRELATED_DISK_TIMEOUT} to respond. A hung disk
+   * of another array therefore does not hold up this array.
+   *
+   * @param expected the disks that the array is known to have used, which may include spares
+   */
+  Result probeFor(UUID array, List<String> names, List<String> expected) {
+    List<CompletableFuture<ProbeResult>> probes = names.stream().map(this::sharedProbe).toList();
+    var complete = new CompletableFuture<Void>();
+    for (CompletableFuture<ProbeResult> probe : probes) {
+      BackgroundTasks.onSuccess(
+          probe,
+          _ -> {
+            if (ScannedDiskSet.fromProbes(finished(probes)).ofArray(array).isComplete()) {
+              complete.complete(null);
+            }
+          });
+    }
+    CompletableFuture<Void> all = CompletableFuture.allOf(probes.toArray(CompletableFuture[]::new));
+    CompletableFuture.anyOf(all, complete).join();
+    all.completeOnTimeout(null, UNRELATED_DISK_TIMEOUT.toMillis(), TimeUnit.MILLISECONDS).join();
+    for (int i = 0; i < names.size(); i++) {
+      if (!probes.get(i).isDone() && DiskSearchPatterns.isAmong(names.get(i), expected)) {
+        probes.get(i).join();
+      }
+    }
+    List<ProbeResult> results = finished(probes);
+    // A late disk may have a newer superblock, which lists further members.
+    return resultOf(
+        ScannedDiskSet.fromProbes(results).ofArray(array).isComplete()
+            ? results
+            : probes.stream().map(CompletableFuture::join).toList());
+  }
+
+  private static List<ProbeResult> finished(List<CompletableFuture<ProbeResult>> probes) {
+    return probes.stream().filter(CompletableFuture::isDone).map(CompletableFuture::join).toList();
+  }
+
+  /** Starts a probe or joins the one in flight, because many arrays may search the same disks. */
+  private CompletableFuture<ProbeResult> sharedProbe(String disk) {
+    return sharedProbes.compute(
+        disk,
+        (_, earlier) -> earlier == null || earlier.isDone() ? startProbe(disk, true) : earlier);
+  }
+
+  private static Result resultOf(List<ProbeResult> probes) {
     return new Result(
-        names.size(),
+        probes.size(),
         ScannedDiskSet.fromProbes(probes).list(),
         probes.stream()
             .filter(ProbeResult.Excluded.class::isInstance)

@@ -5,9 +5,8 @@
  * the disks. {@link DiskCatalog} knows where to search, from the configuration ({@link
  * StartupAssemblyList}) and from the node's own record ({@link LastKnownDisks}). From the result of
  * one search, {@link AssemblyDiskSelector} chooses the disks of an array or refuses to assemble it.
- * Two classes can produce the request for {@link AssemblyDiskSelector}: {@link
- * AutoAssemblyDecision} for the arrays of a scan, and {@link ReassemblyParameters} for an array
- * that is reassembled automatically.
+ * Two classes can propose the disks to {@link AssemblyDiskSelector}: {@link AutoAssemblyDecision}
+ * for an operator's scan, and {@link DesiredArrayDiskFinder} for an automatic start.
  *
  * <p>Not API: may change in any release.
  */

@@ -12,9 +12,7 @@ import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.Problem;
 import io.mirrorctl.node.daemon.ProblemCode;
 import io.mirrorctl.node.daemon.WantedArray;
-import io.mirrorctl.node.daemon.arrays.ArrayAutoAssembler;
 import io.mirrorctl.node.daemon.arrays.NotRunningArray;
-import io.mirrorctl.node.daemon.arrays.OfflineArray;
 import io.mirrorctl.node.daemon.arrays.RunningArray;
 import io.mirrorctl.node.daemon.arrays.RunningArrayRegistry;
 import io.mirrorctl.node.daemon.events.EventFeed;
@@ -62,7 +60,6 @@ public final class NodeHealthMonitor implements AutoCloseable {
   private final String name;
   private final List<String> configuredArrays;
   private final RunningArrayRegistry arrays;
-  private final ArrayAutoAssembler autoAssembler;
   private final Env env;
   private final HealthProblemTracker tracker;
   private final Map<RunningArray, ArrayHealthChecker> arrayCheckers = new ConcurrentHashMap<>();
@@ -86,13 +83,11 @@ public final class NodeHealthMonitor implements AutoCloseable {
       NodeConfig config,
       Optional<ClusterMembership> membership,
       RunningArrayRegistry arrays,
-      ArrayAutoAssembler autoAssembler,
       IscsiFrontEnd iscsi,
       EventFeed events,
       Env env) {
     this.name = config.name();
     this.arrays = arrays;
-    this.autoAssembler = autoAssembler;
     this.env = env;
     this.configuredArrays =
         Stream.concat(
@@ -295,8 +290,7 @@ public final class NodeHealthMonitor implements AutoCloseable {
   }
 
   private Optional<ClusterHealthCheck> clusterCheck() {
-    boolean hasSharedArrays =
-        !sharedArrays().isEmpty() || arrays.offlineArrays().stream().anyMatch(OfflineArray::shared);
+    boolean hasSharedArrays = !sharedArrays().isEmpty() || arrays.hasOfflineSharedArray();
     return cluster
         .latest()
         .map(snapshot -> new ClusterHealthCheck(name, snapshot, offlineNodes(), hasSharedArrays));
@@ -324,7 +318,7 @@ public final class NodeHealthMonitor implements AutoCloseable {
         check.members().resources().forEach(hosts::add);
       }
     }
-    autoAssembler.notRunningArrays().stream()
+    arrays.notRunningArrays().stream()
         .filter(array -> !halted || array.cause() != NotRunningArray.Cause.HALTED)
         .map(this::notRunningFinding)
         .forEach(found::add);

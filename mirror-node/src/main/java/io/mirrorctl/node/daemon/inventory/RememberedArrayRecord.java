@@ -4,9 +4,9 @@ import static java.util.Objects.requireNonNull;
 
 import io.mirrorctl.core.array.ArrayStatus;
 import io.mirrorctl.core.array.MemberState;
+import io.mirrorctl.dlm.reconcile.DesiredArray;
 import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.node.daemon.ArrayNameValidator;
-import io.mirrorctl.node.daemon.WantedArray;
 import io.mirrorctl.node.daemon.arrays.RunningArray;
 import io.mirrorctl.node.daemon.disks.MemberDiskScanner;
 import io.mirrorctl.node.daemon.disks.PersistentDeviceNameResolver;
@@ -72,7 +72,33 @@ record RememberedArrayRecord(
     return new RememberedArrayRecord(name, uuid, disks, readOnly, coherent, true);
   }
 
-  WantedArray toWantedArray() {
-    return new WantedArray(name, List.of(), Optional.of(uuid), false, readOnly, coherent);
+  /**
+   * Returns a copy that is coherent if the array runs in that mode. All nodes must use the same
+   * mode, and LUNs depend on it. A start without the mode, or with another read-only setting, may
+   * be a one-time inspection, so it changes the record only with {@code --remember}.
+   */
+  RememberedArrayRecord withModeOf(RunningArray array) {
+    return array.uuid().equals(uuid) && array.request().coherent()
+        ? new RememberedArrayRecord(name, uuid, disks, readOnly, true, forgotten)
+        : this;
+  }
+
+  /** Describes a setting of this record that the running array lacks and does not change. */
+  Optional<String> differenceFrom(RunningArray array) {
+    if (readOnly != array.request().readOnly()) {
+      return Optional.of(readOnly ? "with --readonly" : "without --readonly");
+    }
+    return coherent && !array.request().coherent()
+        ? Optional.of("with --coherent")
+        : Optional.empty();
+  }
+
+  DesiredArray toDesiredArray() {
+    return new DesiredArray(
+        name,
+        DesiredArray.Source.REMEMBERED,
+        Optional.of(uuid),
+        disks,
+        new DesiredArray.Settings(readOnly, coherent));
   }
 }

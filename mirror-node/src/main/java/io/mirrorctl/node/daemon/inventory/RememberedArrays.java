@@ -9,7 +9,6 @@ import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.WantedArray;
-import io.mirrorctl.node.daemon.arrays.ArrayAutoAssembler;
 import io.mirrorctl.node.daemon.arrays.RunningArray;
 import io.mirrorctl.node.daemon.arrays.RunningArrayRegistry;
 import io.mirrorctl.node.daemon.disks.MemberDiskScanner;
@@ -17,7 +16,6 @@ import java.io.Closeable;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.time.Duration;
-import java.util.ArrayList;
 import java.util.Collection;
 import java.util.HashMap;
 import java.util.List;
@@ -30,7 +28,6 @@ import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.Future;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.locks.ReentrantLock;
-import java.util.function.BooleanSupplier;
 import java.util.function.UnaryOperator;
 import java.util.stream.Collectors;
 import java.util.stream.Stream;
@@ -42,8 +39,9 @@ import org.jspecify.annotations.Nullable;
  * recorded in the node's state directory. A configured array takes precedence over a record of the
  * same name.
  *
- * <p>A record only tells the node which array and disks to search for. Assembly applies the same
- * checks as for a configured array, so an outdated record cannot start an array from stale disks.
+ * <p>This class keeps the records and declares them to the reconciler, which starts the arrays. A
+ * record only tells the node which array and disks to search for. Assembly applies the same checks
+ * as for a configured array, so an outdated record cannot start an array from stale disks.
  *
  * <p>Threading: any thread. ZooKeeper is read only after a record has changed.
  */
@@ -51,21 +49,15 @@ public final class RememberedArrays implements Closeable {
   private static final System.Logger LOG = System.getLogger(RememberedArrays.class.getName());
   private static final Duration POLL_INTERVAL = Duration.ofMillis(500);
 
-  /** Stops an array on this node, unless a client depends on it. */
-  @FunctionalInterface
-  public interface Stopper {
-    void stop(String array) throws IOException;
-  }
-
   private record StoredRecord(RememberedArrayRecord record, NamedTextRecordStore store) {}
 
   private final Optional<NamedTextRecordStore> localStore;
   private final Optional<ZooKeeperRecordStore> clusterStore;
   private final Set<String> configured;
   private final RunningArrayRegistry arrays;
-  private final ArrayAutoAssembler autoAssembler;
+
   private final MemberDiskScanner scanner;
-  private final Stopper stopper;
+
   private final Env env;
   private final ReentrantLock lock = new ReentrantLock();
   private final AtomicBoolean outdated = new AtomicBoolean(true);
@@ -80,15 +72,14 @@ public final class RememberedArrays implements Closeable {
   private record Members(List<String> disks, boolean degraded) {}
 
   private volatile @Nullable Future<?> poll;
+  private volatile boolean loaded;
   private volatile boolean closed;
 
   public RememberedArrays(
       NodeConfig config,
       Optional<ClusterMembership> membership,
       RunningArrayRegistry arrays,
-      ArrayAutoAssembler autoAssembler,
       MemberDiskScanner scanner,
-      Stopper stopper,
       Env env) {
     this.localStore =
         config
@@ -104,19 +95,24 @@ public final class RememberedArrays implements Closeable {
                 config.scan().arrays().stream().map(WantedArray::name))
             .collect(Collectors.toSet());
     this.arrays = arrays;
-    this.autoAssembler = autoAssembler;
+
     this.scanner = scanner;
-    this.stopper = stopper;
+
     this.env = env;
   }
 
   /**
-   * Starts the recorded arrays, and applies later changes to the records until this object is
+   * Declares the recorded arrays, and applies later changes to the records until this object is
    * closed.
    */
-  public void start(BooleanSupplier cancelled) {
-    reconcile(cancelled);
-    poll = env.repeat("follow the remembered arrays", POLL_INTERVAL, () -> reconcile(() -> closed));
+  public void start() {
+    synchronize();
+    poll = env.repeat("follow the remembered arrays", POLL_INTERVAL, this::synchronize);
+  }
+
+  /** Returns whether the records have been read once, and their arrays have been declared. */
+  public boolean isLoaded() {
+    return loaded;
   }
 
   /** Returns the names of the arrays that this node will assemble at its next start. */
@@ -175,6 +171,7 @@ public final class RememberedArrays implements Closeable {
         updateRecord(previous, RememberedArrayRecord::asForgotten);
       }
       recordsByName.put(name, new StoredRecord(record, store));
+      arrays.reconciler().amend(name, Optional.of(record.toDesiredArray()));
       outdated.set(true);
     } finally {
       lock.unlock();
@@ -195,37 +192,67 @@ public final class RememberedArrays implements Closeable {
    * nodes then stop it too.
    */
   public void forget(String name) throws IOException, InterruptedException {
+    if (!recordsByName.containsKey(name)) {
+      arrays.stop(name);
+      return;
+    }
+    Optional<String> host = arrays.isRunning(name) ? arrays.attachedBy(name) : Optional.empty();
+    if (host.isPresent()) {
+      throw ArrayException.refused(
+          "%1$s is attached on %2$s; first run mirrorctl detach %1$s --forget there"
+              .formatted(name, host.get()));
+    }
+    // The stop may block on a disk, so it must not hold up the records of other arrays.
+    boolean _ = arrays.reconciler().stop(name);
     lock.lockInterruptibly();
     try {
       StoredRecord stored = recordsByName.get(name);
-      if (stored == null) {
-        stopper.stop(name);
-        return;
+      if (stored != null) {
+        updateRecord(stored, RememberedArrayRecord::asForgotten);
+        recordsByName.remove(name);
+        arrays.reconciler().forget(name);
+        outdated.set(true);
       }
-      Optional<String> host = arrays.isRunning(name) ? arrays.attachedBy(name) : Optional.empty();
-      if (host.isPresent()) {
-        throw ArrayException.refused(
-            "%1$s is attached on %2$s; first run mirrorctl detach %1$s --forget there"
-                .formatted(name, host.get()));
-      }
-      stopIfPresent(name);
-      updateRecord(stored, RememberedArrayRecord::asForgotten);
-      recordsByName.remove(name);
-      outdated.set(true);
     } finally {
       lock.unlock();
     }
   }
 
-  private void stopIfPresent(String name) throws IOException {
-    if (arrays.isRunning(name)
-        || autoAssembler.notRunningArrays().stream()
-            .anyMatch(array -> array.array().equals(name))) {
-      stopper.stop(name);
+  /**
+   * Saves the mode of an array that has just been assembled, so that a restart cannot overtake the
+   * next poll. If the record cannot be written now, the poll retries.
+   */
+  public void onAssembled(RunningArray array) throws InterruptedException {
+    StoredRecord stored = recordsByName.get(array.name());
+    if (stored == null || stored.record().withModeOf(array).equals(stored.record())) {
+      return;
+    }
+    lock.lockInterruptibly();
+    try {
+      saveChanges(array);
+    } catch (IOException e) {
+      LOG.log(
+          Level.WARNING,
+          "{0}: cannot record the coherent mode yet; will retry: {1}",
+          array.name(),
+          e.getMessage());
+    } finally {
+      lock.unlock();
     }
   }
 
-  private void reconcile(BooleanSupplier cancelled) {
+  /** Returns a notice if a remembered array will restart with other settings than it has now. */
+  public Optional<String> settingsNotice(RunningArray array) {
+    return Optional.ofNullable(recordsByName.get(array.name()))
+        .map(StoredRecord::record)
+        .filter(record -> record.uuid().equals(array.uuid()) && !configured.contains(array.name()))
+        .flatMap(record -> record.differenceFrom(array))
+        .map(setting ->
+            "%1$s is remembered %2$s, and starts that way when a node restarts; to keep its current settings instead, run mirrorctl assemble %1$s --remember"
+                .formatted(array.name(), setting));
+  }
+
+  private void synchronize() {
     if (closed || !lock.tryLock()) {
       return;
     }
@@ -234,9 +261,12 @@ public final class RememberedArrays implements Closeable {
         clusterStore.get().watch(() -> outdated.set(true));
       }
       if (outdated.getAndSet(false)) {
-        apply(load(), cancelled);
+        apply(load());
+        loaded = true;
       }
-      recordMembers();
+      for (RunningArray array : arrays.all()) {
+        saveChanges(array);
+      }
     } catch (IOException e) {
       outdated.set(true);
       LOG.log(Level.DEBUG, "cannot update the remembered arrays; will retry", e);
@@ -269,72 +299,52 @@ public final class RememberedArrays implements Closeable {
     return all.values();
   }
 
-  private void apply(Collection<StoredRecord> records, BooleanSupplier cancelled)
-      throws InterruptedException {
-    List<WantedArray> added = new ArrayList<>();
+  private void apply(Collection<StoredRecord> records) {
     for (StoredRecord stored : records) {
-      RememberedArrayRecord record = stored.record();
-      StoredRecord previous =
-          record.forgotten()
-              ? recordsByName.remove(record.name())
-              : recordsByName.put(record.name(), stored);
-      boolean unchanged =
-          previous != null && !record.forgotten() && previous.record().uuid().equals(record.uuid());
-      if (unchanged || configured.contains(record.name())) {
-        continue;
-      }
-      if (previous != null) {
-        stopForgotten(previous.record());
-      }
-      if (!record.forgotten()) {
-        added.add(record.toWantedArray());
+      if (stored.record().forgotten()) {
+        recordsByName.remove(stored.record().name());
+      } else {
+        recordsByName.put(stored.record().name(), stored);
       }
     }
+    // The scanner must know the disks before the first attempt to start an array.
     scanner.setRememberedDisks(
         recordsByName.values().stream()
             .flatMap(stored -> stored.record().disks().stream())
             .toList());
-    autoAssembler.adopt(added, cancelled);
-  }
-
-  private void stopForgotten(RememberedArrayRecord record) {
-    try {
-      if (!arrays.isRunning(record.name())
-          || arrays.find(record.name()).uuid().equals(record.uuid())) {
-        stopIfPresent(record.name());
+    for (StoredRecord stored : records) {
+      if (stored.record().forgotten()) {
+        arrays.reconciler().forget(stored.record().name());
+      } else {
+        arrays.reconciler().declare(stored.record().toDesiredArray());
       }
-    } catch (IOException e) {
-      LOG.log(
-          Level.WARNING,
-          "{0} was removed from the list of arrays to start automatically, but this node cannot stop it: {1}",
-          record.name(),
-          e.getMessage());
     }
   }
 
-  private void recordMembers() throws IOException, InterruptedException {
-    for (RunningArray array : arrays.all()) {
-      StoredRecord stored = recordsByName.get(array.name());
-      if (stored == null || !stored.record().uuid().equals(array.uuid())) {
-        continue;
+  /** Updates the record of a running array whose members, mode or bitmap have changed. */
+  private void saveChanges(RunningArray array) throws IOException, InterruptedException {
+    StoredRecord stored = recordsByName.get(array.name());
+    if (stored == null || !stored.record().uuid().equals(array.uuid())) {
+      return;
+    }
+    if (stored.store() instanceof ZooKeeperRecordStore
+        && array.status().bitmapKind() != BitmapKind.CLUSTERED) {
+      // The bitmap was converted, so other nodes must no longer start the array.
+      if (localStore.isPresent()) {
+        remember(array.name());
+      } else {
+        updateRecord(stored, RememberedArrayRecord::asForgotten);
+        recordsByName.remove(array.name());
+        arrays.reconciler().amend(array.name(), Optional.empty());
       }
-      if (stored.store() instanceof ZooKeeperRecordStore
-          && array.status().bitmapKind() != BitmapKind.CLUSTERED) {
-        // The bitmap was converted, so other nodes must no longer start the array.
-        if (localStore.isPresent()) {
-          remember(array.name());
-        } else {
-          updateRecord(stored, RememberedArrayRecord::asForgotten);
-          recordsByName.remove(array.name());
-        }
-        continue;
-      }
-      var members = new Members(array.nonFaultyDisks(), array.status().degraded());
-      if (!members.equals(recordedMembers.get(array.name()))) {
-        updateRecord(stored, record -> record.withDisksOf(array));
-        recordedMembers.put(array.name(), members);
-        outdated.set(true);
-      }
+      return;
+    }
+    var members = new Members(array.nonFaultyDisks(), array.status().degraded());
+    if (!members.equals(recordedMembers.get(array.name()))
+        || !stored.record().withModeOf(array).equals(stored.record())) {
+      updateRecord(stored, record -> record.withDisksOf(array).withModeOf(array));
+      recordedMembers.put(array.name(), members);
+      outdated.set(true);
     }
   }
 

@@ -21,14 +21,16 @@ import io.mirrorctl.node.daemon.NodeEvent;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.Problem;
 import io.mirrorctl.node.daemon.arrays.ArrayAssembler;
-import io.mirrorctl.node.daemon.arrays.ArrayAutoAssembler;
+import io.mirrorctl.node.daemon.arrays.ArrayScanCommand;
 import io.mirrorctl.node.daemon.arrays.AutomaticReAddStarter;
 import io.mirrorctl.node.daemon.arrays.DegradedStartPolicy;
+import io.mirrorctl.node.daemon.arrays.DesiredArrays;
 import io.mirrorctl.node.daemon.arrays.OverwrittenCopyFileStore;
 import io.mirrorctl.node.daemon.arrays.PeerAddedDiskLocator;
 import io.mirrorctl.node.daemon.arrays.ProtocolFrontEnd;
 import io.mirrorctl.node.daemon.arrays.RestartStateRecorder;
 import io.mirrorctl.node.daemon.arrays.RestartTolerantArrayDevice;
+import io.mirrorctl.node.daemon.arrays.RunningArray;
 import io.mirrorctl.node.daemon.arrays.RunningArrayRegistry;
 import io.mirrorctl.node.daemon.arrays.SlotOwnerLookup;
 import io.mirrorctl.node.daemon.commands.NodeRequestDispatcher;
@@ -82,7 +84,7 @@ public final class NodeDaemon implements Closeable {
   private final DiskOpener disks;
 
   private final RunningArrayRegistry arrays;
-  private final ArrayAutoAssembler autoAssembler;
+
   private final RememberedArrays remembered;
   private final NodeAddressRegistry addressRegistry;
   private final NbdFrontEnd nbd;
@@ -133,17 +135,8 @@ public final class NodeDaemon implements Closeable {
     var scanningNode =
         new AutoAssemblyDecision.ScanningNode(
             membership.map(ClusterMembership::cluster), HostName.local());
-    this.autoAssembler =
-        new ArrayAutoAssembler(config.name(), config.scan(), catalog, scanningNode, arrays, env);
-    this.remembered =
-        new RememberedArrays(
-            config,
-            membership,
-            arrays,
-            autoAssembler,
-            scanner,
-            array -> execute(new NodeRequest.Stop(array)),
-            env);
+    DesiredArrays.atStartup(config.arrays(), config.scan()).forEach(arrays.reconciler()::declare);
+    this.remembered = new RememberedArrays(config, membership, arrays, scanner, env);
     this.addressRegistry = new NodeAddressRegistry(config, membership);
     this.nbd =
         new NbdFrontEnd(
@@ -157,28 +150,17 @@ public final class NodeDaemon implements Closeable {
     arrays.addFrontEnd(nbd);
     arrays.addFrontEnd(iscsi);
     var slots = new SlotOwnerLookup(config.name(), membership);
-    this.waitReports =
-        new LockAndWaitReportCollector(slots, arrays, autoAssembler, peerDiskLocator, env);
-    this.health =
-        new NodeHealthMonitor(config, membership, arrays, autoAssembler, iscsi, events, env);
+    this.waitReports = new LockAndWaitReportCollector(slots, arrays, peerDiskLocator, env);
+    this.health = new NodeHealthMonitor(config, membership, arrays, iscsi, events, env);
     this.status =
         new NodeStatusPublisher(
-            config,
-            slots,
-            arrays,
-            autoAssembler,
-            remembered,
-            iscsi,
-            waitReports,
-            health,
-            events,
-            env);
+            config, slots, arrays, remembered, iscsi, waitReports, health, events, env);
     this.dispatcher =
         new NodeRequestDispatcher(
             config,
             slots,
             arrays,
-            autoAssembler,
+            new ArrayScanCommand(config.name(), config.scan(), catalog, scanningNode, arrays, env),
             iscsi,
             waitReports,
             health,
@@ -206,8 +188,8 @@ public final class NodeDaemon implements Closeable {
    * retries only if it was able to clean up the failed attempt completely. This method fails if the
    * node is not in its cluster after two minutes.
    *
-   * @param cancelled returns whether the startup is cancelled; polled before each array is
-   *     assembled, and during the wait to join the cluster
+   * @param cancelled returns whether the startup is cancelled; polled while arrays are assembled,
+   *     and during the wait to join the cluster
    */
   public static NodeDaemon start(NodeConfig config, Env env, BooleanSupplier cancelled)
       throws IOException, InterruptedException {
@@ -221,12 +203,18 @@ public final class NodeDaemon implements Closeable {
     for (ProtocolFrontEnd frontEnd : arrays.frontEnds()) {
       frontEnd.load();
     }
+    // The node does not start without these arrays, so they are not retried.
     for (NodeRequest.Assemble array : config.arrays()) {
       checkNotCancelled(cancelled);
       arrays.assemble(array, Optional.empty());
     }
-    autoAssembler.start(cancelled);
-    remembered.start(cancelled);
+    checkNotCancelled(cancelled);
+    remembered.start();
+    arrays.reconciler().begin();
+    arrays.reconciler().awaitAttempts(cancelled);
+    for (RunningArray array : arrays.all()) {
+      remembered.onAssembled(array);
+    }
     for (ProtocolFrontEnd frontEnd : arrays.frontEnds()) {
       frontEnd.configure();
     }
@@ -321,7 +309,7 @@ public final class NodeDaemon implements Closeable {
   }
 
   private static DeviceException withAdvice(DeviceException e) {
-    return new DeviceException(e.failure(), CommandFailure.of(e).text(), e);
+    return new DeviceException(e.failure(), CommandFailure.of(e).text(), e).selfExplanatory();
   }
 
   /**

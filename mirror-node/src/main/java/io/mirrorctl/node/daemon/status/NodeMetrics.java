@@ -10,7 +10,6 @@ import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.cluster.ClusterSnapshot;
 import io.mirrorctl.node.cluster.OfflineNode;
 import io.mirrorctl.node.daemon.Health;
-import io.mirrorctl.node.daemon.arrays.ArrayAutoAssembler;
 import io.mirrorctl.node.daemon.arrays.ArrayStatusReportBuilder;
 import io.mirrorctl.node.daemon.arrays.RunningArray;
 import io.mirrorctl.node.daemon.arrays.RunningArrayRegistry;
@@ -49,7 +48,6 @@ final class NodeMetrics {
       List.of("in-sync", "recovering", "replacing", "spare", "faulty");
 
   private final RunningArrayRegistry arrays;
-  private final ArrayAutoAssembler autoAssembler;
   private final SlotOwnerLookup slots;
 
   private final IscsiFrontEnd iscsi;
@@ -57,12 +55,10 @@ final class NodeMetrics {
 
   NodeMetrics(
       RunningArrayRegistry arrays,
-      ArrayAutoAssembler autoAssembler,
       SlotOwnerLookup slots,
       IscsiFrontEnd iscsi,
       NodeHealthMonitor health) {
     this.arrays = arrays;
-    this.autoAssembler = autoAssembler;
     this.slots = slots;
 
     this.iscsi = iscsi;
@@ -85,7 +81,7 @@ final class NodeMetrics {
               families);
           addArray(array, families);
         });
-    autoAssembler
+    arrays
         .notRunningArrays()
         .forEach(notRunning -> addState(notRunning.array(), notRunning.cause().state(), families));
     slots.membership().ifPresent(membership -> addCluster(membership, families));

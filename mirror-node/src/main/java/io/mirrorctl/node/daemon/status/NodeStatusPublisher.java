@@ -9,7 +9,6 @@ import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.Problem;
 import io.mirrorctl.node.daemon.ProblemCode;
-import io.mirrorctl.node.daemon.arrays.ArrayAutoAssembler;
 import io.mirrorctl.node.daemon.arrays.NotRunningArray;
 import io.mirrorctl.node.daemon.arrays.RunningArrayRegistry;
 import io.mirrorctl.node.daemon.arrays.SlotOwnerLookup;
@@ -37,7 +36,6 @@ public final class NodeStatusPublisher implements HttpEndpoint.Source, AutoClose
   private final NodeConfig config;
   private final SlotOwnerLookup slots;
   private final RunningArrayRegistry arrays;
-  private final ArrayAutoAssembler autoAssembler;
   private final RememberedArrays remembered;
   private final NodeMetrics metrics;
   private final StatusPageFeed statusFeed;
@@ -51,7 +49,6 @@ public final class NodeStatusPublisher implements HttpEndpoint.Source, AutoClose
       NodeConfig config,
       SlotOwnerLookup slots,
       RunningArrayRegistry arrays,
-      ArrayAutoAssembler autoAssembler,
       RememberedArrays remembered,
       IscsiFrontEnd iscsi,
       LockAndWaitReportCollector waitReports,
@@ -61,16 +58,14 @@ public final class NodeStatusPublisher implements HttpEndpoint.Source, AutoClose
     this.config = config;
     this.slots = slots;
     this.arrays = arrays;
-    this.autoAssembler = autoAssembler;
     this.remembered = remembered;
     this.events = events;
     this.env = env;
     this.health = health;
-    this.metrics = new NodeMetrics(arrays, autoAssembler, slots, iscsi, health);
+    this.metrics = new NodeMetrics(arrays, slots, iscsi, health);
     this.statusFeed =
         new StatusPageFeed(
-            new StatusPageCollector(
-                    slots, arrays, autoAssembler, iscsi, events, waitReports, health, env)
+            new StatusPageCollector(slots, arrays, iscsi, events, waitReports, health, env)
                 ::collect,
             env);
   }
@@ -166,7 +161,7 @@ public final class NodeStatusPublisher implements HttpEndpoint.Source, AutoClose
   }
 
   private String notRunningReason(String array) {
-    return autoAssembler.notRunningArrays().stream()
+    return arrays.notRunningArrays().stream()
         .filter(notRunning -> notRunning.array().equals(array))
         .map(NotRunningArray::reason)
         .findFirst()

@@ -10,7 +10,6 @@ import io.mirrorctl.node.daemon.ArrayDetail;
 import io.mirrorctl.node.daemon.BlockedOperation;
 import io.mirrorctl.node.daemon.Health;
 import io.mirrorctl.node.daemon.SyncState;
-import io.mirrorctl.node.daemon.arrays.ArrayAutoAssembler;
 import io.mirrorctl.node.daemon.arrays.ArrayStatusReportBuilder;
 import io.mirrorctl.node.daemon.arrays.RunningArray;
 import io.mirrorctl.node.daemon.arrays.RunningArrayRegistry;
@@ -56,7 +55,6 @@ final class StatusPageCollector {
 
   private final SlotOwnerLookup slots;
   private final RunningArrayRegistry arrays;
-  private final ArrayAutoAssembler autoAssembler;
   private final EventFeed events;
   private final Env env;
   private final RequestRateTracker requestRates;
@@ -73,7 +71,6 @@ final class StatusPageCollector {
   StatusPageCollector(
       SlotOwnerLookup slots,
       RunningArrayRegistry arrays,
-      ArrayAutoAssembler autoAssembler,
       IscsiFrontEnd iscsi,
       EventFeed events,
       LockAndWaitReportCollector waitReports,
@@ -81,7 +78,6 @@ final class StatusPageCollector {
       Env env) {
     this.slots = slots;
     this.arrays = arrays;
-    this.autoAssembler = autoAssembler;
     this.events = events;
     this.env = env;
     this.requestRates = new RequestRateTracker(env);
@@ -187,7 +183,7 @@ final class StatusPageCollector {
   }
 
   private List<AbsentArray> absentArrays() {
-    return autoAssembler.notRunningArrays().stream()
+    return arrays.notRunningArrays().stream()
         .map(offline -> new AbsentArray(offline.array(), offline.cause().state(), offline.reason()))
         .sorted(Comparator.comparing(AbsentArray::name))
         .toList();

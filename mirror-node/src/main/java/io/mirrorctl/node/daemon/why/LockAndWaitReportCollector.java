@@ -13,7 +13,6 @@ import io.mirrorctl.node.cluster.ClusterSnapshot;
 import io.mirrorctl.node.daemon.ArrayLockReport;
 import io.mirrorctl.node.daemon.BlockedOperation;
 import io.mirrorctl.node.daemon.NodeRequest;
-import io.mirrorctl.node.daemon.arrays.ArrayAutoAssembler;
 import io.mirrorctl.node.daemon.arrays.NotRunningArray;
 import io.mirrorctl.node.daemon.arrays.PeerAddedDiskLocator;
 import io.mirrorctl.node.daemon.arrays.RunningArray;
@@ -50,7 +49,7 @@ public final class LockAndWaitReportCollector implements AutoCloseable {
 
   private final SlotOwnerLookup slots;
   private final RunningArrayRegistry arrays;
-  private final ArrayAutoAssembler autoAssembler;
+
   private final PeerAddedDiskLocator peerDiskLocator;
   private final RunningAdminCommandTracker commands;
   private final Env env;
@@ -65,12 +64,11 @@ public final class LockAndWaitReportCollector implements AutoCloseable {
   public LockAndWaitReportCollector(
       SlotOwnerLookup slots,
       RunningArrayRegistry arrays,
-      ArrayAutoAssembler autoAssembler,
       PeerAddedDiskLocator peerDiskLocator,
       Env env) {
     this.slots = slots;
     this.peerDiskLocator = peerDiskLocator;
-    this.autoAssembler = autoAssembler;
+
     this.arrays = arrays;
     this.commands = new RunningAdminCommandTracker(env);
     this.env = env;
@@ -152,7 +150,7 @@ public final class LockAndWaitReportCollector implements AutoCloseable {
    */
   public List<BlockedOperation> blockedOperations(Optional<String> name) throws IOException {
     List<NotRunningArray> notRunning =
-        autoAssembler.notRunningArrays().stream()
+        arrays.notRunningArrays().stream()
             .filter(stopped -> isSelected(stopped.array(), name))
             .toList();
     List<RunningArray> all =

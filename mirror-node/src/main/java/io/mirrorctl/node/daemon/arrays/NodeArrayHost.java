@@ -1,0 +1,358 @@
+package io.mirrorctl.node.daemon.arrays;
+
+import static java.util.stream.Collectors.toSet;
+
+import io.mirrorctl.core.Mirror;
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.env.BackgroundTasks;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.dlm.cluster.CoherenceRequiredException;
+import io.mirrorctl.dlm.cluster.DiskPathLossReason;
+import io.mirrorctl.dlm.lock.SlotState;
+import io.mirrorctl.dlm.reconcile.ArrayHost;
+import io.mirrorctl.dlm.reconcile.ArrayState;
+import io.mirrorctl.dlm.reconcile.DesiredArray;
+import io.mirrorctl.dlm.reconcile.StartPermission;
+import io.mirrorctl.node.daemon.NodeEvent;
+import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.Severity;
+import io.mirrorctl.node.daemon.disks.AssemblyDiskSelector;
+import io.mirrorctl.node.daemon.disks.DesiredArrayDiskFinder;
+import io.mirrorctl.node.daemon.disks.DiskCatalog;
+import io.mirrorctl.node.daemon.disks.DiskSearchPatterns;
+import io.mirrorctl.node.daemon.disks.LastKnownDisks;
+import io.mirrorctl.node.daemon.disks.OpenDiskSet;
+import io.mirrorctl.node.daemon.events.EventFeed;
+import io.mirrorctl.node.daemon.events.NodeEventFactory;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.util.ArrayList;
+import java.util.Collection;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.Set;
+import java.util.UUID;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.concurrent.locks.ReentrantLock;
+import java.util.function.BiConsumer;
+import java.util.function.Consumer;
+import java.util.function.Supplier;
+
+/**
+ * The {@link ArrayHost} of a node. It assembles arrays from real disks, offers them to every {@link
+ * ProtocolFrontEnd}, and reports their events.
+ *
+ * <p>Threading: see {@link ArrayHost}. Only assemblies that have a disk in common wait for each
+ * other.
+ */
+final class NodeArrayHost implements ArrayHost<RunningArray> {
+  private static final System.Logger LOG = System.getLogger(NodeArrayHost.class.getName());
+
+  private final ArrayAssembler assembler;
+  private final DiskCatalog catalog;
+  private final RestartStateRecorder restartState;
+  private final EventFeed events;
+  private final Env env;
+  private final BiConsumer<RunningArray, DiskPathLossReason> pathLossListener;
+  private final Optional<ArrayNameConflictDetector> nameConflictDetector;
+  private final List<ProtocolFrontEnd> frontEnds = new CopyOnWriteArrayList<>();
+  private final List<Consumer<RunningArray>> startListeners = new CopyOnWriteArrayList<>();
+
+  /** The arrays whose disks are open, including those that are not running yet or any longer. */
+  private final Set<RunningArray> open = ConcurrentHashMap.newKeySet();
+
+  /** The locks that writable assemblies hold, by disk name. */
+  private final Map<String, ReentrantLock> diskLocks = new ConcurrentHashMap<>();
+
+  /** Orders the publications of this node's arrays, so that the last one is the most recent. */
+  private final ReentrantLock publishLock = new ReentrantLock();
+
+  NodeArrayHost(
+      ArrayAssembler assembler,
+      DiskCatalog catalog,
+      RestartStateRecorder restartState,
+      Supplier<Collection<RunningArray>> running,
+      BiConsumer<RunningArray, DiskPathLossReason> pathLossListener,
+      EventFeed events,
+      Env env) {
+    this.assembler = assembler;
+    this.catalog = catalog;
+    this.restartState = restartState;
+    this.pathLossListener = pathLossListener;
+    this.events = events;
+    this.env = env;
+    this.nameConflictDetector = assembler.newNameConflictDetector(running);
+  }
+
+  void addFrontEnd(ProtocolFrontEnd frontEnd) {
+    frontEnds.add(frontEnd);
+  }
+
+  List<ProtocolFrontEnd> frontEnds() {
+    return List.copyOf(frontEnds);
+  }
+
+  void addStartListener(Consumer<RunningArray> listener) {
+    startListeners.add(listener);
+  }
+
+  @Override
+  public List<String> findDisks(DesiredArray array) throws IOException {
+    return new DesiredArrayDiskFinder(catalog).find(array);
+  }
+
+  @Override
+  public boolean haveCommonDisk(List<String> first, List<String> second) {
+    return first.stream().anyMatch(disk -> DiskSearchPatterns.isAmong(disk, second));
+  }
+
+  @Override
+  public boolean voteOnCurrentDisks(DesiredArray array) throws IOException {
+    Optional<UUID> uuid = uuidOf(array);
+    return uuid.isPresent() && assembler.degradedStartPolicy().vote(uuid.get());
+  }
+
+  @Override
+  public boolean proveCurrentDisks(DesiredArray array) throws IOException {
+    Optional<UUID> uuid = uuidOf(array);
+    return uuid.isPresent() && assembler.degradedStartPolicy().proveCurrentDisks(uuid.get());
+  }
+
+  /** Returns the declared UUID, or else that of the array that last ran under the same name. */
+  private Optional<UUID> uuidOf(DesiredArray array) {
+    return array
+        .uuid()
+        .or(() -> catalog.lastKnownDisks().of(array.name()).map(LastKnownDisks.ArrayDisks::array));
+  }
+
+  @Override
+  public RunningArray assemble(DesiredArray array, List<String> disks, StartPermission permission)
+      throws IOException {
+    try {
+      return assemble(array, disks, permission, array.settings().coherent());
+    } catch (CoherenceRequiredException e) {
+      LOG.log(
+          Level.INFO,
+          "{0} starts in coherent mode because the other nodes use that mode",
+          array.name());
+      return assemble(array, disks, permission, true);
+    }
+  }
+
+  private RunningArray assemble(
+      DesiredArray array, List<String> disks, StartPermission permission, boolean coherent)
+      throws IOException {
+    boolean readOnly = array.settings().readOnly();
+    boolean needsProof = permission.degraded() == StartPermission.Degraded.IF_PROVEN;
+    var request =
+        new NodeRequest.Assemble(
+            array.name(),
+            // A restart keeps the former members too, because they may be re-added later.
+            array.source() == DesiredArray.Source.RESTART ? array.disks() : disks,
+            permission.degraded() == StartPermission.Degraded.ALLOWED,
+            readOnly,
+            permission.force(),
+            coherent);
+    var effective =
+        new NodeRequest.Assemble(
+            array.name(), disks, request.run() || needsProof, readOnly, request.force(), coherent);
+    Set<String> renamed =
+        open.stream()
+            .filter(one -> !one.hasSameNameOnDisk())
+            .map(RunningArray::name)
+            .collect(toSet());
+    AssemblyDiskSelector selection = catalog.selectDisks(effective, array.uuid(), renamed);
+    List<String> written = readOnly ? List.of() : selection.disks();
+    List<ReentrantLock> locks =
+        written.stream()
+            .sorted()
+            .map(disk -> diskLocks.computeIfAbsent(disk, _ -> new ReentrantLock()))
+            .toList();
+    locks.forEach(ReentrantLock::lock);
+    try {
+      for (String disk : written) {
+        checkNotRunning(disk);
+      }
+      List<String> notices = new ArrayList<>(selection.notices());
+      Mirror mirror =
+          assembler.start(
+              selection.request(),
+              needsProof ? DegradedStartMode.PROVEN_DEGRADED : DegradedStartMode.AS_REQUESTED,
+              notices);
+      try {
+        var started =
+            new RunningArray(request, array.uuid().isPresent(), mirror, notices, env.ticker());
+        open.add(started);
+        return started;
+      } catch (RuntimeException | Error e) {
+        OpenDiskSet.closeAfterFailure(mirror, e);
+        throw e;
+      }
+    } finally {
+      locks.forEach(ReentrantLock::unlock);
+    }
+  }
+
+  /**
+   * Refuses a disk that belongs to a running array, with a clearer message than a generic "in use"
+   * error.
+   */
+  void checkNotRunning(String disk) throws ArrayException {
+    for (RunningArray array : open) {
+      if (array.hasDisk(disk)) {
+        throw ArrayException.failed(
+            "%s is a member of array %s, which is running on this node; first stop that array, or remove the disk from it"
+                .formatted(disk, array.name()));
+      }
+    }
+  }
+
+  @Override
+  public void offer(RunningArray array) {
+    try {
+      subscribeToEvents(array);
+      loadDamage(array);
+      startListeners.forEach(one -> one.accept(array));
+      frontEnds.forEach(frontEnd -> frontEnd.offer(array));
+    } catch (RuntimeException | Error e) {
+      try {
+        withdraw(array);
+      } catch (InterruptedException _) {
+        Thread.currentThread().interrupt();
+      }
+      try {
+        close(array, CloseCause.SHUTDOWN);
+      } catch (IOException closeFailure) {
+        e.addSuppressed(closeFailure);
+      }
+      throw e;
+    }
+  }
+
+  /** Starts reporting the array's events. */
+  private void subscribeToEvents(RunningArray array) {
+    String name = array.name();
+    array.notices().forEach(notice -> LOG.log(Level.WARNING, "{0}: {1}", name, notice));
+    restartState.onDisksChanged(array);
+    array
+        .mirror()
+        .listen(event -> {
+          restartState.onEvent(array, event);
+          NodeEvent nodeEvent = NodeEventFactory.of(events.now(), name, event);
+          boolean isWarning = nodeEvent.severity().compareTo(Severity.WARNING) >= 0;
+          events.publish(nodeEvent, LOG, isWarning ? Level.WARNING : Level.INFO);
+        });
+  }
+
+  /**
+   * Loads the record of damaged sectors if the array's checksums are off. Even without checksums, a
+   * write must remove the sectors that it overwrites from the record. Otherwise, those sectors
+   * would still be listed as damaged when checksums are turned on again.
+   */
+  private static void loadDamage(RunningArray array) {
+    if (array.mirror().checksums().status().isEmpty()) {
+      try {
+        array.mirror().damage().refresh();
+      } catch (IOException e) {
+        LOG.log(
+            Level.WARNING, "{0}: cannot read the damage record: {1}", array.name(), e.getMessage());
+      }
+    }
+  }
+
+  @Override
+  public void checkUnused(RunningArray array) throws IOException {
+    for (ProtocolFrontEnd frontEnd : frontEnds) {
+      frontEnd.checkUnused(array);
+    }
+  }
+
+  @Override
+  public void withdraw(RunningArray array) throws InterruptedException {
+    array.keepLastSummary();
+    array.prepareToStop();
+    for (ProtocolFrontEnd frontEnd : frontEnds) {
+      frontEnd.withdraw(array.name());
+    }
+  }
+
+  @Override
+  public void close(RunningArray array, CloseCause cause) throws IOException {
+    boolean lastNode =
+        cause == CloseCause.OPERATOR
+            && array
+                .shared()
+                .filter(
+                    shared -> shared.lockspace().view().slotsIn(SlotState.Member.class).size() <= 1)
+                .isPresent();
+    try {
+      array.prepareToStop();
+      array.stop();
+    } catch (RuntimeException e) {
+      if (cause != CloseCause.OFFLINE) {
+        throw e;
+      }
+      // The array must still be restarted, and a halted node must still rejoin.
+      LOG.log(Level.ERROR, "stopping " + array.name() + " failed because of a bug", e);
+    } finally {
+      open.remove(array);
+      if (cause == CloseCause.OPERATOR) {
+        assembler.degradedStartPolicy().onStoppedByOperator(array.uuid(), lastNode);
+      }
+    }
+    if (cause == CloseCause.OPERATOR) {
+      frontEnds.forEach(ProtocolFrontEnd::onArraysChanged);
+    }
+  }
+
+  @Override
+  public boolean isClusterMember() {
+    return assembler.degradedStartPolicy().isClusterMember();
+  }
+
+  @Override
+  public void onStartCancelled(DesiredArray array) {
+    uuidOf(array)
+        .ifPresent(uuid -> assembler.degradedStartPolicy().onStoppedByOperator(uuid, false));
+  }
+
+  @Override
+  public void onStateChanged(
+      String name, ArrayState<RunningArray> before, ArrayState<RunningArray> after) {
+    after.running().ifPresent(array -> onStarted(array, before));
+    Optional<String> reason = after.failure().map(NotRunningArray::describe);
+    if (reason.isPresent() && !reason.equals(before.failure().map(NotRunningArray::describe))) {
+      LOG.log(
+          Level.WARNING,
+          after instanceof ArrayState.Offline
+              ? "{0} cannot be restarted yet: {1}"
+              : "array {0} has not been started yet; assembly will be retried: {1}",
+          name,
+          reason.get());
+    }
+    if (after.running().or(before::running).filter(RunningArray::isShared).isPresent()
+        && isClusterMember()) {
+      publishLock.lock();
+      try {
+        nameConflictDetector.ifPresent(ArrayNameConflictDetector::onArraysChanged);
+      } finally {
+        publishLock.unlock();
+      }
+    }
+  }
+
+  private void onStarted(RunningArray array, ArrayState<RunningArray> before) {
+    if (before instanceof ArrayState.Offline) {
+      LOG.log(Level.INFO, "{0} is back in use", array.name());
+    }
+    events.publish(NodeEventFactory.assembled(events.now(), array.name()));
+    array
+        .shared()
+        .ifPresent(shared ->
+            BackgroundTasks.onSuccess(
+                shared.whenAbandoned(),
+                why -> env.ioWhenPossible(() -> pathLossListener.accept(array, why))));
+  }
+}

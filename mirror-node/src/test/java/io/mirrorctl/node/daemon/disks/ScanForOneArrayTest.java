@@ -1,0 +1,105 @@
+package io.mirrorctl.node.daemon.disks;
+
+import static org.assertj.core.api.Assertions.assertThat;
+
+import io.mirrorctl.core.array.NewFiles;
+import io.mirrorctl.core.block.DeviceAccess;
+import io.mirrorctl.core.env.Await;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.format.BitmapKind;
+import io.mirrorctl.core.format.Superblock;
+import io.mirrorctl.dlm.reconcile.DesiredArray;
+import io.mirrorctl.node.daemon.ScanConfig;
+import java.io.IOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.time.Duration;
+import java.util.List;
+import java.util.Optional;
+import java.util.UUID;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.atomic.AtomicInteger;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
+
+/** Tests which disks the search for one array waits for, when the disk "hung" does not respond. */
+class ScanForOneArrayTest {
+  /** Longer than the time for which a complete array waits for unrelated disks. */
+  private static final Duration LONG = Duration.ofSeconds(3);
+
+  @TempDir Path directory;
+  private final CompletableFuture<Void> responds = new CompletableFuture<>();
+  private final AtomicInteger hungProbes = new AtomicInteger();
+
+  @AfterEach
+  void respond() {
+    responds.complete(null);
+  }
+
+  private String path(String name) {
+    return directory.resolve(name).toString();
+  }
+
+  private UUID create(String... disks) throws IOException {
+    List<Path> files = List.of(disks).stream().map(directory::resolve).toList();
+    new NewFiles(files, 8 << 20, 0).make("vol", BitmapKind.INTERNAL, "", 0, Env.system());
+    return DiskOpener.DEFAULT.readSuperblock(path(disks[0])).map(Superblock::setUuid).orElseThrow();
+  }
+
+  private DesiredArrayDiskFinder finder() {
+    OpenDiskSet.Opener opener =
+        disk -> {
+          if (disk.equals(path("hung"))) {
+            hungProbes.incrementAndGet();
+            responds.join();
+          }
+          return DiskOpener.DEFAULT.open(disk, new DeviceAccess.ReadOnly());
+        };
+    var scanner =
+        new MemberDiskScanner(List.of(path("*")), opener, Duration.ofDays(1), Env.system());
+    return new DesiredArrayDiskFinder(
+        new DiskCatalog(
+            scanner,
+            new StartupAssemblyList(List.of(), ScanConfig.NONE),
+            new LastKnownDisks(Optional.empty()),
+            List::of));
+  }
+
+  private static CompletableFuture<List<String>> find(
+      DesiredArrayDiskFinder finder, UUID array, String... lastSeenAt) {
+    var desired =
+        new DesiredArray(
+            "vol",
+            DesiredArray.Source.REMEMBERED,
+            Optional.of(array),
+            List.of(lastSeenAt),
+            new DesiredArray.Settings(false, false));
+    return Await.start(Env.system().io(), () -> finder.find(desired));
+  }
+
+  @Test
+  void aSearchWaitsOnlyForTheDisksOfItsOwnArray() throws Exception {
+    UUID healthy = create("a", "b");
+    UUID blocked = create("c", "hung");
+    DesiredArrayDiskFinder finder = finder();
+    CompletableFuture<List<String>> waiting = find(finder, blocked);
+
+    assertThat(find(finder, healthy, path("*")).get()).containsExactly(path("a"), path("b"));
+    assertThat(waiting).isNotDone();
+    assertThat(hungProbes).hasValue(1);
+    respond();
+    assertThat(waiting.get()).containsExactly(path("c"), path("hung"));
+  }
+
+  @Test
+  void aCompleteArrayStillWaitsForADiskAtWhichItWasLastSeen() throws Exception {
+    UUID array = create("a");
+    Files.copy(directory.resolve("a"), directory.resolve("hung"));
+    CompletableFuture<List<String>> search = find(finder(), array, path("hung"));
+
+    assertThat(Await.completesWithin(search, LONG)).isFalse();
+    respond();
+    assertThat(search.get()).containsExactly(path("a"), path("hung"));
+  }
+}
