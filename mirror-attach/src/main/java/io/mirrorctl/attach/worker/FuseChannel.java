@@ -33,6 +33,9 @@ public final class FuseChannel implements KernelBlockRequestChannel {
 
   private static final int NOTIFY_STORE = 4;
 
+  /** The bit that turns the ID of a request into the ID of an interrupt of that request. */
+  private static final long INTERRUPT_BIT = 1;
+
   // The protocol version of Linux 5.2, and the flags of INIT and OPEN.
   private static final int MAJOR = 7;
   private static final int MINOR = 31;
@@ -109,6 +112,9 @@ public final class FuseChannel implements KernelBlockRequestChannel {
   @Override
   public ReceiveResult receive(KernelRequest request) {
     int message = log.messageStart(request);
+    if (memory.getInt(message) != 0 && !awaitsReply(message)) {
+      memory.putInt(message, 0);
+    }
     while (true) {
       if (memory.getInt(message) == 0) { // A message starts with its length.
         if (!log.assignPages(request, MAX_BYTES)) {
@@ -134,6 +140,21 @@ public final class FuseChannel implements KernelBlockRequestChannel {
       replyLocally(request, message);
       memory.putInt(message, 0);
     }
+  }
+
+  /**
+   * Returns whether the kernel awaits a reply to a message that the previous worker left in the log.
+   * Only such a message is known to be complete. The kernel copies the header first. If the worker
+   * is killed and the kernel then cannot pin a later page, the kernel fails the request, and the
+   * remaining pages still hold the data of earlier requests.
+   *
+   * <p>The probe is an empty reply to an interrupt of the request. The kernel rejects it with {@code
+   * ENOENT} unless it has delivered the whole request, and otherwise ignores it.
+   */
+  private boolean awaitsReply(int message) {
+    reply.position(REPLY_HEADER_BYTES);
+    long interrupt = memory.getLong(message + UNIQUE) | INTERRUPT_BIT;
+    return writeMessage(0, interrupt, replyAddress, 0) != -LibcFunction.ENOENT;
   }
 
   /**
@@ -233,10 +254,14 @@ public final class FuseChannel implements KernelBlockRequestChannel {
    * @return a negated errno if the kernel refuses the message
    */
   private int write(int code, long unique, long dataAddress, int dataBytes) {
+    int result = writeMessage(code, unique, dataAddress, dataBytes);
+    return result == -LibcFunction.ENOENT || result == -LibcFunction.ENODEV ? 0 : result;
+  }
+
+  private int writeMessage(int code, long unique, long dataAddress, int dataBytes) {
     reply.putInt(0, reply.position() + dataBytes).putInt(4, code).putLong(UNIQUE, unique);
     vector.set(replyAddress, reply.position(), dataAddress, dataBytes);
-    int result = LibcFunction.WRITEV.call(kernel.descriptor(), vector.address(), IoVector.COUNT);
-    return result == -LibcFunction.ENOENT || result == -LibcFunction.ENODEV ? 0 : result;
+    return LibcFunction.WRITEV.call(kernel.descriptor(), vector.address(), IoVector.COUNT);
   }
 
   private void putInit(int readAhead, int offered) {

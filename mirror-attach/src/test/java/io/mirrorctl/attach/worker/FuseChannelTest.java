@@ -34,6 +34,7 @@ class FuseChannelTest {
   private Path file;
   private SimulatedWorker worker;
   private CompletableFuture<Boolean> served;
+  private volatile boolean copiesFail;
 
   @BeforeEach
   void mountFile() throws IOException {
@@ -48,7 +49,7 @@ class FuseChannelTest {
     worker =
         new SimulatedWorker(
             nodes,
-            log -> new FuseChannel(kernel, log, new AttachedDeviceGeometry(BYTES, 512, discards)),
+            log -> new InterruptedReader(kernel, log, new FuseChannel(kernel, log, new AttachedDeviceGeometry(BYTES, 512, discards))),
             1);
     worker.killOneIn = 12;
     served =
@@ -64,6 +65,53 @@ class FuseChannelTest {
                 return true;
               }
             });
+  }
+
+  /**
+   * While {@link #copiesFail} is set, this channel leaves each message in the log as a killed worker
+   * would. The kernel cannot pin the pages for the data of a write, and so copies only its header.
+   */
+  private final class InterruptedReader implements KernelBlockRequestChannel {
+    private static final long UNMAPPED_ADDRESS = 4096;
+
+    private final NativeFileDescriptor kernel;
+    private final RequestLog log;
+    private final FuseChannel real;
+    private final IoVector vector = new IoVector();
+
+    InterruptedReader(NativeFileDescriptor kernel, RequestLog log, FuseChannel real) {
+      this.kernel = kernel;
+      this.log = log;
+      this.real = real;
+    }
+
+    @Override
+    public ReceiveResult receive(KernelRequest request) {
+      int message = log.messageStart(request);
+      if (copiesFail && log.memory().getInt(message) == 0 && log.assignPages(request, 1 << 20)) {
+        vector.set(log.address(message), 80, UNMAPPED_ADDRESS, 1 << 20);
+        int result = LibcFunction.READV.call(kernel.descriptor(), vector.address(), IoVector.COUNT);
+        if (result == -LibcFunction.EAGAIN) {
+          return ReceiveResult.NOTHING;
+        }
+      }
+      return real.receive(request);
+    }
+
+    @Override
+    public boolean reply(KernelRequest request) {
+      return real.reply(request);
+    }
+
+    @Override
+    public boolean isReplyStarted(KernelRequest request) {
+      return real.isReplyStarted(request);
+    }
+
+    @Override
+    public void growTo(long bytes) throws IOException {
+      real.growTo(bytes);
+    }
   }
 
   @AfterEach
@@ -102,6 +150,27 @@ class FuseChannelTest {
     Path copy = directory.resolve("copy");
     copy(file, copy);
     assertThat(copy).hasBinaryContent(content);
+  }
+
+  @Test
+  void aPartlyCopiedWriteNeverReachesTheDevice() throws IOException {
+    byte[] content = new byte[BYTES];
+    new Random(1).nextBytes(content);
+    Path source = Files.write(directory.resolve("source"), content);
+    copy(source, file, "conv=notrunc,fsync");
+
+    // The real channel can win the race for a write, which then stores the same data again.
+    copiesFail = true;
+    assertThatThrownBy(() -> {
+          for (int attempt = 0; attempt < 100; attempt++) {
+            copy(source, file, "conv=notrunc", "bs=4096", "skip=5", "seek=5", "count=1");
+          }
+        })
+        .hasMessageContaining("Input/output error");
+    copiesFail = false;
+
+    run("sync", file.toString());
+    assertThat(Arrays.mismatch(nodes.durable(), content)).isEqualTo(-1);
   }
 
   @Test
