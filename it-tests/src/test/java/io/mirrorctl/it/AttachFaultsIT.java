@@ -2,6 +2,7 @@ package io.mirrorctl.it;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.HostPrerequisites;
 import io.mirrorctl.core.format.BitmapKind;
 import java.io.IOException;
@@ -38,7 +39,7 @@ class AttachFaultsIT {
   @BeforeAll
   static void start() throws IOException {
     HostPrerequisites.requireRoot();
-    HostPrerequisites.requirePrograms("losetup", "mkfs.ext4");
+    HostPrerequisites.requirePrograms("losetup", "mkfs.ext4", "fsfreeze");
     mountPoint = Files.createDirectory(directory.resolve("mnt"));
     array =
         ServedArray.start(
@@ -200,6 +201,122 @@ class AttachFaultsIT {
     attach("--at", mountPoint).run();
 
     assertThat(file).hasContent("content");
+  }
+
+  private static void freeze() {
+    Tool.of("fsfreeze", "--freeze", mountPoint).run();
+  }
+
+  /** Thaws the file system at the mount point, and returns whether it was frozen. */
+  private static boolean thaw() {
+    return Tool.of("fsfreeze", "--unfreeze", mountPoint).runUnchecked().status() == 0;
+  }
+
+  private static void awaitExit(String pid) {
+    ProcessHandle.of(Long.parseLong(pid)).ifPresent(process -> assertThat(process.onExit()).succeedsWithin(TestTimeout.AFTER));
+  }
+
+  private static void killAttachment() throws IOException {
+    String pid = servingPid();
+    Tool.of("kill", "-KILL", pid).run();
+    awaitExit(pid);
+  }
+
+  /** At shutdown, systemd unmounts the file system and then sends SIGTERM. */
+  @ParameterizedTest
+  @ValueSource(strings = {"detach", "force", "shutdown"})
+  void aFrozenFileSystemDoesNotOutliveItsAttachment(String end) throws IOException {
+    Path file = writeSynced("frozen");
+    Path instance = Path.of("/sys/fs/ext4").resolve(device().toRealPath().getFileName());
+    String identity = inode(instance);
+    assertThat(identity).isNotEmpty();
+    String pid = servingPid();
+    freeze();
+
+    switch (end) {
+      case "detach" -> mirrorctl("detach", "v").run();
+      case "force" -> mirrorctl("detach", "v", "--force").run();
+      default -> {
+        Tool.of("umount", mountPoint).run();
+        Tool.of("kill", pid).run();
+        awaitExit(pid);
+      }
+    }
+
+    assertThat(inode(instance)).isNotEqualTo(identity);
+    assertThat(directory.resolve("run/attach/v/state")).doesNotExist();
+    attach("--at", mountPoint).run();
+    assertThat(file).hasContent("content");
+  }
+
+  /** Returns the inode number of a sysfs entry, which changes when another test reuses a device. */
+  private static String inode(Path entry) {
+    return Tool.of("stat", "-c", "%i", entry).runUnchecked().out().strip();
+  }
+
+  @Test
+  void aRefusedDetachLeavesTheFreezeOfARunningBackupInPlace() throws IOException {
+    try (var _ = reader(writeSynced("file"))) {
+      freeze();
+      int status = mirrorctl("detach", "v").runUnchecked().status();
+
+      assertThat(thaw()).isTrue();
+      assertThat(status).isEqualTo(1);
+    }
+  }
+
+  @Test
+  void aFileSystemThatIsMountedOverTheArrayIsNeverUnmounted() throws IOException {
+    Tool.of("mount", "-t", "tmpfs", "other", mountPoint).run();
+    try {
+      Path foreign = Files.createFile(mountPoint.resolve("foreign"));
+
+      assertThat(mirrorctl("detach", "v").runUnchecked().status()).isEqualTo(1);
+      assertThat(foreign).exists();
+      mirrorctl("detach", "v", "--force").run();
+      assertThat(foreign).exists();
+    } finally {
+      Tool.of("sh", "-c", "umount \"$0\"; umount \"$0\"", mountPoint).runUnchecked();
+    }
+  }
+
+  /**
+   * Another container has a loop device whose backing file has the same path. The attachment was
+   * killed, and its record either names that device or was never written.
+   */
+  @ParameterizedTest
+  @ValueSource(booleans = {true, false})
+  void cleanupReleasesOnlyItsOwnLoopDevice(boolean recorded) throws IOException {
+    Tool.of("umount", mountPoint).run();
+    Path own = Path.of("/sys/block").resolve(device().toRealPath().getFileName()).resolve("loop");
+    String ownBinding = inode(own);
+    Path state = directory.resolve("run/attach/v/state");
+    Path marker = directory.resolve("other-loop-" + recorded);
+    var container =
+        new ArrayList<>(
+            Mounts.shellInNewNamespace(
+                "mount -t tmpfs other \"$0\" && truncate -s 1M \"$0/disk\""
+                    + " && loop=$(losetup -f --show \"$0/disk\") && exec 3<$loop && losetup -d $loop"
+                    + " && echo $loop >\"$1.new\" && mv \"$1.new\" \"$1\" && exec sleep 1000"));
+    container.addAll(List.of(state.getParent().toString(), marker.toString()));
+    Path calls = directory.resolve("losetup-calls-" + recorded);
+    String path = pathWith("losetup", "echo \"$*\" >>%s; PATH=${PATH#*:} exec losetup \"$@\"".formatted(calls));
+    try (var other = Background.start(container, directory.resolve("container.log"))) {
+      other.await("the loop device", () -> Files.exists(marker));
+      String foreign = Files.readString(marker).strip();
+      killAttachment();
+      if (recorded) {
+        Files.writeString(
+            state, Files.readString(state).replaceAll("device=.*", "device=" + foreign));
+      } else {
+        Files.delete(state);
+      }
+
+      attach().environment("PATH", path).run();
+
+      assertThat(Files.readAllLines(calls)).isNotEmpty().doesNotContain("--detach " + foreign);
+      assertThat(inode(own)).isNotEqualTo(ownBinding);
+    }
   }
 
   /** Returns a search path in which the named program is replaced by a script. */

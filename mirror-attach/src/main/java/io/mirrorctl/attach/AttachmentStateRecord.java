@@ -2,10 +2,6 @@ package io.mirrorctl.attach;
 
 import static java.nio.charset.StandardCharsets.ISO_8859_1;
 
-import io.mirrorctl.core.block.DeviceAccess;
-import io.mirrorctl.core.block.DeviceException;
-import io.mirrorctl.core.block.FileDevice;
-import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.LockFile;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
@@ -34,6 +30,8 @@ import java.util.stream.Stream;
  * @param process the ID and start time of the process
  * @param device the block device, or empty if the device has already been removed but some writes
  *     are not yet durable
+ * @param binding the {@linkplain BlockDeviceBackend#binding binding} of the device, or an empty
+ *     string if an earlier release wrote the record
  * @param node the node that serves the array to this host; if there is no connection, the most
  *     recently used node
  * @param reason the reason for the reported state, or an empty string if there is no problem
@@ -45,6 +43,7 @@ public record AttachmentStateRecord(
     String process,
     BlockDeviceBackend via,
     Optional<Path> device,
+    String binding,
     String node,
     String reason,
     AttachmentStatus.State reported,
@@ -126,6 +125,7 @@ public record AttachmentStateRecord(
                 Optional.of(state.getProperty("device"))
                     .filter(path -> !path.isEmpty())
                     .map(Path::of),
+                state.getProperty("binding", ""),
                 state.getProperty("node"),
                 state.getProperty("trouble"),
                 reportedState(state),
@@ -157,8 +157,14 @@ public record AttachmentStateRecord(
    * program.
    */
   AttachmentStateRecord withoutLostDevice() {
-    Optional<Path> owned = device.filter(path -> via.owns(directory(name), path));
-    return new AttachmentStateRecord(name, process, via, owned, node, reason, reported, since);
+    String current = device.map(via::binding).orElse("");
+    Optional<Path> owned =
+        device.filter(path ->
+            binding.isEmpty()
+                ? via.ownsWithoutBinding(directory(name), path, isServed())
+                : binding.equals(current));
+    return new AttachmentStateRecord(
+        name, process, via, owned, owned.isPresent() ? current : binding, node, reason, reported, since);
   }
 
   void save() throws IOException {
@@ -166,6 +172,7 @@ public record AttachmentStateRecord(
     state.setProperty("process", process);
     state.setProperty("via", via.name());
     state.setProperty("device", device.map(Path::toString).orElse(""));
+    state.setProperty("binding", binding);
     state.setProperty("node", node);
     state.setProperty("trouble", reason);
     state.setProperty("state", reported.name());
@@ -246,59 +253,16 @@ public record AttachmentStateRecord(
   }
 
   /**
-   * Unmounts all file systems on the device.
+   * Thaws and unmounts all file systems on the device.
    *
+   * @param notes receives a message for each file system that was frozen
    * @throws CommandException if a process is using a file system on the device, or the device
    *     itself
    */
-  void unmount(Env env) throws IOException {
-    if (device.isEmpty()) {
-      return;
-    }
-    Path disk = device.get();
-    List<MountPoint> mounts = mountPoints();
-    boolean hasFuseMount = mounts.stream().anyMatch(MountPoint::isFuseMount);
-    if (!hasFuseMount) {
-      awaitDeviceClosed(disk, env);
-    }
-    for (MountPoint mount : mounts) {
-      try {
-        ExternalProgramRunner.run("umount", mount.path().toString());
-      } catch (IOException e) {
-        Optional<String> user = OpenFileProcessFinder.describeFirstUser(List.of(mount.path()));
-        throw new CommandException(
-            ExitCode.FAILED,
-            user.isPresent()
-                ? "%s: %s has files open in %s; stop it first"
-                    .formatted(name, user.get(), mount.path())
-                : name + ": " + e.getMessage(),
-            e);
-      }
-    }
-    if (hasFuseMount) {
-      awaitDeviceClosed(disk, env);
-    }
-    Optional<DeviceException> claim = exclusiveClaim(disk);
-    if (claim.isPresent()) {
-      throw new CommandException(
-          ExitCode.FAILED,
-          "%s: %s"
-              .formatted(
-                  name, OpenFileProcessFinder.busyReason(disk).orElse(claim.get().getMessage())),
-          claim.get());
-    }
-  }
-
-  /**
-   * Tries to open the device exclusively, and returns the error if a file system or a driver has
-   * claimed it.
-   */
-  private static Optional<DeviceException> exclusiveClaim(Path disk) throws IOException {
-    try {
-      FileDevice.open(disk, new DeviceAccess.Exclusive()).close();
-      return Optional.empty();
-    } catch (DeviceException e) {
-      return e.failure() == IoFailure.BUSY ? Optional.of(e) : Optional.empty();
+  void unmount(Consumer<String> notes, Env env) throws IOException {
+    Optional<Path> owned = withoutLostDevice().device;
+    if (owned.isPresent()) {
+      new DeviceUnmounter(name, owned.get(), notes).unmount(env);
     }
   }
 
@@ -313,7 +277,7 @@ public record AttachmentStateRecord(
     }
     List<Path> mounts = mounts();
     List<Path> parts = BlockDeviceBackend.withPartitions(device.get());
-    if (mounts.isEmpty() ? exclusiveClaim(device.get()).isPresent() : parts.size() > 1) {
+    if (mounts.isEmpty() ? DeviceUnmounter.exclusiveClaim(device.get()).isPresent() : parts.size() > 1) {
       // A file system may be hidden behind LVM or dm-crypt, or in another mount namespace.
       ExternalProgramRunner.run("sync");
     }
@@ -325,11 +289,6 @@ public record AttachmentStateRecord(
     }
   }
 
-  private void awaitDeviceClosed(Path disk, Env env) throws IOException {
-    List<Path> parts = BlockDeviceBackend.withPartitions(disk);
-    OpenFileProcessFinder.awaitClosed(name, parts, OpenFileProcessFinder.findUsers(parts), env);
-  }
-
   /**
    * Removes the device.
    *
@@ -337,7 +296,7 @@ public record AttachmentStateRecord(
    *     use it receive I/O errors from then on
    */
   void disconnect(boolean force, Env env) throws IOException {
-    via.disconnect(directory(name), device, force, env);
+    via.disconnect(directory(name), withoutLostDevice().device, force, env);
   }
 
   /** Deletes all files of the attachment except the lock and the log. */
@@ -347,6 +306,7 @@ public record AttachmentStateRecord(
             "device",
             "disk",
             "nbdfuse.log",
+            DeviceUnmounter.THAW_DIRECTORY,
             BlockDeviceBackend.LEGACY_SOCKET,
             BlockDeviceBackend.CLIENT_PID_FILE,
             WritebackRequestSocket.NAME,
@@ -420,13 +380,16 @@ public record AttachmentStateRecord(
    *
    * @param force whether to detach even if the nodes do not respond or the device is in use, in
    *     which case unwritten data is lost
-   * @param notes receives the reason for a long wait
+   * @param notes receives the reason for a long wait, and reports of thawed file systems
    * @throws CommandException if the array is still attached, or if not all data was written; the
    *     message says which
    */
   public void detach(boolean force, Consumer<String> notes, Env env)
       throws IOException, InterruptedException {
     Optional<ProcessHandle> supervisor = supervisorProcess();
+    if (supervisor.isEmpty()) {
+      tryLock(name).orElseThrow(this::ownedByUnknownProcess).close();
+    }
     if (!force) {
       if (supervisor.isPresent()) {
         awaitNode(
@@ -437,12 +400,15 @@ public record AttachmentStateRecord(
                     .map(AttachmentStateRecord::status),
             env);
       }
-      unmount(env);
+      if (device.isPresent()) {
+        new DeviceUnmounter(name, device.get(), notes).checkUnused();
+      }
+      unmount(notes, env);
       supervisor.ifPresent(ProcessHandle::destroy);
     } else if (supervisor.isPresent()) {
       WorkerProcess.kill(supervisor.get());
       if (!Await.completesWithin(supervisor.get().onExit(), EXIT_TIMEOUT)) {
-        via.abort(directory(name), device, env);
+        abort(env);
       }
     }
     if (supervisor.isPresent()) {
@@ -451,14 +417,16 @@ public record AttachmentStateRecord(
     Optional<LockFile> lock = tryLock(name);
     if (lock.isPresent()) { // If another process holds the lock, the array is being attached again.
       try (var _ = lock.get()) {
-        Optional<AttachmentStateRecord> leftover = find(name);
+        Optional<AttachmentStateRecord> leftover =
+            find(name).map(found -> found.process.equals(process) ? withoutLostDevice() : found);
         if (leftover
             .isPresent()) { // The attachment's process was killed, either just now or earlier.
           if (force) {
-            leftover.get().via.abort(directory(name), leftover.get().device, env);
+            leftover.get().abort(env);
           }
-          for (MountPoint mount : leftover.get().mountPoints()) {
-            ExternalProgramRunner.run("umount", "--lazy", mount.path().toString());
+          Optional<Path> disk = leftover.get().withoutLostDevice().device;
+          if (disk.isPresent()) {
+            new DeviceUnmounter(name, disk.get(), notes).unmountLazily();
           }
           leftover.get().disconnect(force, env);
           deleteFiles();
@@ -471,5 +439,17 @@ public record AttachmentStateRecord(
         }
       }
     }
+  }
+
+  private void abort(Env env) throws IOException {
+    via.abort(directory(name), withoutLostDevice().device, env);
+  }
+
+  private CommandException ownedByUnknownProcess() {
+    return new CommandException(
+        ExitCode.FAILED,
+        name
+            + ": the array is being attached again, or its process runs in another container;"
+            + " try again, or detach the array in that container");
   }
 }

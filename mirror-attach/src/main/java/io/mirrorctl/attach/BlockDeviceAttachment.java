@@ -114,6 +114,7 @@ public final class BlockDeviceAttachment implements Closeable {
       new AttachmentStateTracker.Snapshot(AttachmentStatus.State.SERVING, "", "");
   private volatile Instant stateSince;
   private volatile Optional<Path> device = Optional.empty();
+  private volatile String binding = "";
   private volatile boolean disconnecting;
   private volatile boolean detachAnnounced;
 
@@ -200,7 +201,7 @@ public final class BlockDeviceAttachment implements Closeable {
     try {
       Optional<AttachmentStateRecord> leftover = AttachmentStateRecord.find(name);
       if (leftover.isPresent()) { // A process that was killed has left this attachment behind.
-        leftover.get().unmount(env);
+        leftover.get().unmount(warnings(name), env);
         leftover.get().disconnect(false, env);
         leftover.get().deleteFiles();
       }
@@ -218,6 +219,10 @@ public final class BlockDeviceAttachment implements Closeable {
         }
       }
     }
+  }
+
+  private static Consumer<String> warnings(String array) {
+    return text -> LOG.log(Level.WARNING, "{0}: {1}", array, text);
   }
 
   static Path createDirectory(String name) throws IOException {
@@ -348,6 +353,7 @@ public final class BlockDeviceAttachment implements Closeable {
                 geometry,
                 kernel -> supervisor.start(kernel, firstConnection::close),
                 env);
+    binding = request.via().binding(disk);
     device = Optional.of(disk);
     listed = true;
     save();
@@ -364,13 +370,17 @@ public final class BlockDeviceAttachment implements Closeable {
             env.repeat("check the device of " + name, POLL_INTERVAL, () -> checkDevice(disk)));
   }
 
+  private boolean ownsDevice() {
+    return record().withoutLostDevice().device().isPresent();
+  }
+
   /** Checks whether another program has disconnected the device or is using it for swap space. */
   private void checkDevice(Path disk) {
     if (!lifecycleLock.tryLock()) {
       return;
     }
     try {
-      if (!request.via().owns(AttachmentStateRecord.directory(request.array()), disk)) {
+      if (!ownsDevice()) {
         onDeviceDisconnected();
       }
       List<Path> swap = ActiveSwapDetector.swapAreasOn(disk);
@@ -465,7 +475,7 @@ public final class BlockDeviceAttachment implements Closeable {
       return; // The device is being removed.
     }
     try {
-      if (device.isPresent()
+      if (ownsDevice()
           && !disconnecting
           && newBytes > BlockDeviceBackend.sizeBytes(device.get())) {
         request
@@ -586,6 +596,7 @@ public final class BlockDeviceAttachment implements Closeable {
         AttachmentStateRecord.processIdentity(ProcessHandle.current().pid()),
         request.via(),
         device,
+        binding,
         state.node(),
         state.reason(),
         state.state(),
@@ -632,7 +643,7 @@ public final class BlockDeviceAttachment implements Closeable {
     try {
       if (device.isPresent()) {
         AttachmentStateRecord attached = record().withoutLostDevice();
-        retryWhileBusy(() -> attached.unmount(env));
+        retryWhileBusy(() -> attached.unmount(warnings(request.array()), env));
         disconnecting = true;
         retryWhileBusy(() -> attached.disconnect(false, env));
         device = Optional.empty();

@@ -1,6 +1,5 @@
 package io.mirrorctl.attach;
 
-import com.google.common.collect.Iterables;
 import io.mirrorctl.attach.worker.AttachedDeviceGeometry;
 import io.mirrorctl.attach.worker.FuseChannel;
 import io.mirrorctl.attach.worker.NativeFileDescriptor;
@@ -14,16 +13,22 @@ import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Locale;
+import java.util.Map;
 import java.util.Optional;
+import java.util.stream.Collectors;
 import java.util.stream.Stream;
 
 /**
  * The kernel mechanisms that expose an array as a block device on this host. If a process dies and
  * leaves its device behind, another process can clean up the device.
+ *
+ * <p>Neither the name of a device nor the path of its backing file shows who owns the device. The
+ * kernel reuses names, and containers have different files at the same path. An attachment
+ * therefore records the {@linkplain #binding binding} of its device.
  */
 public enum BlockDeviceBackend {
   /** The kernel's NBD client. */
-  NBD {
+  NBD("pid") {
     @Override
     Path create(Path directory, AttachedDeviceGeometry geometry, Server server, Env env)
         throws IOException {
@@ -48,12 +53,12 @@ public enum BlockDeviceBackend {
     }
 
     @Override
-    boolean owns(Path directory, Path device) {
+    boolean ownsWithoutBinding(Path directory, Path device, boolean served) {
       Path recorded = directory.resolve(CLIENT_PID_FILE);
       try {
         String client = Files.readString(sysfsPath(device, "pid"));
         // Older releases did not record the client.
-        return Files.notExists(recorded) || Files.readString(recorded).equals(client);
+        return Files.notExists(recorded) ? served : Files.readString(recorded).equals(client);
       } catch (IOException e) {
         return false; // The device is not configured.
       }
@@ -62,7 +67,7 @@ public enum BlockDeviceBackend {
     @Override
     void disconnect(Path directory, Optional<Path> device, boolean force, Env env)
         throws IOException {
-      if (device.isPresent() && owns(directory, device.get())) {
+      if (device.isPresent()) {
         ExternalProgramRunner.run("nbd-client", "-d", device.get().toString());
       }
     }
@@ -95,7 +100,7 @@ public enum BlockDeviceBackend {
   },
 
   /** A loop device backed by a FUSE file that this process serves. */
-  FUSE {
+  FUSE("loop") {
     private static final String BACKING_FILE = "disk";
 
     // The backing file that the kernel reports after the file's file system has been unmounted.
@@ -137,38 +142,56 @@ public enum BlockDeviceBackend {
     }
 
     @Override
-    boolean owns(Path directory, Path device) {
+    boolean ownsWithoutBinding(Path directory, Path device, boolean served) {
       // The start of the path depends on symbolic links and on the reader's mount namespace.
       String backing = backingFile(device);
-      return backing.equals(UNMOUNTED_BACKING_FILE)
-          || backing.contains("/" + directory.getFileName() + "/" + BACKING_FILE);
+      if (served) {
+        return backing.equals(UNMOUNTED_BACKING_FILE)
+            || backing.endsWith("/" + directory.getFileName() + "/" + BACKING_FILE);
+      }
+      try {
+        Path file = mountedFile(directory);
+        return backing.equals(file.toString()) && MountPoint.exists(file);
+      } catch (IOException e) {
+        return false;
+      }
     }
 
-    // The device is found through its backing file, even if no process has recorded the device's
-    // name.
+    // Returns the path of the backing file as the kernel reports it, without accessing the file.
+    private Path mountedFile(Path directory) throws IOException {
+      return directory.toRealPath().resolve(BACKING_FILE);
+    }
+
     @Override
     void disconnect(Path directory, Optional<Path> device, boolean force, Env env)
         throws IOException {
-      Path file = directory.resolve(BACKING_FILE);
-      // The backing file has been unmounted.
-      Optional<Path> dead = device.filter(loop -> backingFile(loop).equals(UNMOUNTED_BACKING_FILE));
-      for (Path loop : Iterables.concat(loopDevices(file), dead.stream().toList())) {
-        release(loop);
-        if (!force) {
-          String array = directory.getFileName().toString();
-          OpenFileProcessFinder.awaitFree(array, loop, () -> isBackingFileOf(file, loop), env);
-        }
+      if (device.isPresent()) {
+        release(directory, device.get(), force, env);
       }
-      if (MountPoint.exists(file)) {
-        List<String> unmount = force ? List.of("umount", "--lazy") : List.of("umount");
-        ExternalProgramRunner.run(
-            Stream.concat(unmount.stream(), Stream.of(file.toString())).toArray(String[]::new));
+      Path file = mountedFile(directory);
+      if (!MountPoint.exists(file)) {
+        return;
+      }
+      // A process that was killed may have created a loop device without recording it. Among the
+      // devices whose backing file has this path, the unmount affects only those that use this file.
+      Map<Path, String> candidates = loopDevices(file);
+      if (force || !candidates.isEmpty()) {
+        ExternalProgramRunner.run("umount", "--lazy", file.toString());
+      } else {
+        ExternalProgramRunner.run("umount", file.toString());
+      }
+      for (Map.Entry<Path, String> candidate : candidates.entrySet()) {
+        Path loop = candidate.getKey();
+        if (backingFile(loop).equals(UNMOUNTED_BACKING_FILE)
+            && binding(loop).equals(candidate.getValue())) {
+          release(directory, loop, force, env);
+        }
       }
     }
 
     @Override
     void abort(Path directory, Optional<Path> device, Env env) throws IOException {
-      Path file = directory.resolve(BACKING_FILE);
+      Path file = mountedFile(directory);
       if (MountPoint.exists(file)) {
         // The forced unmount aborts the FUSE connection, although the loop device makes the unmount
         // itself fail.
@@ -179,28 +202,34 @@ public enum BlockDeviceBackend {
     }
 
     // If the loop device is open, the kernel removes it when the last program closes it.
-    private void release(Path loop) throws IOException {
+    private void release(Path directory, Path loop, boolean force, Env env) throws IOException {
+      String binding = binding(loop);
+      if (binding.isEmpty()) {
+        return;
+      }
       try {
         ExternalProgramRunner.run("losetup", "--detach", loop.toString());
       } catch (IOException e) {
-        // If there is no backing file, the kernel has just removed the device.
-        if (!backingFile(loop).isEmpty()) {
+        // If the binding has ended, the kernel has just removed the device.
+        if (binding(loop).equals(binding) && !backingFile(loop).isEmpty()) {
           throw e;
         }
       }
-    }
-
-    private List<Path> loopDevices(Path file) throws IOException {
-      try (Stream<Path> devices = Files.list(Path.of("/sys/block"))) {
-        return devices
-            .map(device -> Path.of("/dev").resolve(device.getFileName()))
-            .filter(device -> isBackingFileOf(file, device))
-            .toList();
+      if (!force) {
+        String array = directory.getFileName().toString();
+        OpenFileProcessFinder.awaitFree(array, loop, () -> binding(loop).equals(binding), env);
       }
     }
 
-    private boolean isBackingFileOf(Path file, Path device) {
-      return backingFile(device).startsWith(file.toString());
+    // Returns the loop devices whose backing file has the given path in any mount namespace, with
+    // their bindings.
+    private Map<Path, String> loopDevices(Path file) throws IOException {
+      try (Stream<Path> devices = Files.list(Path.of("/sys/block"))) {
+        return devices
+            .map(device -> Path.of("/dev").resolve(device.getFileName()))
+            .filter(device -> backingFile(device).equals(file.toString()))
+            .collect(Collectors.toMap(device -> device, this::binding));
+      }
     }
 
     // Returns the backing file of a loop device, or an empty string if the device is not a loop
@@ -242,8 +271,36 @@ public enum BlockDeviceBackend {
     void serve(NativeFileDescriptor requests) throws IOException;
   }
 
-  /** Returns whether a device still belongs to the attachment that uses the given directory. */
-  abstract boolean owns(Path directory, Path device);
+  /** The sysfs entry of a device that the kernel creates each time the device is configured. */
+  private final String bindingEntry;
+
+  BlockDeviceBackend(String bindingEntry) {
+    this.bindingEntry = bindingEntry;
+  }
+
+  /**
+   * Returns the binding of a device, or an empty string if the device is not configured. A binding
+   * identifies one use of the device, from its configuration to its removal. It consists of the boot
+   * ID and the inode number of a sysfs entry that exists for exactly that time. Sysfs assigns inode
+   * numbers in sequence, and they are the same in all namespaces. Reading the number never waits for
+   * the device, whereas a query of a loop device waits for its backing file.
+   */
+  String binding(Path device) {
+    try {
+      Object inode = Files.getAttribute(sysfsPath(device, bindingEntry), "unix:ino");
+      return Files.readString(Path.of("/proc/sys/kernel/random/boot_id")).strip() + "/" + inode;
+    } catch (IOException e) {
+      return "";
+    }
+  }
+
+  /**
+   * Returns whether a device that an earlier release recorded without its binding still belongs to
+   * the attachment that uses the given directory.
+   *
+   * @param served whether the attachment's process is running; it exits when it loses its device
+   */
+  abstract boolean ownsWithoutBinding(Path directory, Path device, boolean served);
 
   /** Returns how many sectors have been written to a device, or 0 if it no longer exists. */
   static long sectorsWritten(Path device) {
@@ -271,7 +328,7 @@ public enum BlockDeviceBackend {
   /**
    * Removes the device, or any parts of the device that still exist.
    *
-   * @param device the device, or empty if it is unknown
+   * @param device the device, which the caller has just verified to be its own, or empty
    * @param force whether to proceed without waiting for programs to stop using the device
    * @throws CommandException if a process keeps using the device
    */

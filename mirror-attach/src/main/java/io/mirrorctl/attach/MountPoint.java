@@ -7,9 +7,11 @@ import java.io.IOException;
 import java.net.URI;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.util.ArrayList;
 import java.util.HashSet;
 import java.util.HexFormat;
 import java.util.List;
+import java.util.Optional;
 import java.util.Set;
 import java.util.regex.Pattern;
 import java.util.stream.Stream;
@@ -17,11 +19,12 @@ import java.util.stream.Stream;
 /**
  * A mount as listed by the kernel.
  *
+ * @param parent the ID of the mount that contains the mount point
  * @param device the device numbers, as {@code major:minor}
  * @param type the type of the file system
  * @param source the source of the mount
  */
-record MountPoint(Path path, String device, String type, String source) {
+record MountPoint(int id, int parent, Path path, String device, String type, String source) {
   private static final Pattern ESCAPED = Pattern.compile("\\\\([0-3][0-7]{2})");
 
   /**
@@ -33,10 +36,10 @@ record MountPoint(Path path, String device, String type, String source) {
     }
   }
 
-  private static MountPoint parse(String line) {
+  static MountPoint parse(String line) {
     String[] fields = line.split(" ", 6);
     String[] afterSeparator = fields[5].substring(fields[5].indexOf(" - ") + 3).split(" ", 3);
-    return new MountPoint(path(fields[4]), fields[2], afterSeparator[0], afterSeparator[1]);
+    return new MountPoint(Integer.parseInt(fields[0]), Integer.parseInt(fields[1]), path(fields[4]), fields[2], afterSeparator[0], afterSeparator[1]);
   }
 
   /**
@@ -71,6 +74,33 @@ record MountPoint(Path path, String device, String type, String source) {
    */
   boolean isFuseMount() {
     return type.startsWith("fuse");
+  }
+
+  /**
+   * Returns the mounts that must be removed before this one can be unmounted: those that are mounted
+   * on it or inside it, and those that hide a directory on the way to it.
+   */
+  List<MountPoint> obstacles(List<MountPoint> all) {
+    List<MountPoint> found = new ArrayList<>();
+    all.stream().filter(other -> other.parent == id && other.id != id).forEach(found::add);
+    Optional<MountPoint> step = Optional.of(this);
+    while (step.isPresent()) {
+      MountPoint current = step.get();
+      all.stream().filter(other -> other.hidesSibling(current)).forEach(found::add);
+      step =
+          all.stream()
+              .filter(other -> other.id == current.parent && other.id != current.id)
+              .findFirst();
+    }
+    return found;
+  }
+
+  private boolean hidesSibling(MountPoint other) {
+    // A lookup starts at the process's root directory, and ignores a later mount on that directory.
+    return parent == other.parent
+        && path.getNameCount() > 0
+        && other.path.startsWith(path)
+        && !other.path.equals(path);
   }
 
   static boolean exists(Path path) throws IOException {

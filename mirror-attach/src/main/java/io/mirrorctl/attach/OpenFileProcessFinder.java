@@ -15,6 +15,7 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
 import java.util.function.BooleanSupplier;
+import java.util.function.Predicate;
 import java.util.function.Supplier;
 import java.util.stream.Stream;
 
@@ -48,6 +49,29 @@ final class OpenFileProcessFinder {
   }
 
   /**
+   * Returns a description of one process that is certain to use the file system that is mounted at
+   * a directory. Unlike {@link #describeFirstUser}, this method ignores a process that uses the same
+   * path on another file system, such as the directory beneath the mount.
+   */
+  static Optional<String> describeFirstUserOfMount(Path directory) {
+    return ProcessHandle.allProcesses()
+        .filter(process ->
+            hasLink(
+                process.pid(),
+                link -> pointsInto(List.of(directory), link) && onSameDevice(link, directory)))
+        .findFirst()
+        .map(OpenFileProcessFinder::describe);
+  }
+
+  private static boolean onSameDevice(Path first, Path second) {
+    try {
+      return Files.getAttribute(first, "unix:dev").equals(Files.getAttribute(second, "unix:dev"));
+    } catch (IOException e) {
+      return false;
+    }
+  }
+
+  /**
    * Returns all processes that are using any of the given paths. A process uses a path if it has
    * opened that file, or anything inside that directory.
    */
@@ -68,10 +92,14 @@ final class OpenFileProcessFinder {
   }
 
   private static boolean uses(long pid, List<Path> paths) {
+    return hasLink(pid, link -> pointsInto(paths, link));
+  }
+
+  private static boolean hasLink(long pid, Predicate<Path> wanted) {
     Path process = Path.of("/proc", Long.toString(pid));
     try (Stream<Path> files = Files.list(process.resolve("fd"))) {
       return Stream.concat(Stream.of(process.resolve("cwd"), process.resolve("root")), files)
-          .anyMatch(link -> pointsInto(paths, link));
+          .anyMatch(wanted);
     } catch (IOException | UncheckedIOException e) {
       return false; // The process has exited.
     }

@@ -6,6 +6,8 @@ import io.mirrorctl.core.block.HostPrerequisites;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.util.List;
+import java.util.stream.Stream;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
@@ -36,6 +38,29 @@ class MountPointTest {
     } finally {
       ExternalProgramRunner.run("sh", "-c", "umount \"$0\"/*", directory.toString());
     }
+  }
+
+  @Test
+  void mountsOnTopInsideAndOverAnAncestorDirectoryAreObstacles() {
+    List<MountPoint> all =
+        Stream.of(
+                "1 1 8:1 / /",
+                "2 1 8:2 / /srv/a",
+                "3 2 0:3 / /srv/a/data",
+                "4 3 7:0 / /srv/a/data",
+                "5 4 0:5 / /srv/a/data",
+                "6 4 0:6 / /srv/a/data/inside",
+                "7 1 0:7 / /srv",
+                "8 2 0:8 / /srv/a/dat",
+                "9 3 0:9 / /srv/a/data/hidden",
+                "10 1 0:10 / /")
+            .map(line -> MountPoint.parse(line + " rw - type source rw"))
+            .toList();
+
+    assertThat(all.get(3).obstacles(all))
+        .extracting(MountPoint::id)
+        .containsExactlyInAnyOrder(5, 6, 7);
+    assertThat(all.get(6).obstacles(all)).isEmpty();
   }
 
   /** Btrfs has its own device numbers. A file system without a disk behaves in the same way. */
