@@ -213,7 +213,8 @@ class AttachFaultsIT {
   }
 
   private static void awaitExit(String pid) {
-    ProcessHandle.of(Long.parseLong(pid)).ifPresent(process -> assertThat(process.onExit()).succeedsWithin(TestTimeout.AFTER));
+    ProcessHandle.of(Long.parseLong(pid))
+        .ifPresent(process -> assertThat(process.onExit()).succeedsWithin(TestTimeout.AFTER));
   }
 
   private static void killAttachment() throws IOException {
@@ -300,7 +301,9 @@ class AttachFaultsIT {
                     + " && echo $loop >\"$1.new\" && mv \"$1.new\" \"$1\" && exec sleep 1000"));
     container.addAll(List.of(state.getParent().toString(), marker.toString()));
     Path calls = directory.resolve("losetup-calls-" + recorded);
-    String path = pathWith("losetup", "echo \"$*\" >>%s; PATH=${PATH#*:} exec losetup \"$@\"".formatted(calls));
+    String path =
+        pathWith(
+            "losetup", "echo \"$*\" >>%s; PATH=${PATH#*:} exec losetup \"$@\"".formatted(calls));
     try (var other = Background.start(container, directory.resolve("container.log"))) {
       other.await("the loop device", () -> Files.exists(marker));
       String foreign = Files.readString(marker).strip();

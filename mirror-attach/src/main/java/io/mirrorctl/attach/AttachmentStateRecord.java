@@ -164,7 +164,15 @@ public record AttachmentStateRecord(
                 ? via.ownsWithoutBinding(directory(name), path, isServed())
                 : binding.equals(current));
     return new AttachmentStateRecord(
-        name, process, via, owned, owned.isPresent() ? current : binding, node, reason, reported, since);
+        name,
+        process,
+        via,
+        owned,
+        owned.isPresent() ? current : binding,
+        node,
+        reason,
+        reported,
+        since);
   }
 
   void save() throws IOException {
@@ -277,7 +285,9 @@ public record AttachmentStateRecord(
     }
     List<Path> mounts = mounts();
     List<Path> parts = BlockDeviceBackend.withPartitions(device.get());
-    if (mounts.isEmpty() ? DeviceUnmounter.exclusiveClaim(device.get()).isPresent() : parts.size() > 1) {
+    if (mounts.isEmpty()
+        ? DeviceUnmounter.exclusiveClaim(device.get()).isPresent()
+        : parts.size() > 1) {
       // A file system may be hidden behind LVM or dm-crypt, or in another mount namespace.
       ExternalProgramRunner.run("sync");
     }

@@ -475,9 +475,7 @@ public final class BlockDeviceAttachment implements Closeable {
       return; // The device is being removed.
     }
     try {
-      if (ownsDevice()
-          && !disconnecting
-          && newBytes > BlockDeviceBackend.sizeBytes(device.get())) {
+      if (ownsDevice() && !disconnecting && newBytes > BlockDeviceBackend.sizeBytes(device.get())) {
         request
             .via()
             .grow(AttachmentStateRecord.directory(request.array()), device.get(), newBytes);

@@ -173,7 +173,8 @@ public enum BlockDeviceBackend {
         return;
       }
       // A process that was killed may have created a loop device without recording it. Among the
-      // devices whose backing file has this path, the unmount affects only those that use this file.
+      // devices whose backing file has this path, the unmount affects only those that use this
+      // file.
       Map<Path, String> candidates = loopDevices(file);
       if (force || !candidates.isEmpty()) {
         ExternalProgramRunner.run("umount", "--lazy", file.toString());
@@ -247,6 +248,18 @@ public enum BlockDeviceBackend {
       return Files.exists(FuseChannel.DEVICE);
     }
 
+    // The device file can exist although the module is missing or a container may not open it.
+    @Override
+    boolean works() {
+      try {
+        NativeFileDescriptor.open(FuseChannel.DEVICE).close();
+        ExternalProgramRunner.run("losetup", "--find");
+        return true;
+      } catch (IOException e) {
+        return false;
+      }
+    }
+
     @Override
     String requirements() {
       return FuseChannel.DEVICE + " and loop devices";
@@ -280,10 +293,10 @@ public enum BlockDeviceBackend {
 
   /**
    * Returns the binding of a device, or an empty string if the device is not configured. A binding
-   * identifies one use of the device, from its configuration to its removal. It consists of the boot
-   * ID and the inode number of a sysfs entry that exists for exactly that time. Sysfs assigns inode
-   * numbers in sequence, and they are the same in all namespaces. Reading the number never waits for
-   * the device, whereas a query of a loop device waits for its backing file.
+   * identifies one use of the device, from its configuration to its removal. It consists of the
+   * boot ID and the inode number of a sysfs entry that exists for exactly that time. Sysfs assigns
+   * inode numbers in sequence, and they are the same in all namespaces. Reading the number never
+   * waits for the device, whereas a query of a loop device waits for its backing file.
    */
   String binding(Path device) {
     try {
@@ -345,6 +358,11 @@ public enum BlockDeviceBackend {
   /** Returns whether the host meets the requirements of this backend. */
   abstract boolean isAvailable();
 
+  /** Returns whether this backend can be expected to create a device now. */
+  boolean works() {
+    return isAvailable();
+  }
+
   abstract String requirements();
 
   /** Returns a block device and its partitions, or an empty list if the device does not exist. */
@@ -388,17 +406,11 @@ public enum BlockDeviceBackend {
     return Path.of("/sys/class/block", device.getFileName().toString(), attribute);
   }
 
-  /** Returns the first backend that is available on this host. */
+  /** Returns the default backend of this host, and logs a warning if it may be unsafe. */
   public static BlockDeviceBackend firstAvailable() throws CommandException {
-    for (BlockDeviceBackend backend : values()) {
-      if (backend.isAvailable()) {
-        return backend;
-      }
-    }
-    throw new CommandException(
-        ExitCode.FAILED,
-        "this host cannot attach an array as a block device; install %s, or %s"
-            .formatted(FUSE.requirements(), NBD.requirements()));
+    System.Logger log = System.getLogger(BlockDeviceBackend.class.getName());
+    return BlockDeviceBackendSelector.select(
+        Optional.empty(), warning -> log.log(System.Logger.Level.WARNING, warning));
   }
 
   /** Returns this backend, or throws an exception if it is not available on this host. */

@@ -39,7 +39,13 @@ record MountPoint(int id, int parent, Path path, String device, String type, Str
   static MountPoint parse(String line) {
     String[] fields = line.split(" ", 6);
     String[] afterSeparator = fields[5].substring(fields[5].indexOf(" - ") + 3).split(" ", 3);
-    return new MountPoint(Integer.parseInt(fields[0]), Integer.parseInt(fields[1]), path(fields[4]), fields[2], afterSeparator[0], afterSeparator[1]);
+    return new MountPoint(
+        Integer.parseInt(fields[0]),
+        Integer.parseInt(fields[1]),
+        path(fields[4]),
+        fields[2],
+        afterSeparator[0],
+        afterSeparator[1]);
   }
 
   /**
@@ -77,8 +83,8 @@ record MountPoint(int id, int parent, Path path, String device, String type, Str
   }
 
   /**
-   * Returns the mounts that must be removed before this one can be unmounted: those that are mounted
-   * on it or inside it, and those that hide a directory on the way to it.
+   * Returns the mounts that must be removed before this one can be unmounted: those that are
+   * mounted on it or inside it, and those that hide a directory on the way to it.
    */
   List<MountPoint> obstacles(List<MountPoint> all) {
     List<MountPoint> found = new ArrayList<>();

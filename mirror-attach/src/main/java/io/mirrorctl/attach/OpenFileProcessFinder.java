@@ -50,8 +50,8 @@ final class OpenFileProcessFinder {
 
   /**
    * Returns a description of one process that is certain to use the file system that is mounted at
-   * a directory. Unlike {@link #describeFirstUser}, this method ignores a process that uses the same
-   * path on another file system, such as the directory beneath the mount.
+   * a directory. Unlike {@link #describeFirstUser}, this method ignores a process that uses the
+   * same path on another file system, such as the directory beneath the mount.
    */
   static Optional<String> describeFirstUserOfMount(Path directory) {
     return ProcessHandle.allProcesses()

@@ -143,13 +143,13 @@ public final class FuseChannel implements KernelBlockRequestChannel {
   }
 
   /**
-   * Returns whether the kernel awaits a reply to a message that the previous worker left in the log.
-   * Only such a message is known to be complete. The kernel copies the header first. If the worker
-   * is killed and the kernel then cannot pin a later page, the kernel fails the request, and the
-   * remaining pages still hold the data of earlier requests.
+   * Returns whether the kernel awaits a reply to a message that the previous worker left in the
+   * log. Only such a message is known to be complete. The kernel copies the header first. If the
+   * worker is killed and the kernel then cannot pin a later page, the kernel fails the request, and
+   * the remaining pages still hold the data of earlier requests.
    *
-   * <p>The probe is an empty reply to an interrupt of the request. The kernel rejects it with {@code
-   * ENOENT} unless it has delivered the whole request, and otherwise ignores it.
+   * <p>The probe is an empty reply to an interrupt of the request. The kernel rejects it with
+   * {@code ENOENT} unless it has delivered the whole request, and otherwise ignores it.
    */
   private boolean awaitsReply(int message) {
     reply.position(REPLY_HEADER_BYTES);

@@ -49,7 +49,11 @@ class FuseChannelTest {
     worker =
         new SimulatedWorker(
             nodes,
-            log -> new InterruptedReader(kernel, log, new FuseChannel(kernel, log, new AttachedDeviceGeometry(BYTES, 512, discards))),
+            log ->
+                new InterruptedReader(
+                    kernel,
+                    log,
+                    new FuseChannel(kernel, log, new AttachedDeviceGeometry(BYTES, 512, discards))),
             1);
     worker.killOneIn = 12;
     served =
@@ -68,8 +72,9 @@ class FuseChannelTest {
   }
 
   /**
-   * While {@link #copiesFail} is set, this channel leaves each message in the log as a killed worker
-   * would. The kernel cannot pin the pages for the data of a write, and so copies only its header.
+   * While {@link #copiesFail} is set, this channel leaves each message in the log as a killed
+   * worker would. The kernel cannot pin the pages for the data of a write, and so copies only its
+   * header.
    */
   private final class InterruptedReader implements KernelBlockRequestChannel {
     private static final long UNMAPPED_ADDRESS = 4096;
@@ -161,11 +166,12 @@ class FuseChannelTest {
 
     // The real channel can win the race for a write, which then stores the same data again.
     copiesFail = true;
-    assertThatThrownBy(() -> {
-          for (int attempt = 0; attempt < 100; attempt++) {
-            copy(source, file, "conv=notrunc", "bs=4096", "skip=5", "seek=5", "count=1");
-          }
-        })
+    assertThatThrownBy(
+            () -> {
+              for (int attempt = 0; attempt < 100; attempt++) {
+                copy(source, file, "conv=notrunc", "bs=4096", "skip=5", "seek=5", "count=1");
+              }
+            })
         .hasMessageContaining("Input/output error");
     copiesFail = false;
 
