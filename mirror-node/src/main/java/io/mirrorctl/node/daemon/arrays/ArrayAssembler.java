@@ -6,6 +6,7 @@ import io.mirrorctl.core.Mirror;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.ArrayOptions;
 import io.mirrorctl.core.array.ArrayStatus;
+import io.mirrorctl.core.array.internal.assembly.AssemblyNotice;
 import io.mirrorctl.core.array.internal.assembly.SharedArrayProperties;
 import io.mirrorctl.core.array.internal.assembly.StartEvidence;
 import io.mirrorctl.core.array.internal.assembly.StartRules;
@@ -22,7 +23,6 @@ import io.mirrorctl.node.answer.CommandFailure;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.daemon.NodeRequest;
-import io.mirrorctl.node.daemon.disks.AssemblyDiskSelector;
 import io.mirrorctl.node.daemon.disks.ConcurrentDiskAccessCheck;
 import io.mirrorctl.node.daemon.disks.DiskOpener;
 import io.mirrorctl.node.daemon.disks.OpenDiskSet;
@@ -93,7 +93,7 @@ public final class ArrayAssembler {
    *
    * @param notices receives notices for the operator about disks that could not be opened
    */
-  Mirror start(NodeRequest.Assemble request, DegradedStartMode mode, List<String> notices)
+  Mirror start(NodeRequest.Assemble request, DegradedStartMode mode, List<AssemblyNotice> notices)
       throws IOException {
     try {
       if (membership.isPresent()) {
@@ -120,19 +120,8 @@ public final class ArrayAssembler {
           options(request).claimedBy(node),
           env);
     } catch (ArrayException e) {
-      throw e.after(excludedDisks(notices)).about(request.array());
+      throw e.after(AssemblyNotice.exclusionReasons(notices)).about(request.array());
     }
-  }
-
-  /**
-   * Returns the disks that were excluded when an array was assembled, and the reason for each
-   * exclusion.
-   */
-  private static List<String> excludedDisks(List<String> notices) {
-    return notices.stream()
-        .filter(notice -> notice.startsWith(AssemblyDiskSelector.EXCLUDED_PREFIX))
-        .map(notice -> notice.substring(AssemblyDiskSelector.EXCLUDED_PREFIX.length()))
-        .toList();
   }
 
   private SharedArrayProperties readProperties(NodeRequest.Assemble request) throws IOException {
@@ -147,7 +136,7 @@ public final class ArrayAssembler {
    * any disk that cannot be opened.
    */
   private List<BlockDevice> open(
-      NodeRequest.Assemble request, OpenDiskSet.Opener opener, List<String> notices)
+      NodeRequest.Assemble request, OpenDiskSet.Opener opener, List<AssemblyNotice> notices)
       throws IOException {
     if (!request.run()) {
       return OpenDiskSet.open(request.disks(), opener).devices();
@@ -178,7 +167,7 @@ public final class ArrayAssembler {
         String error = String.valueOf(failure.getValue().getMessage());
         StartRules.decide(new StartEvidence.UnopenedDisk(error, failedSuperblock, opened))
             .orThrow();
-        notices.add(AssemblyDiskSelector.EXCLUDED_PREFIX + error);
+        notices.add(new AssemblyNotice.Excluded(error));
       }
       return open.devices();
     } catch (IOException e) {
@@ -190,7 +179,7 @@ public final class ArrayAssembler {
   private Mirror assembleClustered(
       NodeRequest.Assemble request,
       DegradedStartMode mode,
-      List<String> notices,
+      List<AssemblyNotice> notices,
       SharedArrayProperties properties,
       ClusterMembership cluster)
       throws IOException {

@@ -4,6 +4,7 @@ import static java.util.stream.Collectors.toSet;
 
 import io.mirrorctl.core.Mirror;
 import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.array.internal.assembly.AssemblyNotice;
 import io.mirrorctl.core.env.BackgroundTasks;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.cluster.CoherenceRequiredException;
@@ -175,7 +176,7 @@ final class NodeArrayHost implements ArrayHost<RunningArray> {
       for (String disk : written) {
         checkNotRunning(disk);
       }
-      List<String> notices = new ArrayList<>(selection.notices());
+      List<AssemblyNotice> notices = new ArrayList<>(selection.notices());
       Mirror mirror =
           assembler.start(
               selection.request(),

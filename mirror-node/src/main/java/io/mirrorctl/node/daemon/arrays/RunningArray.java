@@ -12,6 +12,7 @@ import io.mirrorctl.core.array.ArrayStatus;
 import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.array.Members;
 import io.mirrorctl.core.array.MirrorArray;
+import io.mirrorctl.core.array.internal.assembly.AssemblyNotice;
 import io.mirrorctl.core.env.BackgroundTasks;
 import io.mirrorctl.core.resync.SyncThread;
 import io.mirrorctl.dlm.cluster.ClusterArray;
@@ -19,7 +20,6 @@ import io.mirrorctl.dlm.reconcile.DesiredArray;
 import io.mirrorctl.dlm.reconcile.StartedArray;
 import io.mirrorctl.node.daemon.ArraySummary;
 import io.mirrorctl.node.daemon.NodeRequest;
-import io.mirrorctl.node.daemon.disks.AssemblyDiskSelector;
 import io.mirrorctl.node.daemon.disks.DiskSearchPatterns;
 import io.mirrorctl.node.daemon.disks.MemberDiskScanner;
 import io.mirrorctl.node.daemon.meter.MeteredDevice;
@@ -46,7 +46,7 @@ public final class RunningArray implements StartedArray {
   private final UUID uuid;
   private final MeteredDevice clientDevice;
   private final ImmutableSet<String> initialDisks;
-  private final ImmutableList<String> notices;
+  private final ImmutableList<AssemblyNotice> notices;
   private final boolean wasDegraded;
   private final AtRiskMemberMonitor risks;
 
@@ -79,7 +79,7 @@ public final class RunningArray implements StartedArray {
       NodeRequest.Assemble request,
       boolean foundByUuid,
       Mirror mirror,
-      List<String> notices,
+      List<AssemblyNotice> notices,
       Ticker ticker) {
     this.foundByUuid = foundByUuid;
     this.request = request;
@@ -176,9 +176,9 @@ public final class RunningArray implements StartedArray {
     boolean redundancyRestored = wasDegraded && !status().degraded();
     return Stream.concat(
             notices.stream()
-                .filter(notice ->
-                    !redundancyRestored
-                        || !notice.startsWith(AssemblyDiskSelector.EXCLUDED_PREFIX)),
+                .filter(
+                    notice -> !redundancyRestored || !(notice instanceof AssemblyNotice.Excluded))
+                .map(AssemblyNotice::text),
             mirror.array().notices().stream())
         .toList();
   }

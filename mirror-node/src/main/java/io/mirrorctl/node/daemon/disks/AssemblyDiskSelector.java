@@ -3,6 +3,7 @@ package io.mirrorctl.node.daemon.disks;
 import static java.util.stream.Collectors.joining;
 
 import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.array.internal.assembly.AssemblyNotice;
 import io.mirrorctl.core.array.internal.assembly.StartEvidence;
 import io.mirrorctl.core.array.internal.assembly.StartRules;
 import io.mirrorctl.core.array.internal.assembly.StartVerdict;
@@ -31,9 +32,6 @@ import java.util.function.UnaryOperator;
  * rereads the disks at a point when no other node can change them.
  */
 public final class AssemblyDiskSelector {
-  /** The prefix of a notice about a disk that is excluded when the array starts. */
-  public static final String EXCLUDED_PREFIX = "left out: ";
-
   private final NodeRequest.Assemble request;
   private final String name;
   private final DiskCatalog.Survey survey;
@@ -44,7 +42,7 @@ public final class AssemblyDiskSelector {
    */
   private final ScannedDiskSet named;
 
-  private final List<String> notices = new ArrayList<>();
+  private final List<AssemblyNotice> notices = new ArrayList<>();
 
   /** The disks in the request that cannot be read or do not belong to the array. */
   private final List<ProbeResult> rejected = new ArrayList<>();
@@ -93,7 +91,7 @@ public final class AssemblyDiskSelector {
   }
 
   /** Returns the notices that inform the operator about the selection. */
-  public List<String> notices() {
+  public List<AssemblyNotice> notices() {
     return List.copyOf(notices);
   }
 
@@ -103,6 +101,10 @@ public final class AssemblyDiskSelector {
    */
   public static boolean isInspection(NodeRequest.Assemble request) {
     return request.run() && request.readOnly();
+  }
+
+  private void remark(String text) {
+    notices.add(new AssemblyNotice.Remark(text));
   }
 
   // Step 1: identify the array.
@@ -138,7 +140,7 @@ public final class AssemblyDiskSelector {
       conflict = nameConflict(candidate);
       if (conflict.isEmpty()) {
         refuseIfRequestedNameExists(candidate);
-        notices.add(
+        remark(
             "its superblocks record the name %s, but it is assembled as %s"
                 .formatted(candidate.arrayName(), name));
         return Optional.of(candidate.array());
@@ -212,7 +214,7 @@ public final class AssemblyDiskSelector {
   }
 
   private UUID addMovedNotice(UUID array) {
-    notices.add(
+    remark(
         "the disk names have been swapped: %s%s is on %s"
             .formatted(
                 named.isEmpty() ? "" : describeOwners() + ", and ",
@@ -364,10 +366,10 @@ public final class AssemblyDiskSelector {
       refuseMissing(rejected, members, isOutdated);
     }
     verdict.orThrow();
-    rejected.forEach(other -> notices.add(EXCLUDED_PREFIX + other.whyNot()));
+    rejected.forEach(other -> notices.add(new AssemblyNotice.Excluded(other.whyNot())));
     if (!members.hasAllRoles() && !isInspection(request)) {
       survey.exclusionReasons(array).stream()
-          .map(EXCLUDED_PREFIX::concat)
+          .map(AssemblyNotice.Excluded::new)
           .filter(notice -> !notices.contains(notice))
           .forEach(notices::add);
     }
@@ -386,7 +388,7 @@ public final class AssemblyDiskSelector {
       ScannedDiskSet originals = all.withSameDeviceUuid(found).originals(recordedDisks);
       if (!originals.list().contains(found)) {
         members = members.filter(one -> !one.equals(found));
-        notices.add(
+        remark(
             "%s is a copy of %s, and is not used".formatted(found.disk(), originals.joinedNames()));
       }
     }
@@ -437,7 +439,7 @@ public final class AssemblyDiskSelector {
         rejected.remove(survey.named().get(index));
       } else if (!members.isEmpty()) {
         // If no members were named, an earlier notice has already listed all disks of the array.
-        notices.add("%s is also a member, according to its superblock".formatted(disk));
+        remark("%s is also a member, according to its superblock".formatted(disk));
       }
     }
     members = members.plus(additional);

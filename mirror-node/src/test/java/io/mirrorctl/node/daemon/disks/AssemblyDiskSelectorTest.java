@@ -161,7 +161,7 @@ class AssemblyDiskSelectorTest {
             .selectDisks(request("one", disks, false), Optional.empty(), Set.of());
 
     assertThat(chosen.disks()).containsExactlyElementsOf(paths(devices));
-    assertThat(chosen.notices()).anyMatch(notice -> notice.contains("have been swapped"));
+    assertThat(chosen.notices()).anyMatch(notice -> notice.text().contains("have been swapped"));
   }
 
   /** The array was used after the copy was made. */
