@@ -140,6 +140,7 @@ public final class AssembledArrayState {
                   + " node of its cluster, or use --readonly. To use it on this node alone, first"
                   + " stop it on all other nodes, and then use --force. With --force, data is"
                   + " destroyed if another node writes to the array")
+          .offering(ArrayException.Option.READ_ONLY, ArrayException.Option.FORCE)
           .withRemedy(ArrayException.Remedy.OPERATOR);
     }
     checkSupported(plan, kind, options.readOnly());
@@ -181,6 +182,7 @@ public final class AssembledArrayState {
     return ArrayException.refused(
             "the array has %1$d-byte sectors, but a cluster cannot serve them from the %2$d-byte sectors of %3$s; use disks with %1$d-byte sectors. Alternatively, assemble the array with --force to serve it with %2$d-byte sectors, but only if its partitions and file systems were created for that sector size and no other host is using it"
                 .formatted(size.bytes(), maxSectorBytes(plan), String.join(", ", disks)))
+        .offering(ArrayException.Option.FORCE)
         .withRemedy(ArrayException.Remedy.OPERATOR);
   }
 
@@ -221,8 +223,9 @@ public final class AssembledArrayState {
           && candidate.metadata().bitmapHeaders().getFirst()
               instanceof BitmapHeaderReadResult.Unsupported(BitmapHeader _, String reason)) {
         throw ArrayException.failed(
-            "%s: its write-intent bitmap cannot be used: %s; you can still assemble the array with --readonly"
-                .formatted(candidate.disk(), reason));
+                "%s: its write-intent bitmap cannot be used: %s; you can still assemble the array with --readonly"
+                    .formatted(candidate.disk(), reason))
+            .offering(ArrayException.Option.READ_ONLY);
       }
       if (kind != BitmapKind.NONE
           && !readOnly
@@ -237,8 +240,9 @@ public final class AssembledArrayState {
     }
     if (kind == BitmapKind.CLUSTERED && !readOnly && headerOnDisk(plan) == null) {
       throw ArrayException.failed(
-          "the number of bitmap slots is unknown, because no in-sync member has a"
-              + " readable bitmap header; use --readonly to assemble the array");
+              "the number of bitmap slots is unknown, because no in-sync member has a"
+                  + " readable bitmap header; use --readonly to assemble the array")
+          .offering(ArrayException.Option.READ_ONLY);
     }
   }
 
