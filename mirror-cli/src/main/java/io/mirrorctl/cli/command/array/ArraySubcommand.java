@@ -10,6 +10,7 @@ import io.mirrorctl.core.format.MdUuid;
 import io.mirrorctl.node.answer.ByteSize;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.answer.ReportedState.OfMember;
 import io.mirrorctl.node.daemon.ArrayDetail;
 import io.mirrorctl.node.daemon.DamageReport;
 import io.mirrorctl.node.daemon.NodeRequest;
@@ -115,11 +116,11 @@ abstract class ArraySubcommand extends NodeSubcommand {
 
   private static List<ArrayDetail.Member> rebuiltMembers(ArrayDetail before, ArrayDetail after) {
     return after.members().stream()
-        .filter(member -> member.state().equals("in-sync"))
+        .filter(member -> OfMember.IN_SYNC.matches(member.state()))
         .filter(member ->
             before.members().stream()
                 .noneMatch(previous ->
-                    previous.path().equals(member.path()) && previous.state().equals("in-sync")))
+                    previous.path().equals(member.path()) && OfMember.IN_SYNC.matches(previous.state())))
         .toList();
   }
 
