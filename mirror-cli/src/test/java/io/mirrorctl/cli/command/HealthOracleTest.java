@@ -142,7 +142,9 @@ class HealthOracleTest {
 
     disks.forEach(UnreliableDisk::recover);
     client.read(0, ByteBuffer.allocate(4096));
+    // The read errors of the last copy make the remedy a new disk instead of a re-add.
     node.applyRemedy(ProblemCode.ARRAY_DEGRADED, disks.get(1));
+    node.applyRemedy(ProblemCode.DISK_FAILED, disks.get(1));
     node.applyRemedy(ProblemCode.DISK_ERRORS, disks.get(0));
     node.applyRemedy(ProblemCode.DISK_FAILED, disks.get(0));
     node.awaitHealthy();

@@ -49,7 +49,8 @@ public abstract class DelegatingBlockDevice implements VolatileCacheDevice {
 
   @Override
   public boolean isUnplugged() {
-    return device.isUnplugged();
+    // A subclass may report the condition through trouble() alone.
+    return device.isUnplugged() || VolatileCacheDevice.super.isUnplugged();
   }
 
   @Override
