@@ -120,7 +120,8 @@ abstract class ArraySubcommand extends NodeSubcommand {
         .filter(member ->
             before.members().stream()
                 .noneMatch(previous ->
-                    previous.path().equals(member.path()) && OfMember.IN_SYNC.matches(previous.state())))
+                    previous.path().equals(member.path())
+                        && OfMember.IN_SYNC.matches(previous.state())))
         .toList();
   }
 
