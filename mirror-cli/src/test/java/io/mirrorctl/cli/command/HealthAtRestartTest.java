@@ -9,6 +9,7 @@ import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.Problem;
 import io.mirrorctl.node.daemon.ProblemCode;
+import io.mirrorctl.node.daemon.ScanConfig;
 import io.mirrorctl.node.daemon.Severity;
 import io.mirrorctl.node.daemon.process.NodeDaemon;
 import java.io.IOException;
@@ -63,6 +64,27 @@ class HealthAtRestartTest {
     }
     assertThat(node.execute(new NodeRequest.Problems()).problems())
         .anyMatch(ProblemCode.NODE_NOT_READY::matches);
+  }
+
+  @Test
+  void aNodeIsNotReadyUntilItHasReadItsRememberedArrays() throws Exception {
+    Path unreadable = Files.createDirectories(directory.resolve("n1.arrays/vol.json"));
+    NodeConfig config =
+        NodeConfig.of("n1")
+            .withSocket(directory.resolve("n1.sock"))
+            .withHttp(HttpAddress.parse(":0"))
+            .withScan(ScanConfig.NONE.withLast(directory.resolve("n1.json")));
+    try (NodeDaemon node = NodeDaemon.start(config, Env.system())) {
+      var rig = new HealthRig(node, directory);
+      HttpAddress http = node.httpAddress().orElseThrow();
+      assertThat(rig.find(ProblemCode.NODE_NOT_READY)).isPresent();
+      assertThat(Http.get(http, "/ready").statusCode()).isEqualTo(503);
+
+      Files.delete(unreadable);
+
+      rig.awaitHealthy();
+      assertThat(Http.get(http, "/ready").statusCode()).isEqualTo(200);
+    }
   }
 
   @Test

@@ -22,6 +22,8 @@ public record ArrayPlacement(Optional<UUID> uuid, List<Peer> peers) {
   public enum State {
     /** The node is running the array. */
     RUNNING,
+    /** The node's first attempt to start the array is in progress. */
+    STARTING,
     /** The node has failed to start the array, and keeps trying. */
     WAITING,
     /** The node is running a different array under this name. */

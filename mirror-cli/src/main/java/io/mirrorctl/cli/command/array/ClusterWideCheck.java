@@ -124,14 +124,14 @@ final class ClusterWideCheck {
       case RUNNING, OFFLINE, NAME_CONFLICT -> false;
       case WAITING -> waited.compareTo(RETRY_TIME) < 0;
       case NOT_RUNNING -> !peer.configured();
-      case UNKNOWN -> true;
+      case STARTING, UNKNOWN -> true;
     };
   }
 
   private boolean mayStillStop(Peer peer) {
     return switch (peer.state()) {
       case NOT_RUNNING, OFFLINE, NAME_CONFLICT -> false;
-      case RUNNING, WAITING -> !peer.configured() && peer.array().equals(array);
+      case RUNNING, STARTING, WAITING -> !peer.configured() && peer.array().equals(array);
       case UNKNOWN -> true;
     };
   }
@@ -173,6 +173,8 @@ final class ClusterWideCheck {
   private Optional<String> whyNotStarted(Peer peer) {
     return switch (peer.state()) {
       case RUNNING -> Optional.empty();
+      case STARTING ->
+          describe("node %2$s is still assembling %1$s; run mirrorctl status there", peer);
       case WAITING -> Optional.of(peer.reason().orElse("") + " The node keeps trying.");
       case NAME_CONFLICT ->
           describe(
@@ -205,7 +207,7 @@ final class ClusterWideCheck {
           describe(
               "node %2$s still runs %1$s; run mirrorctl stop %3$s there, which reports any client or configuration that keeps the array",
               peer);
-      case WAITING ->
+      case STARTING, WAITING ->
           describe("node %2$s still tries to start %1$s; run mirrorctl stop %3$s there", peer);
       case OFFLINE ->
           describe(

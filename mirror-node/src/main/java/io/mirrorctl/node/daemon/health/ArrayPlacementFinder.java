@@ -113,6 +113,8 @@ public record ArrayPlacementFinder(
       return new Peer(node, name, State.NAME_CONFLICT, false, Optional.empty());
     } else if (report.isEmpty()) {
       return new Peer(node, name, State.UNKNOWN, false, Optional.empty());
+    } else if (report.get().starting().contains(name)) {
+      return new Peer(node, name, State.STARTING, configured, Optional.empty());
     }
     Optional<String> reason =
         report.get().problems().stream()

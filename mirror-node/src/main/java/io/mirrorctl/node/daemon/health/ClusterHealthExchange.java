@@ -46,11 +46,19 @@ final class ClusterHealthExchange {
    * @param shared the names of the node's shared arrays
    * @param configured the names of the arrays in the node's configuration; nodes of earlier
    *     releases omit this key
+   * @param starting the names of the arrays whose first start attempt is in progress; nodes of
+   *     earlier releases omit this key
    */
-  record NodeReport(List<String> shared, List<String> configured, List<Problem> problems) {
-    NodeReport(List<String> shared, @Nullable List<String> configured, List<Problem> problems) {
+  record NodeReport(
+      List<String> shared, List<String> configured, List<String> starting, List<Problem> problems) {
+    NodeReport(
+        List<String> shared,
+        @Nullable List<String> configured,
+        @Nullable List<String> starting,
+        List<Problem> problems) {
       this.shared = List.copyOf(shared);
       this.configured = configured == null ? List.of() : List.copyOf(configured);
+      this.starting = starting == null ? List.of() : List.copyOf(starting);
       this.problems = List.copyOf(problems);
     }
 
@@ -62,7 +70,8 @@ final class ClusterHealthExchange {
       Bytes data = Bytes.utf8(JsonMapper.shared().writeValueAsString(this));
       return data.size() <= MAX_BYTES || problems.isEmpty()
           ? data
-          : new NodeReport(shared, configured, problems.subList(0, problems.size() / 2)).encode();
+          : new NodeReport(shared, configured, starting, problems.subList(0, problems.size() / 2))
+              .encode();
     }
 
     /** Decodes a report. An entry that this release cannot read is treated as missing. */

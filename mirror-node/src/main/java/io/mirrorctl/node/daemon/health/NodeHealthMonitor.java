@@ -2,6 +2,8 @@ package io.mirrorctl.node.daemon.health;
 
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.dlm.reconcile.ArrayReconciler;
+import io.mirrorctl.dlm.reconcile.ArrayState;
 import io.mirrorctl.node.cluster.ClusterConfig;
 import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.cluster.ClusterSnapshot;
@@ -29,6 +31,7 @@ import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.Future;
+import java.util.function.BooleanSupplier;
 import java.util.stream.Stream;
 
 /**
@@ -70,6 +73,7 @@ public final class NodeHealthMonitor implements AutoCloseable {
   private final AsyncProbeResultCache<ClusterHealthExchange.PeerReports> peerReports;
   private final AsyncProbeResultCache<List<HealthFinding>> attachments;
   private volatile Await.Task<List<Problem>> attachmentQuery = List::of;
+  private volatile BooleanSupplier knowsItsArrays = () -> true;
   private volatile Future<?> timer = CompletableFuture.completedFuture(null);
 
   /**
@@ -159,8 +163,11 @@ public final class NodeHealthMonitor implements AutoCloseable {
   /**
    * Starts to log problems and to share them with the other nodes. Call this once the node is
    * serving. Until then, the node is reported as not ready.
+   *
+   * @param knowsItsArrays returns whether the node has read its remembered arrays
    */
-  public void start() {
+  public void start(BooleanSupplier knowsItsArrays) {
+    this.knowsItsArrays = knowsItsArrays;
     refreshSnapshots(FIRST_SNAPSHOT_TIMEOUT);
     transition = Optional.empty();
     var cycle =
@@ -279,7 +286,15 @@ public final class NodeHealthMonitor implements AutoCloseable {
 
   private ClusterHealthExchange.NodeReport ownReport() {
     return new ClusterHealthExchange.NodeReport(
-        sharedArrays(), configuredArrays, tracker.update(this::collectFindings));
+        sharedArrays(), configuredArrays, startingArrays(), tracker.update(this::collectFindings));
+  }
+
+  private List<String> startingArrays() {
+    return arrays.table().stream()
+        .filter(entry ->
+            entry.state() instanceof ArrayState.Waiting && entry.state().failure().isEmpty())
+        .map(ArrayReconciler.Entry::name)
+        .toList();
   }
 
   private List<String> sharedArrays() {
@@ -305,6 +320,11 @@ public final class NodeHealthMonitor implements AutoCloseable {
   private List<HealthFinding> collectFindings() {
     List<HealthFinding> found = new ArrayList<>(ensemble.latest());
     found.addAll(attachments.latest());
+    if (!knowsItsArrays.getAsBoolean()) {
+      found.add(
+          notReadyFinding("has not been able to read which arrays it must start")
+              .advice("Check ZooKeeper and the node's state directory. The node keeps trying."));
+    }
     Optional<ClusterHealthCheck> membership = clusterCheck();
     membership.ifPresent(check -> check.findProblems(env.wallClock().millis(), found::add));
     boolean halted = membership.flatMap(check -> check.cluster().out()).isPresent();

@@ -104,7 +104,7 @@ public final class NodeStatusPublisher implements HttpEndpoint.Source, AutoClose
 
   /** Records that the node is now serving, and starts the periodic checks. */
   public void start() {
-    health.start();
+    health.start(remembered::isLoaded);
     pathChecks =
         env.repeat(
             "check the paths of members", DiskPathCheckCache.POLL_INTERVAL, this::checkPaths);
@@ -147,6 +147,9 @@ public final class NodeStatusPublisher implements HttpEndpoint.Source, AutoClose
   public List<String> notReadyReasons() {
     if (!serving) {
       return List.of("node %s is starting or stopping".formatted(config.name()));
+    }
+    if (!remembered.isLoaded()) {
+      return List.of("node %s has not read its remembered arrays yet".formatted(config.name()));
     }
     NodeRequest.Autostart.Names autostart = remembered.autostart();
     Stream<String> missing =

@@ -90,6 +90,18 @@ class HealthFormatsTest {
         .isEqualTo(State.WAITING);
   }
 
+  @Test
+  void aFirstAttemptInProgressIsNotAFailure() {
+    var starting =
+        new ClusterHealthExchange.NodeReport(
+            List.of(),
+            List.of(),
+            List.of("vol"),
+            report("n2", "other", "array-waiting").problems());
+    assertThat(state(Map.of(), ClusterHealthExchange.NodeReport.decode(starting.encode())))
+        .isEqualTo(State.STARTING);
+  }
+
   private static State state(
       Map<String, UUID> running, Optional<ClusterHealthExchange.NodeReport> report) {
     return ArrayPlacementFinder.classify("n2", "vol", Optional.of(new UUID(0, 1)), running, report)
