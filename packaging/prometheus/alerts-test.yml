@@ -64,7 +64,7 @@ tests:
           - exp_labels: {severity: warning, instance: "a:9809", array: vol}
             exp_annotations:
               summary: vol is degraded
-              description: mirrorctl detail vol shows the members. Use mirrorctl re-add vol DISK if the failed disk works again, or mirrorctl add vol DISK for a new disk.
+              description: mirrorctl detail vol shows the members. It also gives the remedy for each failed disk, which depends on the cause.
 
   - name: an array fails, a second loses its disks, and requests to a third stall
     interval: 15s

@@ -90,7 +90,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.array }} is degraded"
-          description: "mirrorctl detail {{ $labels.array }} shows the members. Use mirrorctl re-add {{ $labels.array }} DISK if the failed disk works again, or mirrorctl add {{ $labels.array }} DISK for a new disk."
+          description: "mirrorctl detail {{ $labels.array }} shows the members. It also gives the remedy for each failed disk, which depends on the cause."
 
       - alert: MirrorDiskReadErrors
         expr: increase(mirrorctl_disk_read_errors_total[1h]) > 0
