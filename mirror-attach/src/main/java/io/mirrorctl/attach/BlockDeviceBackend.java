@@ -406,15 +406,8 @@ public enum BlockDeviceBackend {
     return Path.of("/sys/class/block", device.getFileName().toString(), attribute);
   }
 
-  /** Returns the default backend of this host, and logs a warning if it may be unsafe. */
-  public static BlockDeviceBackend firstAvailable() throws CommandException {
-    System.Logger log = System.getLogger(BlockDeviceBackend.class.getName());
-    return BlockDeviceBackendSelector.select(
-        Optional.empty(), warning -> log.log(System.Logger.Level.WARNING, warning));
-  }
-
   /** Returns this backend, or throws an exception if it is not available on this host. */
-  public BlockDeviceBackend requireAvailable() throws CommandException {
+  BlockDeviceBackend requireAvailable() throws CommandException {
     if (!isAvailable()) {
       throw new CommandException(
           ExitCode.FAILED,

@@ -5,6 +5,7 @@ import io.mirrorctl.attach.AttachmentProcessLauncher;
 import io.mirrorctl.attach.AttachmentStateRecord;
 import io.mirrorctl.attach.BlockDeviceAttachment;
 import io.mirrorctl.attach.BlockDeviceBackend;
+import io.mirrorctl.attach.BlockDeviceBackendSelector;
 import io.mirrorctl.attach.ExternalProgramRunner;
 import io.mirrorctl.cli.command.base.DiskSubcommand;
 import io.mirrorctl.cli.command.base.ServerLifecycle;
@@ -97,7 +98,8 @@ public final class AttachCommand extends DiskSubcommand {
       paramLabel = "nbd|fuse",
       description =
           "How to create the device: nbd uses the nbd kernel module and nbd-client; fuse uses"
-              + " FUSE and a loop device. Default: nbd if available, otherwise fuse.")
+              + " FUSE and a loop device. Default: nbd on Linux 6.14 or later and fuse on older"
+              + " kernels, or the other one if that is unavailable.")
   private Optional<BlockDeviceBackend> via;
 
   @Option(
@@ -154,8 +156,7 @@ public final class AttachCommand extends DiskSubcommand {
     if (directory.isPresent()) {
       checkMountPoint(directory.get());
     }
-    BlockDeviceBackend backend =
-        via.isPresent() ? via.get().requireAvailable() : BlockDeviceBackend.firstAvailable();
+    BlockDeviceBackend backend = BlockDeviceBackendSelector.select(via, notes);
     AttachNodeList found = nodes(array, console);
     if (directory.isPresent()) {
       Files.createDirectories(directory.get());
