@@ -5,9 +5,9 @@ import io.mirrorctl.core.array.ArrayEvent;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.nbd.ExclusiveClientAttachLock;
 import io.mirrorctl.node.daemon.disks.AssemblyDiskSelector;
+import io.mirrorctl.node.daemon.disks.DiskCatalog;
 import io.mirrorctl.node.daemon.disks.LastKnownDisks;
 import io.mirrorctl.node.daemon.disks.PersistentDeviceNameResolver;
-import io.mirrorctl.node.daemon.disks.StartupAssemblyList;
 import io.mirrorctl.node.daemon.events.EventFeed;
 import io.mirrorctl.node.daemon.events.NodeEventFactory;
 import java.lang.System.Logger.Level;
@@ -34,7 +34,7 @@ public final class RestartStateRecorder {
   /** The maximum time that the node's shutdown waits for the file system. */
   private static final long SHUTDOWN_TIMEOUT_SECONDS = 10;
 
-  private final StartupAssemblyList startup;
+  private final DiskCatalog catalog;
   private final LastKnownDisks lastKnownDisks;
   private final EventFeed events;
   private final Env env;
@@ -48,10 +48,9 @@ public final class RestartStateRecorder {
    */
   private final Phaser pendingWrites = new Phaser(1);
 
-  public RestartStateRecorder(
-      StartupAssemblyList startup, LastKnownDisks lastKnownDisks, EventFeed events, Env env) {
-    this.startup = startup;
-    this.lastKnownDisks = lastKnownDisks;
+  public RestartStateRecorder(DiskCatalog catalog, EventFeed events, Env env) {
+    this.catalog = catalog;
+    this.lastKnownDisks = catalog.lastKnownDisks();
     this.events = events;
     this.env = env;
   }
@@ -136,7 +135,8 @@ public final class RestartStateRecorder {
       lastKnownDisks.record(
           array.name(),
           new LastKnownDisks.ArrayDisks(array.uuid(), allDiskNames(array), array.inSyncDevices()));
-    } else if (startup.of(array.name()).isPresent() && lastKnownDisks.of(array.name()).isEmpty()) {
+    } else if (catalog.configured(array.name()).isPresent()
+        && lastKnownDisks.of(array.name()).isEmpty()) {
       // An assembly for inspection may use only some of the disks, which does not imply that the
       // others were removed.
       lastKnownDisks.record(
@@ -184,6 +184,6 @@ public final class RestartStateRecorder {
    * disks. Returns empty if nothing is missing.
    */
   Optional<String> configurationGap(RunningArray array) {
-    return startup.configurationGap(array.name(), array.uuid(), array.nonFaultyDisks());
+    return catalog.configurationGap(array.name(), array.uuid(), array.nonFaultyDisks());
   }
 }

@@ -9,6 +9,7 @@ import io.mirrorctl.core.array.internal.assembly.StartRules;
 import io.mirrorctl.core.array.internal.assembly.StartVerdict;
 import io.mirrorctl.core.block.ShellQuoter;
 import io.mirrorctl.core.format.MdUuid;
+import io.mirrorctl.dlm.reconcile.DesiredArray;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.disks.MemberDiskScanner.FoundMember;
 import io.mirrorctl.node.daemon.disks.MemberDiskScanner.ProbeResult;
@@ -228,7 +229,7 @@ public final class AssemblyDiskSelector {
    * the reason for a refusal, or empty if the name is acceptable.
    */
   private Optional<String> nameConflict(FoundMember candidate) {
-    boolean isNewName = survey.startup().of(name).isEmpty() && survey.last(name).isEmpty();
+    boolean isNewName = survey.configured(name).isEmpty() && survey.last(name).isEmpty();
     List<String> recordedDisks = survey.recordedDisks(candidate.array());
     if (isNewName
         && (isInspection(request)
@@ -236,7 +237,7 @@ public final class AssemblyDiskSelector {
                 .allMatch(disk -> DiskSearchPatterns.isAmong(disk, recordedDisks)))) {
       return Optional.empty(); // No client expects other data under that name.
     }
-    for (StartupAssemblyList.Entry entry : survey.startup().all()) {
+    for (DesiredArray entry : survey.configured()) {
       if (entry.name().equals(name)) {
         continue;
       }
@@ -259,7 +260,7 @@ public final class AssemblyDiskSelector {
    * Returns whether an entry in the list of startup arrays refers to a different array that has the
    * same name.
    */
-  private boolean refersToOtherArray(StartupAssemblyList.Entry entry, UUID array) {
+  private boolean refersToOtherArray(DesiredArray entry, UUID array) {
     List<UUID> own =
         survey.membersOf(entry).filter(found -> found.arrayName().equals(entry.name())).arrays();
     return entry.uuid().isPresent() || (!own.isEmpty() && !own.contains(array));
@@ -497,11 +498,12 @@ public final class AssemblyDiskSelector {
 
   private String howToStart(ScannedDiskSet from) {
     return survey
-            .startup()
-            .of(name)
-            .filter(entry -> entry.typed() && entry.disks().equals(request.disks()))
+            .configured(name)
+            .filter(entry ->
+                entry.source() == DesiredArray.Source.COMMAND_LINE
+                    && entry.disks().equals(request.disks()))
             .isPresent()
-        ? "the node with " + StartupAssemblyList.assembleOption(name, from.names())
+        ? "the node with " + ConfigurationGap.assembleOption(name, from.names())
         : "the array with all its disks: mirrorctl assemble %s %s"
             .formatted(name, from.asCommandArguments());
   }

@@ -5,6 +5,7 @@ import static com.google.common.base.Suppliers.memoize;
 import com.google.common.collect.ImmutableList;
 import com.google.common.collect.Streams;
 import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.dlm.reconcile.DesiredArray;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.disks.MemberDiskScanner.ProbeResult;
 import java.util.LinkedHashMap;
@@ -22,11 +23,12 @@ import java.util.stream.Stream;
  *
  * <p>Threading: any thread. Blocks as {@link MemberDiskScanner} does.
  *
+ * @param configured the arrays of the command line and the configuration file, by precedence
  * @param hostDevices lists the block devices of the host
  */
 public record DiskCatalog(
     MemberDiskScanner scanner,
-    StartupAssemblyList startup,
+    List<DesiredArray> configured,
     LastKnownDisks lastKnownDisks,
     Supplier<List<String>> hostDevices) {
 
@@ -48,6 +50,17 @@ public record DiskCatalog(
     }
   }
 
+  /** Returns the declaration of an array in the command line or the configuration file. */
+  public Optional<DesiredArray> configured(String name) {
+    return configured.stream().filter(array -> array.name().equals(name)).findFirst();
+  }
+
+  /** Returns advice if the node's configuration would miss any of the given disks of an array. */
+  public Optional<String> configurationGap(String name, UUID array, List<String> disks) {
+    return configured(name)
+        .flatMap(entry -> ConfigurationGap.find(entry, scanner.patterns(), array, disks));
+  }
+
   Survey survey(NodeRequest.Assemble request, Set<String> renamed) {
     return new Survey(request.disks(), renamed);
   }
@@ -57,11 +70,10 @@ public record DiskCatalog(
    * scans the host's block devices.
    */
   public MemberDiskScanner.Result scan(List<UUID> wanted) {
-    MemberDiskScanner.Result configured = scanner.probe();
-    List<UUID> notFound =
-        wanted.stream().filter(array -> !configured.containsArray(array)).toList();
+    MemberDiskScanner.Result scanned = scanner.probe();
+    List<UUID> notFound = wanted.stream().filter(array -> !scanned.containsArray(array)).toList();
     ScannedDiskSet host = notFound.isEmpty() ? ScannedDiskSet.NONE : members(hostDevices.get());
-    return configured.with(
+    return scanned.with(
         notFound.stream()
             .flatMap(array ->
                 ScannedDiskSet.NONE
@@ -83,12 +95,12 @@ public record DiskCatalog(
                 recorded.stream(),
                 hints.stream().filter(hint -> !DiskSearchPatterns.hasWildcard(hint)))
             .toList();
-    MemberDiskScanner.Result configured = scanner.probeFor(array, scanner.disks(), expected);
-    if (configured.containsArray(array)) {
-      return configured;
+    MemberDiskScanner.Result scanned = scanner.probeFor(array, scanner.disks(), expected);
+    if (scanned.containsArray(array)) {
+      return scanned;
     }
     var host = new ScannedDiskSet(scanner.probeFor(array, hostDevices.get(), expected).members());
-    return configured.with(
+    return scanned.with(
         ScannedDiskSet.NONE.verifiedMembersIn(host.ofArray(array), recorded).list());
   }
 
@@ -143,7 +155,7 @@ public record DiskCatalog(
     }
 
     /** Returns those disks of a startup configuration entry that are array members. */
-    ScannedDiskSet membersOf(StartupAssemblyList.Entry entry) {
+    ScannedDiskSet membersOf(DesiredArray entry) {
       return members(entry.disks());
     }
 
@@ -177,8 +189,12 @@ public record DiskCatalog(
       return lastKnownDisks.disksOf(array);
     }
 
-    StartupAssemblyList startup() {
-      return startup;
+    List<DesiredArray> configured() {
+      return configured;
+    }
+
+    Optional<DesiredArray> configured(String name) {
+      return DiskCatalog.this.configured(name);
     }
 
     /**
@@ -192,7 +208,10 @@ public record DiskCatalog(
     private Map<String, ProbeResult> readKnown() {
       List<String> disks =
           DiskSearchPatterns.distinct(
-              Stream.of(startup.disks(), lastKnownDisks.allDisks(), scanner.disks())
+              Stream.of(
+                      configured.stream().flatMap(array -> array.disks().stream()).toList(),
+                      lastKnownDisks.allDisks(),
+                      scanner.disks())
                   .flatMap(List::stream)
                   .toList());
       Map<String, ProbeResult> seen = new LinkedHashMap<>();

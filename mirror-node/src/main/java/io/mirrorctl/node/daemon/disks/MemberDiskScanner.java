@@ -311,6 +311,11 @@ public final class MemberDiskScanner {
             .collect(toImmutableList()));
   }
 
+  /** Returns the configured locations, without those of remembered arrays. */
+  List<String> patterns() {
+    return patterns;
+  }
+
   /** Returns whether a scan would include the given disk. */
   public boolean covers(String disk) {
     return DiskSearchPatterns.isAmong(disk, disks());

@@ -44,7 +44,6 @@ import io.mirrorctl.node.daemon.disks.LastKnownDisks;
 import io.mirrorctl.node.daemon.disks.MemberDiskScanner;
 import io.mirrorctl.node.daemon.disks.OpenDiskSet;
 import io.mirrorctl.node.daemon.disks.PersistentDeviceNameResolver;
-import io.mirrorctl.node.daemon.disks.StartupAssemblyList;
 import io.mirrorctl.node.daemon.events.EventFeed;
 import io.mirrorctl.node.daemon.health.NodeHealthMonitor;
 import io.mirrorctl.node.daemon.inventory.NodeAddressRegistry;
@@ -112,7 +111,7 @@ public final class NodeDaemon implements Closeable {
     this.env = env;
     this.disks = new DiskOpener(config.diskTls(), "node " + config.name());
     var scanner = new MemberDiskScanner(config.scan().disks(), disks, env);
-    var startup = new StartupAssemblyList(config.arrays(), config.scan());
+    var startup = DesiredArrays.atStartup(config.arrays(), config.scan());
     var lastKnownDisks = new LastKnownDisks(config.scan().last());
     var catalog =
         new DiskCatalog(
@@ -127,7 +126,7 @@ public final class NodeDaemon implements Closeable {
             peerDiskLocator,
             new DegradedStartPolicy(config.scan(), membership, env),
             env);
-    var restartState = new RestartStateRecorder(startup, lastKnownDisks, events, env);
+    var restartState = new RestartStateRecorder(catalog, events, env);
     this.arrays = new RunningArrayRegistry(starter, catalog, restartState, events, env);
     arrays.addStartListener(array -> OverwrittenCopyFileStore.attach(config, array));
     arrays.addStartListener(
@@ -135,7 +134,7 @@ public final class NodeDaemon implements Closeable {
     var scanningNode =
         new AutoAssemblyDecision.ScanningNode(
             membership.map(ClusterMembership::cluster), HostName.local());
-    DesiredArrays.atStartup(config.arrays(), config.scan()).forEach(arrays.reconciler()::declare);
+    startup.forEach(arrays.reconciler()::declare);
     this.remembered = new RememberedArrays(config, membership, arrays, scanner, env);
     this.addressRegistry = new NodeAddressRegistry(config, membership);
     this.nbd =

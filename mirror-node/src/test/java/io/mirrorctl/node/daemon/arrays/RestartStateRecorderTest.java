@@ -8,9 +8,10 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.nbd.ExclusiveClientAttachLock;
 import io.mirrorctl.node.daemon.NodeRequest;
-import io.mirrorctl.node.daemon.ScanConfig;
+import io.mirrorctl.node.daemon.disks.DiskCatalog;
+import io.mirrorctl.node.daemon.disks.DiskOpener;
 import io.mirrorctl.node.daemon.disks.LastKnownDisks;
-import io.mirrorctl.node.daemon.disks.StartupAssemblyList;
+import io.mirrorctl.node.daemon.disks.MemberDiskScanner;
 import io.mirrorctl.node.daemon.events.EventFeed;
 import java.nio.file.Path;
 import java.time.Duration;
@@ -39,10 +40,7 @@ class RestartStateRecorderTest {
     var busy = new Env(real.ticker(), real.wallClock(), real.random(), _ -> {}, real.timer());
     var recorder =
         new RestartStateRecorder(
-            new StartupAssemblyList(List.of(), ScanConfig.NONE),
-            new LastKnownDisks(file),
-            new EventFeed(real.wallClock()),
-            busy);
+            catalog(new LastKnownDisks(file)), new EventFeed(real.wallClock()), busy);
     var host = new ExclusiveClientAttachLock.Client(new UUID(1, 1), "h1");
     var request = NodeRequest.Assemble.of("vol", disks.stream().map(Path::toString).toList());
 
@@ -73,8 +71,7 @@ class RestartStateRecorderTest {
     var last = new LastKnownDisks(Optional.empty());
     var recorder =
         new RestartStateRecorder(
-            new StartupAssemblyList(List.of(), ScanConfig.NONE),
-            last,
+            catalog(last),
             new EventFeed(real.wallClock()),
             new Env(real.ticker(), real.wallClock(), real.random(), io, real.timer()));
     var request = NodeRequest.Assemble.of("vol", disks.stream().map(Path::toString).toList());
@@ -83,5 +80,10 @@ class RestartStateRecorderTest {
       recorder.onDisksChanged(new RunningArray(request, false, mirror, List.of(), real.ticker()));
       Awaitility.await().until(() -> last.of("vol").isPresent());
     }
+  }
+
+  private static DiskCatalog catalog(LastKnownDisks lastKnownDisks) {
+    var scanner = new MemberDiskScanner(List.of(), DiskOpener.DEFAULT, Env.system());
+    return new DiskCatalog(scanner, List.of(), lastKnownDisks, List::of);
   }
 }

@@ -15,7 +15,6 @@ import io.mirrorctl.node.daemon.disks.DiskCatalog;
 import io.mirrorctl.node.daemon.disks.DiskOpener;
 import io.mirrorctl.node.daemon.disks.LastKnownDisks;
 import io.mirrorctl.node.daemon.disks.MemberDiskScanner;
-import io.mirrorctl.node.daemon.disks.StartupAssemblyList;
 import io.mirrorctl.node.daemon.events.EventFeed;
 import java.nio.file.Path;
 import java.time.Duration;
@@ -62,8 +61,8 @@ class RunningArrayRegistryTest {
     var scanner = new MemberDiskScanner(List.of(), disks, env);
     var events = new EventFeed(env.wallClock());
     var locator = new PeerAddedDiskLocator(disks, scanner, events, env);
-    var startup = new StartupAssemblyList(List.of(), ScanConfig.NONE);
-    var last = new LastKnownDisks(Optional.empty());
+    var catalog =
+        new DiskCatalog(scanner, List.of(), new LastKnownDisks(Optional.empty()), List::of);
     return new RunningArrayRegistry(
         new ArrayAssembler(
             "n1",
@@ -73,8 +72,8 @@ class RunningArrayRegistryTest {
             locator,
             new DegradedStartPolicy(ScanConfig.NONE, Optional.empty(), env),
             env),
-        new DiskCatalog(scanner, startup, last, List::of),
-        new RestartStateRecorder(startup, last, events, env),
+        catalog,
+        new RestartStateRecorder(catalog, events, env),
         events,
         env);
   }

@@ -15,6 +15,7 @@ import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.nbd.NbdClientTls;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.ScanConfig;
+import io.mirrorctl.node.daemon.arrays.DesiredArrays;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.nio.file.Files;
@@ -107,7 +108,7 @@ class AssemblyDiskSelectorTest {
       var catalog =
           new DiskCatalog(
               scanner,
-              new StartupAssemblyList(wanted, ScanConfig.NONE),
+              DesiredArrays.atStartup(wanted, ScanConfig.NONE),
               new LastKnownDisks(Optional.empty()),
               List::of);
 
@@ -142,7 +143,7 @@ class AssemblyDiskSelectorTest {
             uuid(devices.getFirst()), ImmutableList.copyOf(paths(disks)), ImmutableList.of()));
     return new DiskCatalog(
         scanner,
-        new StartupAssemblyList(List.of(request(array, disks, false)), ScanConfig.NONE),
+        DesiredArrays.atStartup(List.of(request(array, disks, false)), ScanConfig.NONE),
         last,
         () -> paths(devices));
   }
@@ -196,8 +197,7 @@ class AssemblyDiskSelectorTest {
             uuid(disks.get(0)),
             ImmutableList.of(disks.get(1).toString()),
             ImmutableList.of(superblock(disks.get(1)).deviceUuid())));
-    return new DiskCatalog(
-        scanner, new StartupAssemblyList(List.of(), ScanConfig.NONE), last, List::of);
+    return new DiskCatalog(scanner, List.of(), last, List::of);
   }
 
   @ParameterizedTest
@@ -299,7 +299,7 @@ class AssemblyDiskSelectorTest {
     DiskCatalog.Survey early =
         new DiskCatalog(
                 scanner,
-                new StartupAssemblyList(List.of(request), ScanConfig.NONE),
+                DesiredArrays.atStartup(List.of(request), ScanConfig.NONE),
                 new LastKnownDisks(Optional.empty()),
                 List::of)
             .survey(request, Set.of());

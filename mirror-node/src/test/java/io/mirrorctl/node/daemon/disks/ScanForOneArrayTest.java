@@ -9,7 +9,6 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.dlm.reconcile.DesiredArray;
-import io.mirrorctl.node.daemon.ScanConfig;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -59,11 +58,7 @@ class ScanForOneArrayTest {
     var scanner =
         new MemberDiskScanner(List.of(path("*")), opener, Duration.ofDays(1), Env.system());
     return new DesiredArrayDiskFinder(
-        new DiskCatalog(
-            scanner,
-            new StartupAssemblyList(List.of(), ScanConfig.NONE),
-            new LastKnownDisks(Optional.empty()),
-            List::of));
+        new DiskCatalog(scanner, List.of(), new LastKnownDisks(Optional.empty()), List::of));
   }
 
   private static CompletableFuture<List<String>> find(
