@@ -57,7 +57,7 @@ record BlankDeviceFormatter(String type) {
           e);
     }
     if (contents.isEmpty()) {
-      HostSystem.local().run("mkfs." + type, device.toString());
+      HostSystem.local().run(mkfsCommand(device.toString()));
       console.note("%s: formatted as %s", array, type);
     } else if (ExternalProgramRunner.runUnchecked(
             "blkid", "-p", "-s", "TYPE", "-o", "value", device.toString())
@@ -69,5 +69,18 @@ record BlankDeviceFormatter(String type) {
           "%s was not formatted, because it holds %s; to destroy that data, attach the array without --mkfs and --at, and run mkfs.%s on its device"
               .formatted(array, contents.get(), type));
     }
+  }
+
+  /**
+   * Returns the command that formats a device. By default, mkfs first discards the whole device,
+   * which can take hours on a large array and frees nothing on a blank one.
+   */
+  private String[] mkfsCommand(String device) {
+    String program = "mkfs." + type;
+    return switch (type) {
+      case "ext2", "ext3", "ext4" -> new String[] {program, "-E", "nodiscard", device};
+      case "xfs", "btrfs" -> new String[] {program, "-K", device};
+      default -> new String[] {program, device};
+    };
   }
 }

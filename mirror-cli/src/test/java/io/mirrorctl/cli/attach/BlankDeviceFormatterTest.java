@@ -119,5 +119,6 @@ class BlankDeviceFormatterTest {
     NodeRig.overwrite(device, 8192, "\0");
     format("ext4", device, neverWritten);
     assertFormatted();
+    assertThat(Files.readAllBytes(device)[(int) HIDDEN]).as("not discarded").isEqualTo((byte) 'x');
   }
 }
