@@ -116,6 +116,14 @@ public interface ClusterPort {
   default void recordStart(InSyncMembers members) throws IOException {}
 
   /**
+   * Reports the superblocks of the in-sync members of a new set, after they are durable and before
+   * the set takes effect. I/O is paused.
+   *
+   * @throws IOException if the set must not take effect
+   */
+  default void beforeActivation(List<Superblock> inSync) throws IOException {}
+
+  /**
    * Ensures that a change to the array's members is recorded in the cluster after another node has
    * made the change. Nodes that run earlier releases do not record their own changes. At the time
    * of the call, I/O is still paused on all nodes.
@@ -416,6 +424,29 @@ public interface ClusterPort {
   record AvailableDisks(
       Map<UUID, Long> events, Map<String, Superblock> inSync, boolean membersMissing) {}
 
+  /**
+   * A record, kept outside the disks, of which members of an unshared array hold all data.
+   *
+   * <p>Threading: one call at a time, from any thread. Methods may block.
+   */
+  interface CurrentDiskRecord {
+    /** The record of an array whose user keeps none. */
+    CurrentDiskRecord NONE =
+        new CurrentDiskRecord() {
+          @Override
+          public void checkStart(AvailableDisks disks) {}
+
+          @Override
+          public void update(List<Superblock> inSync) {}
+        };
+
+    /** Implements {@link ClusterPort#refuseStale}. */
+    void checkStart(AvailableDisks disks) throws IOException;
+
+    /** Implements {@link ClusterPort#beforeActivation}. */
+    void update(List<Superblock> inSync) throws IOException;
+  }
+
   /** An action that must run without interference from other nodes. */
   @FunctionalInterface
   interface Work {
@@ -496,6 +527,11 @@ public interface ClusterPort {
 
   /** Returns the port for an array that is not shared with other nodes. */
   static ClusterPort singleNode() {
-    return new SingleNodeCoordinator();
+    return singleNode(CurrentDiskRecord.NONE);
+  }
+
+  /** Returns the port for an unshared array whose node records the current disks. */
+  static ClusterPort singleNode(CurrentDiskRecord record) {
+    return new SingleNodeCoordinator(record);
   }
 }

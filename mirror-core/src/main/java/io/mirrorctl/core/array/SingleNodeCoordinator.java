@@ -1,5 +1,6 @@
 package io.mirrorctl.core.array;
 
+import io.mirrorctl.core.format.Superblock;
 import java.io.IOException;
 import java.util.List;
 import java.util.Set;
@@ -8,6 +9,21 @@ import java.util.Set;
  * The {@link ClusterPort} of a standalone node, which has no other nodes to consult or wait for.
  */
 final class SingleNodeCoordinator implements ClusterPort {
+  private final CurrentDiskRecord record;
+
+  SingleNodeCoordinator(CurrentDiskRecord record) {
+    this.record = record;
+  }
+
+  @Override
+  public void refuseStale(AvailableDisks disks) throws IOException {
+    record.checkStart(disks);
+  }
+
+  @Override
+  public void beforeActivation(List<Superblock> inSync) throws IOException {
+    record.update(inSync);
+  }
 
   @Override
   public int slot() {

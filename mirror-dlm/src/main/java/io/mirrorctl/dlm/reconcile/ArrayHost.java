@@ -36,15 +36,15 @@ public interface ArrayHost<A extends StartedArray> {
 
   /**
    * Publishes this node's record of the array's in-sync disks, so that the cluster can prove which
-   * disks are current. Returns false if the node has no such record.
+   * disks are current. Returns false if {@link #proveCurrentDisks} is not worth calling.
    */
   boolean voteOnCurrentDisks(DesiredArray array) throws IOException;
 
   /**
-   * Returns whether the cluster knows any current disk of the array. The assembly repeats the proof
-   * while no other node can change the array.
+   * Returns whether the cluster, or the node of an unshared array, knows any current disk. The
+   * assembly repeats the proof while no other node can change the array.
    *
-   * @throws IOException if the cluster cannot prove which disks are current
+   * @throws IOException if there is no proof of which disks are current
    */
   boolean proveCurrentDisks(DesiredArray array) throws IOException;
 

@@ -42,7 +42,9 @@ public record DesiredArray(
   public enum MissingDisks {
     /** The array keeps waiting ({@code run: false}). */
     WAIT,
-    /** The array starts if the cluster can prove that the available disks are current. */
+    /**
+     * The array starts if the node or its cluster can prove that the available disks are current.
+     */
     START_IF_PROVEN,
     /** The array starts with the available disks ({@code run: true}). */
     START

@@ -18,7 +18,7 @@ public record StartPermission(Degraded degraded, boolean force) {
   public enum Degraded {
     /** All members are required. */
     REFUSED,
-    /** The cluster must prove that the available disks are current. */
+    /** The node or its cluster must prove that the available disks are current. */
     IF_PROVEN,
     /** An operator has accepted the risk, with {@code --run} or in the configuration file. */
     ALLOWED

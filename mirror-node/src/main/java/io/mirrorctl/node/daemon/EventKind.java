@@ -68,7 +68,7 @@ public enum EventKind {
       "A [problem](problems.md) that has no dedicated event has started, or planned work has lasted 15 minutes."),
   ARRAY_DEGRADED(
       Severity.WARNING,
-      "When `monitor` starts: the array has fewer in-sync members than it should. Later failures raise `member-failed`."),
+      "When `monitor` starts, or when the array starts degraded automatically: the array has fewer in-sync members than it should. Later failures raise `member-failed`."),
   MEMBER_FAILED(
       Severity.WARNING,
       "A disk is no longer used. The severity is `info` if it was replaced or its disk server announced a shutdown.",

@@ -36,7 +36,7 @@ public final class ArrayConfigParser {
     RUN(
         "`true` starts the array even if members are missing; when the node starts, it"
             + " first waits 30 s for them. `false` always waits for all members. By default,"
-            + " a shared array starts degraded after 30 s if the cluster proves that the"
+            + " an array starts degraded after 30 s if the node or its cluster proves that the"
             + " available disks are current."),
     READONLY("If `true`, nothing is written to the disks."),
     COHERENT(

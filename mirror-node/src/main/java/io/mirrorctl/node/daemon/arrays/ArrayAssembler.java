@@ -6,6 +6,7 @@ import io.mirrorctl.core.Mirror;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.ArrayOptions;
 import io.mirrorctl.core.array.ArrayStatus;
+import io.mirrorctl.core.array.ClusterPort.CurrentDiskRecord;
 import io.mirrorctl.core.array.internal.assembly.AssemblyNotice;
 import io.mirrorctl.core.array.internal.assembly.SharedArrayProperties;
 import io.mirrorctl.core.array.internal.assembly.StartEvidence;
@@ -24,6 +25,7 @@ import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.disks.ConcurrentDiskAccessCheck;
+import io.mirrorctl.node.daemon.disks.CurrentDiskRecordStore;
 import io.mirrorctl.node.daemon.disks.DiskOpener;
 import io.mirrorctl.node.daemon.disks.OpenDiskSet;
 import io.mirrorctl.node.daemon.meter.MeteredDisk;
@@ -93,7 +95,11 @@ public final class ArrayAssembler {
    *
    * @param notices receives notices for the operator about disks that could not be opened
    */
-  Mirror start(NodeRequest.Assemble request, DegradedStartMode mode, List<AssemblyNotice> notices)
+  Mirror start(
+      NodeRequest.Assemble request,
+      DegradedStartMode mode,
+      CurrentDiskRecordStore currentDisks,
+      List<AssemblyNotice> notices)
       throws IOException {
     try {
       if (membership.isPresent()) {
@@ -101,9 +107,6 @@ public final class ArrayAssembler {
         if (properties.kind() == BitmapKind.CLUSTERED) {
           return assembleClustered(request, mode, notices, properties, membership.get());
         }
-      }
-      if (mode == DegradedStartMode.PROVEN_DEGRADED) {
-        throw ArrayException.refused("the array is no longer clustered");
       }
       if (request.coherent()) {
         throw new CommandException(
@@ -118,6 +121,9 @@ public final class ArrayAssembler {
           request.array(),
           open(request, disk -> metered(disks.open(disk, access)), notices),
           options(request).claimedBy(node),
+          request.readOnly()
+              ? CurrentDiskRecord.NONE
+              : currentDisks.forAssembly(mode == DegradedStartMode.PROVEN_DEGRADED),
           env);
     } catch (ArrayException e) {
       throw e.after(AssemblyNotice.exclusionReasons(notices)).about(request.array());

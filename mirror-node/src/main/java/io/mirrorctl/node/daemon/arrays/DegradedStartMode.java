@@ -9,8 +9,8 @@ enum DegradedStartMode {
   AS_REQUESTED,
 
   /**
-   * The array is allowed to start degraded only if the cluster can prove that the available disks
-   * are up to date.
+   * The array is allowed to start degraded only if the node or its cluster can prove that the
+   * available disks are up to date.
    */
   PROVEN_DEGRADED
 }

@@ -18,6 +18,7 @@ import io.mirrorctl.node.daemon.NodeEvent;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.Severity;
 import io.mirrorctl.node.daemon.disks.AssemblyDiskSelector;
+import io.mirrorctl.node.daemon.disks.CurrentDiskRecordStore;
 import io.mirrorctl.node.daemon.disks.DesiredArrayDiskFinder;
 import io.mirrorctl.node.daemon.disks.DiskCatalog;
 import io.mirrorctl.node.daemon.disks.DiskSearchPatterns;
@@ -53,6 +54,7 @@ final class NodeArrayHost implements ArrayHost<RunningArray> {
 
   private final ArrayAssembler assembler;
   private final DiskCatalog catalog;
+  private final CurrentDiskRecordStore currentDisks;
   private final RestartStateRecorder restartState;
   private final EventFeed events;
   private final Env env;
@@ -80,6 +82,7 @@ final class NodeArrayHost implements ArrayHost<RunningArray> {
       Env env) {
     this.assembler = assembler;
     this.catalog = catalog;
+    this.currentDisks = new CurrentDiskRecordStore(catalog.lastKnownDisks());
     this.restartState = restartState;
     this.pathLossListener = pathLossListener;
     this.events = events;
@@ -112,13 +115,27 @@ final class NodeArrayHost implements ArrayHost<RunningArray> {
   @Override
   public boolean voteOnCurrentDisks(DesiredArray array) throws IOException {
     Optional<UUID> uuid = uuidOf(array);
-    return uuid.isPresent() && assembler.degradedStartPolicy().vote(uuid.get());
+    if (uuid.isPresent()) {
+      // An unshared array needs no vote, and the proof explains a missing record.
+      boolean _ = assembler.degradedStartPolicy().vote(uuid.get());
+    }
+    return uuid.isPresent();
   }
 
   @Override
   public boolean proveCurrentDisks(DesiredArray array) throws IOException {
     Optional<UUID> uuid = uuidOf(array);
-    return uuid.isPresent() && assembler.degradedStartPolicy().proveCurrentDisks(uuid.get());
+    if (uuid.isEmpty()) {
+      return false;
+    }
+    DegradedStartPolicy cluster = assembler.degradedStartPolicy();
+    if (cluster.isClusterMember()
+        && cluster.inSyncRecords().load(uuid.get()).isPresent()
+        && !currentDisks.hasRecord(uuid.get())) {
+      return cluster.proveCurrentDisks(uuid.get());
+    }
+    currentDisks.prove(uuid.get(), Map.of());
+    return true;
   }
 
   /** Returns the declared UUID, or else that of the array that last ran under the same name. */
@@ -181,10 +198,16 @@ final class NodeArrayHost implements ArrayHost<RunningArray> {
           assembler.start(
               selection.request(),
               needsProof ? DegradedStartMode.PROVEN_DEGRADED : DegradedStartMode.AS_REQUESTED,
+              currentDisks,
               notices);
       try {
         var started =
             new RunningArray(request, array.uuid().isPresent(), mirror, notices, env.ticker());
+        if (needsProof && started.status().degraded()) {
+          // No member fails in this case, so no other event would alert the operator.
+          events.publish(
+              NodeEventFactory.startedDegraded(events.now(), array.name()), LOG, Level.WARNING);
+        }
         open.add(started);
         return started;
       } catch (RuntimeException | Error e) {
@@ -300,12 +323,17 @@ final class NodeArrayHost implements ArrayHost<RunningArray> {
     } finally {
       open.remove(array);
       if (cause == CloseCause.OPERATOR) {
-        assembler.degradedStartPolicy().onStoppedByOperator(array.uuid(), lastNode);
+        onStoppedByOperator(array.uuid(), lastNode);
       }
     }
     if (cause == CloseCause.OPERATOR) {
       frontEnds.forEach(ProtocolFrontEnd::onArraysChanged);
     }
+  }
+
+  private void onStoppedByOperator(UUID array, boolean lastNode) {
+    currentDisks.revoke(array);
+    assembler.degradedStartPolicy().onStoppedByOperator(array, lastNode);
   }
 
   @Override
@@ -315,8 +343,7 @@ final class NodeArrayHost implements ArrayHost<RunningArray> {
 
   @Override
   public void onStartCancelled(DesiredArray array) {
-    uuidOf(array)
-        .ifPresent(uuid -> assembler.degradedStartPolicy().onStoppedByOperator(uuid, false));
+    uuidOf(array).ifPresent(uuid -> onStoppedByOperator(uuid, false));
   }
 
   @Override

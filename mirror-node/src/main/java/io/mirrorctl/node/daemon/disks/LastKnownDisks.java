@@ -27,9 +27,9 @@ import tools.jackson.core.JacksonException;
  *   <li><b>The names of the disks,</b> with which the node finds replacement disks that the
  *       configuration does not list yet, and detects swapped device names. The names are always
  *       verified against the superblocks.
- *   <li><b>The disks that held all data.</b> If the current disk is absent, this list is a
- *       standalone node's only evidence that the remaining disk is stale. The list is saved in the
- *       background and can be out of date, so it never proves that a disk is current.
+ *   <li><b>The disks that held all data.</b> If the current disk is absent, this list lets a
+ *       standalone node refuse {@code --run} with a stale disk. The list is saved in the background
+ *       and can be out of date, so it never proves that a disk is current.
  *   <li><b>The claim of the host that last attached the array,</b> which keeps a second host out
  *       after a restart of the node.
  * </ul>
@@ -53,6 +53,9 @@ public final class LastKnownDisks {
 
   /** Whether the last attempt to write the file failed. */
   private boolean unsaved;
+
+  /** Whether the file ends with a line feed; see {@link #isMarked}. */
+  private boolean marked;
 
   /** The arrays by name, with the most recently changed array last. */
   private final Map<String, ArrayDisks> arrays = new LinkedHashMap<>();
@@ -115,6 +118,7 @@ public final class LastKnownDisks {
           claims.put(MdUuid.parse(entry.uuid()), entry.attached());
         }
       }
+      marked = text.get().endsWith("\n");
     } catch (IOException | JacksonException | IllegalArgumentException | NullPointerException e) {
       LOG.log(
           Level.WARNING,
@@ -122,6 +126,25 @@ public final class LastKnownDisks {
           from.path(),
           e.getMessage());
     }
+  }
+
+  Optional<Path> path() {
+    return file.map(StateFile::path);
+  }
+
+  /**
+   * Returns whether the file was last written by a node that maintains the {@link
+   * CurrentDiskRecordStore}. The mark is a final line feed, which earlier releases accept but never
+   * write. They would reject a file with an additional key.
+   */
+  synchronized boolean isMarked() {
+    return marked;
+  }
+
+  /** Adds the mark when the next array is recorded. */
+  synchronized void mark() {
+    unsaved |= !marked;
+    marked = true;
   }
 
   /** Returns the record of the array that last ran under the given name. */
@@ -210,7 +233,7 @@ public final class LastKnownDisks {
                 .toList());
     try {
       to.createDirectories();
-      to.write(ControlSocketJsonSettings.MAPPER.writeValueAsString(content));
+      to.write(ControlSocketJsonSettings.MAPPER.writeValueAsString(content) + (marked ? "\n" : ""));
       return true;
     } catch (IOException e) {
       LOG.log(

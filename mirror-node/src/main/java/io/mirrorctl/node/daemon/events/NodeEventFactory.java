@@ -147,6 +147,13 @@ public final class NodeEventFactory {
     return new EventContext(time, array).plain(EventKind.ARRAY_ASSEMBLED, "assembled");
   }
 
+  public static NodeEvent startedDegraded(Instant time, String array) {
+    return new EventContext(time, array)
+        .plain(
+            EventKind.ARRAY_DEGRADED,
+            "started without its missing disks, because the other disks are known to be current; mirrorctl status shows how to restore its redundancy");
+  }
+
   public static NodeEvent memberFailed(Instant time, String array, String disk, String cause) {
     return new EventContext(time, array)
         .disk(EventKind.MEMBER_FAILED, disk, EventWireTexts.memberFailed(cause));

@@ -83,6 +83,28 @@ public sealed interface StartEvidence {
       implements StartEvidence {}
 
   /**
+   * The node's durable record of an unshared array. Like {@link Votes}, it is needed only for a
+   * degraded start without an operator's consent.
+   *
+   * @param current the superblocks that the node last wrote to the in-sync members; empty if the
+   *     node has no valid record
+   * @param inSync as in {@link Votes}
+   */
+  record NodeRecord(Set<SuperblockVersion> current, Map<String, Superblock> inSync)
+      implements StartEvidence {}
+
+  /**
+   * The identity of one write of a disk's superblock. The event count alone is not enough, because
+   * Linux decrements it when an array becomes clean again.
+   */
+  record SuperblockVersion(UUID device, long events, long utime) {
+    public static SuperblockVersion of(Superblock superblock) {
+      return new SuperblockVersion(
+          superblock.deviceUuid(), superblock.events(), superblock.utime());
+    }
+  }
+
+  /**
    * The cluster's record, which the first node of a shared array reads while it holds the token.
    * With {@code --run --force}, the node does not read the record.
    */

@@ -103,6 +103,13 @@ final class StartRefusalRenderer {
               .formatted(cause.confirmations(), cause.voters());
       case StartVerdict.NotInRecord cause ->
           "%s is stale according to the cluster's record".formatted(cause.disk());
+      case StartVerdict.NoNodeRecord _ ->
+          "this node has no record that proves which disks are current. The array has not run here, was stopped by an operator or was used with an earlier release, or the node's state directory was restored or not writable";
+      case StartVerdict.NotInNodeRecord cause ->
+          "%s is stale according to this node's record".formatted(cause.disk());
+      case StartVerdict.ChangedSinceNodeRecord cause ->
+          "%s has changed since this node recorded it as current, so another program may have written newer data to a missing disk"
+              .formatted(cause.disk());
       case StartVerdict.RecordUnreadable cause ->
           "members are missing, and the cluster's record of in-sync disks cannot be read (%s); start the array with all its disks. If the missing disks are permanently lost, --run --force starts without them and discards any writes that only they hold"
               .formatted(cause.error());

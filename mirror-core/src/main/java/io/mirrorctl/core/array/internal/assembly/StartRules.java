@@ -9,6 +9,7 @@ import io.mirrorctl.core.array.internal.assembly.StartEvidence.Disk;
 import io.mirrorctl.core.array.internal.assembly.StartEvidence.InSyncRecord;
 import io.mirrorctl.core.array.internal.assembly.StartEvidence.LastUse;
 import io.mirrorctl.core.array.internal.assembly.StartEvidence.PlacedDisk;
+import io.mirrorctl.core.array.internal.assembly.StartEvidence.SuperblockVersion;
 import io.mirrorctl.core.array.internal.assembly.StartEvidence.Vote;
 import io.mirrorctl.core.array.internal.assembly.StartVerdict.Allowed;
 import io.mirrorctl.core.array.internal.assembly.StartVerdict.Cause;
@@ -52,6 +53,7 @@ public final class StartRules {
       case StartEvidence.UnopenedDisk disk -> byUnopenedDisk(disk);
       case StartEvidence.Superblocks superblocks -> bySuperblocks(superblocks);
       case StartEvidence.Votes votes -> byVotes(votes);
+      case StartEvidence.NodeRecord record -> byNodeRecord(record);
       case StartEvidence.Cluster cluster -> byClusterRecord(cluster);
     };
   }
@@ -252,6 +254,28 @@ public final class StartRules {
   private static boolean confirms(InSyncMembers copy, InSyncRecord record) {
     return copy.disks().keySet().equals(record.members().disks().keySet())
         && copy.events() >= record.since();
+  }
+
+  /**
+   * Allows the start of an unshared array only if every in-sync disk is exactly as this node left
+   * it. A program that has used the disk since may have failed it and written to a missing one.
+   */
+  private static StartVerdict byNodeRecord(StartEvidence.NodeRecord evidence) {
+    if (evidence.current().isEmpty()) {
+      return new Refused(new StartVerdict.NoNodeRecord(), Remedy.RECONNECT);
+    }
+    for (Map.Entry<String, Superblock> disk : evidence.inSync().entrySet()) {
+      SuperblockVersion found = SuperblockVersion.of(disk.getValue());
+      if (evidence.current().stream().noneMatch(one -> one.device().equals(found.device()))) {
+        return new Refused(
+            new StartVerdict.NotInNodeRecord(disk.getKey()), Remedy.USE_CURRENT_DISKS);
+      }
+      if (!evidence.current().contains(found)) {
+        return new Refused(
+            new StartVerdict.ChangedSinceNodeRecord(disk.getKey()), Remedy.RECONNECT);
+      }
+    }
+    return ALLOWED;
   }
 
   // Stage 5: the cluster's record.

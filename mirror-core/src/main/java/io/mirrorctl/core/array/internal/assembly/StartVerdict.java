@@ -104,6 +104,15 @@ public sealed interface StartVerdict {
   /** The record is complete, and does not list a disk whose superblock says that it is in sync. */
   record NotInRecord(String disk) implements Cause {}
 
+  /** The node has no valid record of the array's current disks. */
+  record NoNodeRecord() implements Cause {}
+
+  /** The node's record does not list a disk whose superblock says that it is in sync. */
+  record NotInNodeRecord(String disk) implements Cause {}
+
+  /** A disk's superblock is not the one that the node has recorded. */
+  record ChangedSinceNodeRecord(String disk) implements Cause {}
+
   /** Members are missing, and the cluster's record cannot be read. */
   record RecordUnreadable(String error) implements Cause {}
 

@@ -429,6 +429,8 @@ public final class MemberSetCommitter {
         failures = applier.writeSuperblocks(before, next);
       }
       if (failures.isEmpty()) {
+        cluster.beforeActivation(
+            next.inSync().stream().map(leg -> leg.member().superblock()).toList());
         failures = members.activate(next);
       }
     } finally {

@@ -1,0 +1,167 @@
+package io.mirrorctl.it;
+
+import static org.assertj.core.api.Assertions.assertThat;
+
+import io.mirrorctl.core.TestTimeout;
+import io.mirrorctl.core.block.MountedDirectory;
+import io.mirrorctl.core.format.MdUuid;
+import io.mirrorctl.node.daemon.NodeRequest;
+import java.io.IOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.util.ArrayList;
+import java.util.List;
+import org.junit.jupiter.api.Tag;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
+import org.junit.jupiter.api.io.TempDir;
+
+/**
+ * Tests which arrays a single host starts when it boots with a missing disk. Each test prepares
+ * several hosts and boots them together, so that they share one grace period.
+ */
+@Tag("slow")
+@Timeout(value = 4 * TestTimeout.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
+class DegradedBootIT {
+  @TempDir Path directory;
+
+  /** A host with two disks and its own state directory. */
+  private record Host(Path home, Path a, Path b) {
+    Path state() {
+      return home.resolve("state");
+    }
+
+    NodeProcess boot(List<String> program, String... more) throws IOException {
+      List<String> command = new ArrayList<>(List.of("env", "XDG_STATE_HOME=" + state()));
+      command.addAll(program);
+      command.addAll(List.of("node", "--name", "n", "--socket", home + "/sock"));
+      command.addAll(List.of("--nbd", "unix:" + home + "/nbd"));
+      command.addAll(List.of(more));
+      return NodeProcess.ofCommand(home.resolve(System.nanoTime() + ".log"), command);
+    }
+
+    NodeProcess boot(String... more) throws IOException {
+      return boot(Jvm.mirrorctl(), more);
+    }
+
+    /** Boots the host for the first time, remembers the array, and fills it with the letter x. */
+    NodeProcess install() throws IOException {
+      NodeProcess node = boot();
+      try {
+        MemberFiles.mirrorctl("assemble", "m", a, b, "--remember", "--socket", home + "/sock")
+            .run();
+        ChecksumArrays.write(node, 0, 'x');
+        return node;
+      } catch (IOException | RuntimeException | Error e) {
+        node.close();
+        throw e;
+      }
+    }
+  }
+
+  private Host host(String name) throws IOException {
+    Path home = directory.resolve(name);
+    Files.createDirectories(home.resolve("state"));
+    var host = new Host(home, home.resolve("a"), home.resolve("b"));
+    MemberFiles.create(16 << 20, host.a(), host.b());
+    return host;
+  }
+
+  private Path unplug(Path disk) throws IOException {
+    return Files.move(disk, Files.createTempDirectory(directory, "away").resolve("disk"));
+  }
+
+  private static void awaitRefusal(NodeProcess node, String reason) throws Exception {
+    ClusterNodes.eventually(reason, () -> node.log().contains(reason));
+    assertWaiting(node);
+  }
+
+  private static void assertWaiting(NodeProcess node) throws Exception {
+    assertThat(ClusterNodes.ask(node, new NodeRequest.Status(false)))
+        .singleElement()
+        .satisfies(array -> assertThat(array.state()).isEqualTo("waiting"));
+  }
+
+  @Test
+  void aCurrentDiskStartsWithAnAlertUnlessTheOperatorSaidOtherwise() throws Exception {
+    Host rebooted = host("rebooted");
+    try (NodeProcess node = rebooted.install()) {
+      assertThat(node.terminate()).isZero();
+    }
+    Host stopped = host("stopped");
+    try (NodeProcess node = stopped.install()) {
+      ClusterNodes.ask(node, new NodeRequest.Stop("m"));
+    }
+    Host strict = host("strict");
+    try (NodeProcess node = strict.install()) {
+      assertThat(node.terminate()).isZero();
+    }
+    Path config =
+        Files.writeString(
+            directory.resolve("strict.yaml"),
+            "{disks: ['%s'], arrays: [{name: m, uuid: '%s', run: false}]}"
+                .formatted(
+                    strict.a(), MdUuid.format(MemberFiles.superblock(strict.a()).setUuid())));
+    for (Host host : List.of(rebooted, stopped, strict)) {
+      Files.delete(host.b());
+    }
+
+    List<String> monitor = new ArrayList<>(Jvm.mirrorctl());
+    monitor.addAll(List.of("monitor", "--json", "--socket", rebooted.home() + "/sock"));
+    try (NodeProcess waiting = strict.boot("--config", config.toString());
+        NodeProcess revoked = stopped.boot();
+        NodeProcess node = rebooted.boot();
+        Background alerts = Background.start(monitor, directory.resolve("alerts"))) {
+      ChecksumArrays.assertFilledWith(node, 0, 'x');
+      alerts.await("the alert", () -> alerts.log().contains("\"array-degraded\""));
+      assertThat(ClusterNodes.ask(node, new NodeRequest.Problems()).problems())
+          .anyMatch(problem -> problem.code().equals("array-degraded"));
+      awaitRefusal(revoked, "no record that proves");
+      assertWaiting(waiting);
+    }
+  }
+
+  @Test
+  void aStaleDiskWaitsAfterACrashWithAFullFileSystemAndAfterAnEarlierRelease() throws Exception {
+    Host downgraded = host("downgraded");
+    try (NodeProcess node = downgraded.install()) {
+      assertThat(node.terminate()).isZero();
+    }
+    Path untouched = unplug(downgraded.a());
+    List<String> released = ReleasedProgram.of(ReleasedProgram.FOURTH).command();
+    try (NodeProcess old = downgraded.boot(released)) {
+      // Under a new name, the array's entry among the last known disks does not change.
+      MemberFiles.mirrorctl(
+              "assemble",
+              "other",
+              downgraded.b(),
+              "--run",
+              "--force",
+              "--socket",
+              old.ready().socket())
+          .run();
+      assertThat(old.terminate()).isZero();
+      assertThat(old.log()).doesNotContain("cannot be read");
+    }
+    Files.delete(downgraded.b());
+    Files.move(untouched, downgraded.a());
+
+    Host full = host("full");
+    try (MountedDirectory var = MountedDirectory.small(full.state())) {
+      try (NodeProcess node = full.install()) {
+        var.fill();
+        ClusterNodes.ask(node, new NodeRequest.Fail("m", full.a().toString()));
+        ChecksumArrays.write(node, 0, 'y');
+        node.kill();
+      }
+      Path current = unplug(full.b());
+      try (NodeProcess upgraded = downgraded.boot();
+          NodeProcess node = full.boot()) {
+        awaitRefusal(upgraded, "no record that proves");
+        awaitRefusal(node, "does not start degraded automatically");
+        Files.move(current, full.b());
+        ChecksumArrays.assertFilledWith(node, 0, 'y');
+      }
+    }
+  }
+}
