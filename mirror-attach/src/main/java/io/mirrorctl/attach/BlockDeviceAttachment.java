@@ -118,6 +118,9 @@ public final class BlockDeviceAttachment implements Closeable {
   private volatile boolean disconnecting;
   private volatile boolean detachAnnounced;
 
+  /** Whether the detach is waiting for programs to stop using the device. */
+  private volatile boolean busy;
+
   /**
    * Whether the detach has waited longer than {@link #DEVICE_BUSY_TIMEOUT} for programs to stop
    * using the device.
@@ -363,7 +366,7 @@ public final class BlockDeviceAttachment implements Closeable {
         WritebackRequestSocket.listen(
             directory.resolve(WritebackRequestSocket.NAME),
             this::writeBack,
-            this::newProgressCheck,
+            this::newWritebackCheck,
             env);
     deviceCheckTask =
         Optional.of(
@@ -411,10 +414,20 @@ public final class BlockDeviceAttachment implements Closeable {
   }
 
   /**
+   * Returns a function that reports whether a detach deserves more time. Being killed would fail a
+   * file system that is in use, so a busy device is waited for until the host shuts down. Call this
+   * method when the detach starts.
+   */
+  public BooleanSupplier newProgressCheck() {
+    BooleanSupplier writing = newWritebackCheck();
+    return () -> writing.getAsBoolean() || (busy && !isHostStopping());
+  }
+
+  /**
    * Returns a function that reports whether the writeback of cached data is still making progress.
    * Call this method when the writeback starts.
    */
-  public BooleanSupplier newProgressCheck() {
+  private BooleanSupplier newWritebackCheck() {
     var progress = new WritebackStallDetector(env.millis());
     return () -> {
       long sectors = device.map(BlockDeviceBackend::sectorsWritten).orElse(0L);
@@ -677,9 +690,11 @@ public final class BlockDeviceAttachment implements Closeable {
     while (true) {
       try {
         step.run();
+        busy = false;
         blockedByUsers = false;
         return;
       } catch (CommandException e) {
+        busy = true;
         String reason = requireNonNull(e.getMessage());
         if (!reason.equals(lastLogged)) {
           LOG.log(Level.WARNING, "waiting to detach: {0}", reason);

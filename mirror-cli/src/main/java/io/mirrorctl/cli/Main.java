@@ -3,6 +3,7 @@ package io.mirrorctl.cli;
 import io.mirrorctl.attach.PrctlIoFlusherFlag;
 import io.mirrorctl.attach.worker.AttachWorkerMain;
 import io.mirrorctl.cli.command.Mirrorctl;
+import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.answer.ExitCode;
 import java.io.PrintWriter;
 import java.nio.file.Path;
@@ -19,9 +20,13 @@ public final class Main {
     }
     OutOfMemoryExitHandler.install();
     LogSetup.enable();
+    if (outlivesUpgrades(List.of(args))) {
+      InstalledFilePinner.pin(Env.system());
+    }
     if (args.length == 2 && args[0].equals(AttachWorkerMain.COMMAND)) {
       AttachWorkerMain.run(Path.of(args[1]));
     }
+    checkEnvironmentFile();
     CommandLine commandLine = Mirrorctl.commandLineFor(args);
     // Standard output, which scripts read, is reserved for the command; ZooKeeper's server would
     // otherwise print there too. The writer wraps the stream directly, so that it detects write
@@ -31,9 +36,32 @@ public final class Main {
     System.exit(execute(commandLine, args));
   }
 
+  /** Exits if systemd has dropped a setting of the service that this process belongs to. */
+  private static void checkEnvironmentFile() {
+    String file = System.getenv(EnvironmentFileChecker.VARIABLE);
+    if (file != null) {
+      EnvironmentFileChecker.check(Path.of(file))
+          .ifPresent(message -> {
+            System.err.println("mirrorctl: " + message);
+            System.exit(ExitCode.USAGE.code());
+          });
+    }
+  }
+
+  private static String subcommand(List<String> args) {
+    return args.stream().filter(word -> !word.startsWith("-")).findFirst().orElse("");
+  }
+
+  private static boolean outlivesUpgrades(List<String> args) {
+    return switch (subcommand(args)) {
+      case "zookeeper", "soak", "bench", AttachWorkerMain.COMMAND -> true;
+      default -> servesWriteback(args) || args.contains("monitor");
+    };
+  }
+
   /** Returns whether the kernel might depend on this process to write back dirty pages. */
   static boolean servesWriteback(List<String> args) {
-    return switch (args.stream().filter(word -> !word.startsWith("-")).findFirst().orElse("")) {
+    return switch (subcommand(args)) {
       case "node", "serve-disk" -> true;
       case "attach" -> args.stream().anyMatch(word -> word.startsWith("--foreground"));
       default -> false;

@@ -15,6 +15,8 @@ import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.Severity;
 import io.mirrorctl.node.daemon.control.NodeClient;
 import java.io.IOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
 import java.time.Duration;
 import java.util.HashSet;
 import java.util.Iterator;
@@ -98,6 +100,7 @@ public final class MonitorCommand extends NodeSubcommand {
   @Override
   protected ExitCode run(Console console) throws IOException, InterruptedException {
     checkNames();
+    exec.ifPresent(this::checkHook);
     Optional<EventHookRunner.Settings> settings =
         exec.map(command -> new EventHookRunner.Settings(command, parseExecTimeout()));
     NodeClient node = node();
@@ -146,6 +149,22 @@ public final class MonitorCommand extends NodeSubcommand {
     }
     if (hookRunner != null) {
       hookRunner.submit(event);
+    }
+  }
+
+  /** Rejects a hook that could never run. Only the shell can judge other forms of command. */
+  private void checkHook(String command) {
+    if (!command.matches("/[\\w./@+-]+")) {
+      return;
+    }
+    Path hook = Path.of(command);
+    if (!Files.isRegularFile(hook)) {
+      throw usage("--exec %s: there is no such file, so no alert would be sent; create it", hook);
+    }
+    if (!Files.isExecutable(hook)) {
+      throw usage(
+          "--exec %1$s: the file is not executable, so no alert would be sent; run chmod +x %1$s",
+          hook);
     }
   }
 

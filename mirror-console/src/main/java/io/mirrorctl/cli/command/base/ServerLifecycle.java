@@ -50,7 +50,6 @@ public final class ServerLifecycle {
     SystemdNotifier manager = SystemdNotifier.ofEnvironment();
     manager.notifyReady(line);
     manager.startWatchdog(Env.system());
-    openJars(ServerLifecycle.class.getClassLoader());
     new CountDownLatch(1).await();
   }
 
@@ -72,14 +71,5 @@ public final class ServerLifecycle {
    */
   public static void halt(int status) {
     Runtime.getRuntime().halt(status);
-  }
-
-  /**
-   * Makes a class loader open all its JAR files and keep them open. Java normally opens a JAR file
-   * only when a class from that file is first needed. By that time, an upgrade might have removed
-   * the file.
-   */
-  static void openJars(ClassLoader classes) {
-    long _ = classes.resources("in none of them").count(); // The search opens every file.
   }
 }

@@ -61,6 +61,7 @@ final class StatusPageFeed {
             () -> Optional.of(Snapshot.of(source.get())),
             env);
     this.env = env;
+    String _ = Document.HTML; // Load it before an upgrade can replace the JAR file.
   }
 
   private record Snapshot(StatusPageModel state, String json) {
@@ -116,7 +117,7 @@ final class StatusPageFeed {
     return htmlEscaper().escape(TerminalTextEscaper.escape(text));
   }
 
-  /** The HTML document, which is loaded on first use. */
+  /** The HTML document. */
   private static final class Document {
     private static final String HTML = read();
     private static final String POLICY =

@@ -1,4 +1,4 @@
-package io.mirrorctl.cli.command.base;
+package io.mirrorctl.cli;
 
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
@@ -48,7 +48,7 @@ class OwnJarsTest {
   void aClassIsFoundThoughItsFileWasRemoved() throws Exception {
     try (var classes =
         new URLClassLoader(new URL[] {program}, ClassLoader.getPlatformClassLoader())) {
-      ServerLifecycle.openJars(classes);
+      InstalledFilePinner.openJars(classes);
       Files.delete(library);
       assertThat(classes.loadClass(LATE).getClassLoader()).isEqualTo(classes);
     }
