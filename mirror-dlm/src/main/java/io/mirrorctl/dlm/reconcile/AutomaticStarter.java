@@ -221,8 +221,15 @@ final class AutomaticStarter<A extends StartedArray> {
 
     private boolean runsUnderAnotherName(DesiredArray array) {
       return table.rows().stream()
+          .filter(other -> !isViewBeside(array, other))
           .flatMap(other -> other.state.running().stream())
           .anyMatch(running -> array.uuid().equals(Optional.of(running.uuid())));
+    }
+
+    /** A source may declare a read-only view of one of its arrays, and then both names run. */
+    private boolean isViewBeside(DesiredArray array, Row<A> other) {
+      return array.settings().readOnly()
+          && other.declaration.filter(one -> one.source() == array.source()).isPresent();
     }
 
     private void recordRestartDelay() {

@@ -46,6 +46,18 @@ class ArrayReconcilerTest extends ReconcilerFixture {
   }
 
   @Test
+  void aReadOnlyViewStartsOnlyBesideAnArrayOfItsOwnSource() {
+    var readOnly = new Settings(true, false);
+    boot(
+        array(VOL, Source.CONFIGURATION, 1),
+        array("view", Source.CONFIGURATION, 1, readOnly),
+        array("outranked", Source.REMEMBERED, 1, readOnly));
+    assertState(VOL, Running.class);
+    assertState("view", Running.class);
+    assertState("outranked", Stopped.class);
+  }
+
+  @Test
   void aWaitingArrayStartsWithItsLatestSettings() {
     var _ = host.fail(Step.FIND, VOL);
     boot(REMEMBERED);

@@ -13,6 +13,7 @@ import io.mirrorctl.node.daemon.ScanConfig;
 import io.mirrorctl.node.daemon.disks.AutoAssemblyDecision;
 import io.mirrorctl.node.daemon.disks.AutoAssemblyDecision.Verdict;
 import io.mirrorctl.node.daemon.disks.DiskCatalog;
+import io.mirrorctl.node.daemon.disks.DiskSearchPatterns;
 import io.mirrorctl.node.daemon.disks.MemberDiskScanner;
 import java.io.IOException;
 import java.io.InterruptedIOException;
@@ -22,13 +23,14 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
+import java.util.stream.IntStream;
 import org.jspecify.annotations.Nullable;
 
 /**
  * The command {@code assemble --scan}, which makes one attempt to start each configured array. If
  * no array is configured, it starts the arrays that it finds on the node's disks.
  *
- * <p>Threading: any thread. The arrays start concurrently.
+ * <p>Threading: any thread. Arrays that have no disk in common start concurrently.
  *
  * @param node the name of this node
  */
@@ -59,15 +61,29 @@ public record ArrayScanCommand(
         config.arrays().isEmpty()
             ? AutoAssemblyDecision.forDiscoveredArrays(scan, running, scanningNode)
             : AutoAssemblyDecision.forConfiguredArrays(config.arrays(), scan, running);
-    List<CompletableFuture<DiskScanResult.Entry>> starts =
-        decisions.stream()
-            .map(decision -> Await.start(env.ioOrHere(), () -> execute(decision)))
-            .toList();
+    List<CompletableFuture<DiskScanResult.Entry>> starts = new ArrayList<>();
+    for (AutoAssemblyDecision decision : decisions) {
+      // Of two names for one array, the configuration's order must choose, and not a race.
+      CompletableFuture<?>[] earlier =
+          IntStream.range(0, starts.size())
+              .filter(i -> haveCommonDisk(decisions.get(i), decision))
+              .mapToObj(starts::get)
+              .toArray(CompletableFuture<?>[]::new);
+      starts.add(
+          CompletableFuture.allOf(earlier)
+              .thenCompose(_ -> Await.start(env.ioOrHere(), () -> execute(decision))));
+    }
     List<DiskScanResult.Entry> entries = new ArrayList<>();
     for (CompletableFuture<DiskScanResult.Entry> start : starts) {
       entries.add(Await.interruptibly(start, "starting the scanned arrays"));
     }
     return new DiskScanResult(scan.probedCount(), entries, scan.exclusions());
+  }
+
+  private static boolean haveCommonDisk(AutoAssemblyDecision first, AutoAssemblyDecision second) {
+    return first.verdict() instanceof Verdict.Start(NodeRequest.Assemble one)
+        && second.verdict() instanceof Verdict.Start(NodeRequest.Assemble other)
+        && one.disks().stream().anyMatch(disk -> DiskSearchPatterns.isAmong(disk, other.disks()));
   }
 
   private DiskScanResult.Entry execute(AutoAssemblyDecision decision)
