@@ -324,6 +324,7 @@ final class NodeArrayHost implements ArrayHost<RunningArray> {
       open.remove(array);
       if (cause == CloseCause.OPERATOR) {
         onStoppedByOperator(array.uuid(), lastNode);
+        publishArrays(array);
       }
     }
     if (cause == CloseCause.OPERATOR) {
@@ -360,8 +361,15 @@ final class NodeArrayHost implements ArrayHost<RunningArray> {
           name,
           reason.get());
     }
-    if (after.running().or(before::running).filter(RunningArray::isShared).isPresent()
-        && isClusterMember()) {
+    // A stop is published by close, which knows whether the node is shutting down.
+    if (!(after instanceof ArrayState.Stopped)) {
+      after.running().or(before::running).ifPresent(this::publishArrays);
+    }
+  }
+
+  /** Publishes this node's shared arrays after one has changed. This may wait for ZooKeeper. */
+  private void publishArrays(RunningArray changed) {
+    if (changed.isShared() && isClusterMember()) {
       publishLock.lock();
       try {
         nameConflictDetector.ifPresent(ArrayNameConflictDetector::onArraysChanged);
