@@ -24,7 +24,7 @@ final class HostConfigFileGenerator {
   static final String NODE_UNIT = "mirrorctl@node.service";
 
   private static final String CA = "/etc/mirrorctl/cluster-ca.pem";
-  private static final String IDENTITY = "/etc/mirrorctl/host.pem";
+  static final String IDENTITY = "/etc/mirrorctl/host.pem";
   private static final String ZOOKEEPER_USER = "/etc/mirrorctl/zookeeper-user";
   private static final String HEADER =
       "# Written by \"mirrorctl setup\", which never overwrites your changes.\n";

@@ -142,7 +142,10 @@ final class HostConfigInstaller {
           "%s exists and was not written by setup; move it away, and repeat this command"
               .formatted(file));
     }
-    checkEditsIncludeChange(file, generated.get(file), text, current.get());
+    // The host's key changes only in its encoding, and a refusal would print the key.
+    if (!file.equals(HostConfigFileGenerator.IDENTITY)) {
+      checkEditsIncludeChange(file, generated.get(file), text, current.get());
+    }
     steps.accept(new Step("keep", file));
     return false;
   }

@@ -45,6 +45,7 @@ import picocli.CommandLine;
 class SetupCommandTest {
   private static final String NODE = "/etc/mirrorctl/node.yaml";
   private static final String ZOO = "/etc/mirrorctl/zoo.cfg";
+  private static final String IDENTITY = "/etc/mirrorctl/host.pem";
   private static final String CLUSTER = "/etc/mirrorctl/lab.cluster";
 
   @TempDir Path directory;
@@ -224,10 +225,9 @@ class SetupCommandTest {
     h1.setup(0, "--cluster lab --hosts h1=192.0.2.1,h2,h3");
   }
 
-  @Test
-  void aKeyWithoutItsPublicPartIsRepairedWithoutARestart() throws Exception {
-    Machine h1 = firstHost("--tls");
-    Path identity = h1.path("/etc/mirrorctl/host.pem");
+  /** Removes the public part of a host's key, which earlier releases did not write. */
+  private static void makeKeyBare(Machine host) throws Exception {
+    Path identity = host.path(IDENTITY);
     String complete = Files.readString(identity);
     String keyText = Splitter.on("-----").splitToList(complete).get(2);
     var keys = KeyFactory.getInstance("EC");
@@ -239,16 +239,35 @@ class SetupCommandTest {
     String bareText = "\n" + Base64.getEncoder().encodeToString(bare) + "\n";
     assertThat(bareText.length()).isLessThan(keyText.length());
     Files.writeString(identity, complete.replace(keyText, bareText));
-    Path state = h1.path(HostSystem.SETUP_STATE);
+    Path state = host.path(HostSystem.SETUP_STATE);
     Files.writeString(
         state,
         Files.readString(state)
             .replace(keyText.replace("\n", "\\n"), bareText.replace("\n", "\\n")));
+  }
+
+  @Test
+  void aKeyWithoutItsPublicPartIsRepairedWithoutARestart() throws Exception {
+    Machine h1 = firstHost("--tls");
+    String complete = Files.readString(h1.path(IDENTITY));
+    makeKeyBare(h1);
 
     h1.setup(0, "");
 
-    assertThat(identity).hasContent(complete);
+    assertThat(h1.path(IDENTITY)).hasContent(complete);
     assertThat(h1.system.commands).isEmpty();
+  }
+
+  @Test
+  void aKeyThatTheOperatorHasEditedIsKeptAndNeverPrinted() throws Exception {
+    Machine h1 = firstHost("--tls");
+    makeKeyBare(h1);
+    String edited = Files.readString(h1.path(IDENTITY)) + "# Checked by the operator\n";
+    Files.writeString(h1.path(IDENTITY), edited);
+
+    assertThat(h1.setup(0, "")).doesNotContain(edited.lines().toList().get(1));
+
+    assertThat(h1.path(IDENTITY)).hasContent(edited);
   }
 
   @Test
