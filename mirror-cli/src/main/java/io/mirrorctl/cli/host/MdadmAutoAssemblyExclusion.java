@@ -107,6 +107,12 @@ public record MdadmAutoAssemblyExclusion(HostSystem host, Consumer<String> notes
       notes.accept(
           "added this line to %s, so that Linux does not assemble the array: %s"
               .formatted(files().getFirst(), MdadmConfigText.ignoreLine(array)));
+      if (isContainer()) {
+        notes.accept(
+            "this is a container, so also add the line to mdadm.conf on its host, and update the"
+                + " initramfs there: "
+                + MdadmConfigText.ignoreLine(array));
+      }
       return true;
     } catch (IOException e) {
       notes.accept("mdadm's configuration cannot be changed: %s; %s".formatted(e, advice(array)));
@@ -180,6 +186,11 @@ public record MdadmAutoAssemblyExclusion(HostSystem host, Consumer<String> notes
   private static MdadmConfigText read(Path file) throws IOException {
     return new MdadmConfigText(
         Files.exists(file) ? new String(SizeLimitedFileIo.read(file), ISO_8859_1) : "");
+  }
+
+  private boolean isContainer() {
+    return Stream.of("/.dockerenv", "/run/.containerenv", "/var/run/secrets/kubernetes.io")
+        .anyMatch(marker -> Files.exists(host.path(marker)));
   }
 
   private boolean hasMdadm() {

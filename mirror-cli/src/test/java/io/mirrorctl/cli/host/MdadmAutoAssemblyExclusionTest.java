@@ -100,6 +100,15 @@ class MdadmAutoAssemblyExclusionTest {
   }
 
   @Test
+  void aContainerAlsoPrintsTheLineForItsHost() throws IOException {
+    host.write("/.dockerenv", "");
+
+    assertThat(exclusion.exclude(ARRAY)).isTrue();
+
+    assertThat(notes).hasSize(2).allMatch(note -> note.endsWith(LINE.strip()));
+  }
+
+  @Test
   void otherDistributionsUseTheUpstreamFile() throws IOException {
     assertThat(exclusion.exclude(ARRAY)).isTrue();
 
