@@ -1,6 +1,7 @@
 package io.mirrorctl.it;
 
 import static io.mirrorctl.it.ReleasedProgram.FIRST;
+import static io.mirrorctl.it.ReleasedProgram.FOURTH;
 import static io.mirrorctl.it.ReleasedProgram.SECOND;
 import static org.assertj.core.api.Assertions.assertThat;
 
@@ -137,7 +138,7 @@ class EarlierReleasesIT {
   }
 
   @ParameterizedTest
-  @ValueSource(strings = {FIRST, SECOND})
+  @ValueSource(strings = {FIRST, SECOND, FOURTH})
   void anArrayMovesToANewNodeAndBack(String release) throws Exception {
     ReleasedProgram old = ReleasedProgram.of(release);
     Files.createDirectory(directory.resolve("state"));
@@ -170,7 +171,7 @@ class EarlierReleasesIT {
   }
 
   @ParameterizedTest
-  @ValueSource(strings = {FIRST, SECOND})
+  @ValueSource(strings = {FIRST, SECOND, FOURTH})
   void nodesOfBothReleasesShareAnArrayAndTakeOverFromEachOther(String release) throws Exception {
     ReleasedProgram old = ReleasedProgram.of(release);
     Files.createDirectory(directory.resolve("state"));
