@@ -14,7 +14,10 @@ import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.node.daemon.ArraySummary;
 import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.Problem;
+import io.mirrorctl.node.daemon.ProblemCode;
 import io.mirrorctl.node.daemon.ScanConfig;
+import io.mirrorctl.node.daemon.Severity;
 import io.mirrorctl.node.daemon.TargetConfig;
 import io.mirrorctl.node.daemon.WantedArray;
 import io.mirrorctl.node.daemon.process.NodeDaemon;
@@ -83,6 +86,23 @@ class ClusterWideCheckTest {
     Cli.Run run = Cli.at(node.socket().orElseThrow(), arguments);
     assertThat(run.code()).as(run.err()).isEqualTo(status);
     return run;
+  }
+
+  @Test
+  void aNodeThatStartsDuringAReAddRaisesNoAlarm() throws Exception {
+    NodeDaemon first = start("n1");
+    run(0, first, "create", "vol", a, b, "--assume-clean", "--start");
+    run(0, first, "sync", "vol", "--pause");
+    run(0, first, "fail", "vol", b);
+    run(0, first, "re-add", "vol", b);
+
+    NodeDaemon rebooted = start("n2");
+
+    assertThat(rebooted.execute(new NodeRequest.Problems()).problems())
+        .filteredOn(ProblemCode.ARRAY_DEGRADED::matches)
+        .anyMatch(problem -> problem.nodes().contains("n2"))
+        .extracting(Problem::severity)
+        .containsOnly(Severity.INFO);
   }
 
   private static List<String> states(Cli.Run run) {

@@ -5,6 +5,7 @@ import static java.util.stream.Collectors.joining;
 import io.mirrorctl.core.array.ArrayEvent;
 import io.mirrorctl.core.array.ArrayStatus;
 import io.mirrorctl.core.array.ArrayWait;
+import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.array.internal.integrity.DamagedSectorCounts;
 import io.mirrorctl.node.answer.ReportedState;
 import io.mirrorctl.node.daemon.ProblemCode;
@@ -31,7 +32,7 @@ final class ArrayHealthChecker {
 
   /**
    * Whether this node has seen the array with all its copies. Until then, the node cannot know how
-   * long a copy has been missing, so a restart must not begin a new grace period for planned work.
+   * long a rebuild has been running, so a restart must not begin a new grace period for it.
    */
   private boolean seenComplete;
 
@@ -77,8 +78,15 @@ final class ArrayHealthChecker {
     }
     ArrayStatus status = array.status();
     seenComplete |= !status.degraded();
+    // A host that has rebooted finds its own disk announced as absent, or being re-added.
+    boolean mayBePlanned =
+        seenComplete
+            || status.members().stream()
+                .noneMatch(member ->
+                    member.state() instanceof MemberState.Recovering rebuild
+                        && !rebuild.byBitmap());
     RedundancyHealthCheck.findProblems(
-        array, status, finding -> out.accept(seenComplete ? finding : finding.planned(false)));
+        array, status, finding -> out.accept(mayBePlanned ? finding : finding.planned(false)));
     members.findProblems(status, out);
     findDamage(out);
     array
