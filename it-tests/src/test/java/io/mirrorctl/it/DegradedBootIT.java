@@ -122,6 +122,39 @@ class DegradedBootIT {
   }
 
   @Test
+  void aDiskThatLastRanAloneWaitsOnceTheOtherWasForcedToStart() throws Exception {
+    Host host = host("forced");
+    try (NodeProcess node = host.install()) {
+      ClusterNodes.ask(node, new NodeRequest.Fail("m", host.b().toString()));
+      assertThat(node.terminate()).isZero();
+    }
+    Path first = unplug(host.a());
+    try (NodeProcess node = host.boot()) {
+      forceStart(node, host.b());
+      ChecksumArrays.write(node, 0, 'y');
+      assertThat(node.terminate()).isZero();
+    }
+    Files.delete(host.b());
+    Files.move(first, host.a());
+    Path config =
+        Files.writeString(
+            directory.resolve("forced.yaml"),
+            "{disks: ['%s'], arrays: [{name: m, uuid: '%s'}]}"
+                .formatted(host.a(), MdUuid.format(MemberFiles.superblock(host.a()).setUuid())));
+    try (NodeProcess node = host.boot("--config", config.toString())) {
+      awaitRefusal(node, "has not been started yet");
+      forceStart(node, host.a());
+      ChecksumArrays.assertFilledWith(node, 0, 'x');
+    }
+  }
+
+  private static void forceStart(NodeProcess node, Path disk) throws IOException {
+    MemberFiles.mirrorctl(
+            "assemble", "m", disk, "--run", "--force", "--socket", node.ready().socket())
+        .run();
+  }
+
+  @Test
   void aStaleDiskWaitsAfterACrashWithAFullFileSystemAndAfterAnEarlierRelease() throws Exception {
     Host downgraded = host("downgraded");
     try (NodeProcess node = downgraded.install()) {

@@ -25,7 +25,6 @@ import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.disks.ConcurrentDiskAccessCheck;
-import io.mirrorctl.node.daemon.disks.CurrentDiskRecordStore;
 import io.mirrorctl.node.daemon.disks.DiskOpener;
 import io.mirrorctl.node.daemon.disks.OpenDiskSet;
 import io.mirrorctl.node.daemon.meter.MeteredDisk;
@@ -98,7 +97,7 @@ public final class ArrayAssembler {
   Mirror start(
       NodeRequest.Assemble request,
       DegradedStartMode mode,
-      CurrentDiskRecordStore currentDisks,
+      CurrentDiskRecord currentDisks,
       List<AssemblyNotice> notices)
       throws IOException {
     try {
@@ -121,9 +120,7 @@ public final class ArrayAssembler {
           request.array(),
           open(request, disk -> metered(disks.open(disk, access)), notices),
           options(request).claimedBy(node),
-          request.readOnly()
-              ? CurrentDiskRecord.NONE
-              : currentDisks.forAssembly(mode == DegradedStartMode.PROVEN_DEGRADED),
+          request.readOnly() ? CurrentDiskRecord.NONE : currentDisks,
           env);
     } catch (ArrayException e) {
       throw e.after(AssemblyNotice.exclusionReasons(notices)).about(request.array());

@@ -19,6 +19,7 @@ import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.Severity;
 import io.mirrorctl.node.daemon.disks.AssemblyDiskSelector;
 import io.mirrorctl.node.daemon.disks.CurrentDiskRecordStore;
+import io.mirrorctl.node.daemon.disks.CurrentDiskRecordStore.Requirement;
 import io.mirrorctl.node.daemon.disks.DesiredArrayDiskFinder;
 import io.mirrorctl.node.daemon.disks.DiskCatalog;
 import io.mirrorctl.node.daemon.disks.DiskSearchPatterns;
@@ -198,7 +199,7 @@ final class NodeArrayHost implements ArrayHost<RunningArray> {
           assembler.start(
               selection.request(),
               needsProof ? DegradedStartMode.PROVEN_DEGRADED : DegradedStartMode.AS_REQUESTED,
-              currentDisks,
+              currentDisks.forAssembly(requirement(array, permission)),
               notices);
       try {
         var started =
@@ -217,6 +218,18 @@ final class NodeArrayHost implements ArrayHost<RunningArray> {
     } finally {
       locks.forEach(ReentrantLock::unlock);
     }
+  }
+
+  private static Requirement requirement(DesiredArray array, StartPermission permission) {
+    return switch (permission.degraded()) {
+      case ALLOWED -> Requirement.NONE;
+      case IF_PROVEN -> Requirement.PROOF;
+      case REFUSED ->
+          switch (array.source()) {
+            case COMMAND, COMMAND_LINE -> Requirement.NONE;
+            case CONFIGURATION, REMEMBERED, RESTART -> Requirement.NO_CONTRADICTION;
+          };
+    };
   }
 
   /**

@@ -52,8 +52,14 @@ final class CurrentDiskFile {
     return file.path();
   }
 
-  boolean exists() {
-    return Files.exists(path());
+  /** Returns false only if the file is certainly absent, which an I/O error does not show. */
+  boolean mayExist() {
+    for (Path above = directory; above != null; above = above.getParent()) {
+      if (Files.exists(above) && !Files.isDirectory(above)) {
+        return false;
+      }
+    }
+    return !Files.notExists(path());
   }
 
   /** Returns the listed disks, or none if the file is absent, damaged or of an unknown version. */
@@ -75,7 +81,7 @@ final class CurrentDiskFile {
 
   private Optional<Content> content() throws IOException {
     try {
-      return (exists() ? file.read() : Optional.<String>empty())
+      return (mayExist() ? file.read() : Optional.<String>empty())
           .map(text -> ControlSocketJsonSettings.MAPPER.readValue(text, Content.class))
           .filter(content -> content.version() == VERSION);
     } catch (JacksonException damaged) {

@@ -59,14 +59,19 @@ public final class CurrentDiskRecordStore {
     }
   }
 
-  /**
-   * Returns the record for one writable assembly of an array.
-   *
-   * @param needsProof whether a start with missing members is refused unless the record proves that
-   *     the other members are current
-   */
-  public CurrentDiskRecord forAssembly(boolean needsProof) {
-    return new AssemblyRecord(needsProof);
+  /** What a start requires of the record. */
+  public enum Requirement {
+    /** Nothing, because an operator has chosen the disks or accepted the risk. */
+    NONE,
+    /** The record must not show that the array has continued on other disks. */
+    NO_CONTRADICTION,
+    /** The record must prove that the disks are current. */
+    PROOF
+  }
+
+  /** Returns the record for one writable assembly of an array. */
+  public CurrentDiskRecord forAssembly(Requirement requirement) {
+    return new AssemblyRecord(requirement);
   }
 
   /** Returns whether the node has a valid record of the array. */
@@ -93,7 +98,7 @@ public final class CurrentDiskRecordStore {
    * not match the final superblocks.
    */
   public synchronized void revoke(UUID array) {
-    Optional<CurrentDiskFile> file = file(array).filter(CurrentDiskFile::exists);
+    Optional<CurrentDiskFile> file = file(array).filter(CurrentDiskFile::mayExist);
     if (file.isEmpty()) {
       return;
     }
@@ -114,7 +119,7 @@ public final class CurrentDiskRecordStore {
   }
 
   private final class AssemblyRecord implements CurrentDiskRecord {
-    private final boolean needsProof;
+    private final Requirement requirement;
 
     /**
      * The superblocks that the file may list after a crash and that their disks may still have.
@@ -122,14 +127,20 @@ public final class CurrentDiskRecordStore {
      */
     private @Nullable Set<SuperblockVersion> listed;
 
-    AssemblyRecord(boolean needsProof) {
-      this.needsProof = needsProof;
+    AssemblyRecord(Requirement requirement) {
+      this.requirement = requirement;
     }
 
     @Override
     public void checkStart(AvailableDisks disks) throws IOException {
-      if (needsProof && disks.membersMissing()) {
-        prove(disks.inSync().values().iterator().next().setUuid(), disks.inSync());
+      UUID array = disks.inSync().values().iterator().next().setUuid();
+      switch (requirement) {
+        case NONE -> {}
+        case NO_CONTRADICTION ->
+            StartRules.decide(new StartEvidence.UnattendedStart(proven(array), disks.inSync()))
+                .orThrow();
+        // Even if no member is missing: the superblocks of a stale disk may list no other member.
+        case PROOF -> prove(array, disks.inSync());
       }
     }
 
@@ -147,7 +158,8 @@ public final class CurrentDiskRecordStore {
       List<SuperblockVersion> current = inSync.stream().map(SuperblockVersion::of).toList();
       // Other nodes can use a clustered array without this node's knowledge.
       boolean isProvable = !inSync.getFirst().has(SuperblockFeature.CLUSTERED);
-      Set<SuperblockVersion> possible = new HashSet<>(listed != null ? listed : readOrDelete(file));
+      Set<SuperblockVersion> possible =
+          new HashSet<>(listed != null ? listed : readOrDelete(file, inSync));
       listed = possible;
       // These disks have new superblocks, so their earlier entries no longer match them.
       current.forEach(disk -> possible.removeIf(old -> old.device().equals(disk.device())));
@@ -178,16 +190,20 @@ public final class CurrentDiskRecordStore {
       }
     }
 
-    private static Set<SuperblockVersion> readOrDelete(CurrentDiskFile file) throws IOException {
+    private static Set<SuperblockVersion> readOrDelete(
+        CurrentDiskFile file, List<Superblock> inSync) throws IOException {
       try {
         return file.read();
       } catch (IOException unreadable) {
         try {
           file.delete();
-          return Set.of();
         } catch (IOException e) {
-          throw notRevoked(file, e);
+          // If no role is vacant, every disk that the file may list has a new superblock.
+          if (inSync.size() < inSync.getFirst().raidDisks()) {
+            throw notRevoked(file, e);
+          }
         }
+        return Set.of();
       }
     }
 

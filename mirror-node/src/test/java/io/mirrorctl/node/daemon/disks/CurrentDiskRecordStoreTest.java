@@ -18,6 +18,7 @@ import io.mirrorctl.core.block.MountedDirectory;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.format.Superblock;
+import io.mirrorctl.node.daemon.disks.CurrentDiskRecordStore.Requirement;
 import java.io.IOException;
 import java.io.RandomAccessFile;
 import java.nio.ByteBuffer;
@@ -77,6 +78,10 @@ class CurrentDiskRecordStoreTest {
   }
 
   private LocalMirror start(boolean needsProof, Path... disks) throws IOException {
+    return start(needsProof ? Requirement.PROOF : Requirement.NONE, disks);
+  }
+
+  private LocalMirror start(Requirement requirement, Path... disks) throws IOException {
     List<BlockDevice> devices = new ArrayList<>();
     for (Path disk : disks) {
       devices.add(open(disk));
@@ -85,7 +90,7 @@ class CurrentDiskRecordStoreTest {
         "m",
         devices,
         ArrayOptions.DEFAULT.withRun(true),
-        boot().forAssembly(needsProof),
+        boot().forAssembly(requirement),
         Env.system());
   }
 
@@ -118,6 +123,41 @@ class CurrentDiskRecordStoreTest {
     start(true, b).close();
     assertRefused(a);
     start(true, b).close();
+  }
+
+  @Test
+  void aDiskThatDroppedTheOtherBeforeACrashIsRefusedOnceTheOtherHasRun() throws IOException {
+    start(false, a, b).close();
+    LocalMirror.assemble("m", List.of(open(b)), ArrayOptions.DEFAULT.withRun(true), Env.system())
+        .close(); // The superblock changes, but the record does not.
+    start(Requirement.NO_CONTRADICTION, crashImage(a)).close();
+    assertRefused(b);
+    assertThatIOException()
+        .as("I17: a start that the record contradicts")
+        .isThrownBy(() -> start(Requirement.NO_CONTRADICTION, b).close())
+        .isInstanceOfSatisfying(
+            ArrayException.class,
+            e -> assertThat(e.reason()).isNotEqualTo(ArrayException.Reason.FAILED));
+    boot().revoke(array);
+    start(Requirement.NO_CONTRADICTION, b).close();
+  }
+
+  @Test
+  void anInaccessibleRecordPreventsOnlyADegradedStart() throws IOException {
+    start(false, a, b).close();
+    Path records = recordFile().getParent();
+    Files.move(records, state.resolve("hidden"));
+    Files.createSymbolicLink(records, records); // Every access now fails, even for root.
+    assertThatIOException()
+        .as("I17: a start that an inaccessible record misses")
+        .isThrownBy(() -> start(false, crashImage(b)).close());
+    start(false, a, b).close();
+  }
+
+  @Test
+  void aStateDirectoryThatCannotExistPreventsNoStart() throws IOException {
+    state = Files.createFile(directory.resolve("file")).resolve("state");
+    start(false, b).close();
   }
 
   @Test
@@ -192,7 +232,11 @@ class CurrentDiskRecordStoreTest {
     create(BitmapKind.CLUSTERED, a, b);
     ArrayOptions forced = ArrayOptions.DEFAULT.withForce(true);
     LocalMirror.assemble(
-            "m", List.of(open(a), open(b)), forced, boot().forAssembly(false), Env.system())
+            "m",
+            List.of(open(a), open(b)),
+            forced,
+            boot().forAssembly(Requirement.NONE),
+            Env.system())
         .close();
     assertThat(boot().hasRecord(array)).isFalse();
   }

@@ -47,6 +47,20 @@ class PlantedCurrentDiskBugsTest {
             "aRecordFromABackupProvesNothing"),
         Arguments.of(
             PlantedBug.of(
+                "current-alone: a disk that lists no other member always starts",
+                "core/array/internal/assembly/StartRules",
+                "return isSuperseded",
+                "return false"),
+            "aDiskThatDroppedTheOtherBeforeACrashIsRefusedOnceTheOtherHasRun"),
+        Arguments.of(
+            PlantedBug.of(
+                "current-hidden: an inaccessible record counts as absent",
+                "node/daemon/disks/CurrentDiskFile",
+                "!Files.notExists(path())",
+                "Files.exists(path())"),
+            "anInaccessibleRecordPreventsOnlyADegradedStart"),
+        Arguments.of(
+            PlantedBug.of(
                 "current-changed: a disk that was used elsewhere is trusted",
                 "core/array/internal/assembly/StartRules",
                 "!evidence.current().contains(found)",

@@ -94,6 +94,13 @@ public sealed interface StartEvidence {
       implements StartEvidence {}
 
   /**
+   * The node's durable record of an unshared array, for an automatic start that misses no member.
+   * The components are those of {@link NodeRecord}.
+   */
+  record UnattendedStart(Set<SuperblockVersion> current, Map<String, Superblock> inSync)
+      implements StartEvidence {}
+
+  /**
    * The identity of one write of a disk's superblock. The event count alone is not enough, because
    * Linux decrements it when an array becomes clean again.
    */

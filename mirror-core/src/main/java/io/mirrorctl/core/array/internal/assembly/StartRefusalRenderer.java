@@ -107,6 +107,11 @@ final class StartRefusalRenderer {
           "this node has no record that proves which disks are current. The array has not run here, was stopped by an operator or was used with an earlier release, or the node's state directory was restored or not writable";
       case StartVerdict.NotInNodeRecord cause ->
           "%s is stale according to this node's record".formatted(cause.disk());
+      case StartVerdict.SupersededInNodeRecord cause ->
+          ("this node last ran the array without %s; start the array with the disks that it used"
+                  + " then. If all of them are permanently lost, use --run --force; the writes that"
+                  + " only they hold are then lost")
+              .formatted(and(cause.disks()));
       case StartVerdict.ChangedSinceNodeRecord cause ->
           "%s has changed since this node recorded it as current, so another program may have written newer data to a missing disk"
               .formatted(cause.disk());

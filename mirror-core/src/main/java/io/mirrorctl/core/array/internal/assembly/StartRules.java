@@ -21,6 +21,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
+import java.util.UUID;
 import java.util.stream.Stream;
 
 /**
@@ -54,6 +55,7 @@ public final class StartRules {
       case StartEvidence.Superblocks superblocks -> bySuperblocks(superblocks);
       case StartEvidence.Votes votes -> byVotes(votes);
       case StartEvidence.NodeRecord record -> byNodeRecord(record);
+      case StartEvidence.UnattendedStart start -> byUnattendedStart(start);
       case StartEvidence.Cluster cluster -> byClusterRecord(cluster);
     };
   }
@@ -276,6 +278,26 @@ public final class StartRules {
       }
     }
     return ALLOWED;
+  }
+
+  /**
+   * A degraded set whose superblocks list no other member needs no proof, but the record must not
+   * contradict it. The node may have crashed after those superblocks had dropped a disk and before
+   * the record did, and then have continued on that disk. A forced start has the same effect.
+   */
+  private static StartVerdict byUnattendedStart(StartEvidence.UnattendedStart evidence) {
+    Map<String, Superblock> disks = evidence.inSync();
+    List<UUID> recorded = evidence.current().stream().map(SuperblockVersion::device).toList();
+    boolean isSuperseded =
+        !recorded.isEmpty()
+            && disks.values().stream()
+                .allMatch(disk ->
+                    disks.size() < disk.raidDisks() && !recorded.contains(disk.deviceUuid()));
+    return isSuperseded
+        ? new Refused(
+            new StartVerdict.SupersededInNodeRecord(List.copyOf(disks.keySet())),
+            Remedy.USE_CURRENT_DISKS_OR_FORCE)
+        : ALLOWED;
   }
 
   // Stage 5: the cluster's record.

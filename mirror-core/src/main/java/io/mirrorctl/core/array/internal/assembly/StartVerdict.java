@@ -110,6 +110,9 @@ public sealed interface StartVerdict {
   /** The node's record does not list a disk whose superblock says that it is in sync. */
   record NotInNodeRecord(String disk) implements Cause {}
 
+  /** The disks list no other member, but the node has recorded that only others are current. */
+  record SupersededInNodeRecord(List<String> disks) implements Cause {}
+
   /** A disk's superblock is not the one that the node has recorded. */
   record ChangedSinceNodeRecord(String disk) implements Cause {}
 
