@@ -6,7 +6,8 @@ import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.NoSuchFileException;
 import java.nio.file.Path;
-import java.util.HashSet;
+import java.util.HashMap;
+import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
 import java.util.regex.Matcher;
@@ -51,6 +52,7 @@ final class EnvironmentFileChecker {
           """,
           Pattern.COMMENTS | Pattern.DOTALL);
 
+  private static final Set<String> EMPTY_VALUES = Set.of("", "''", "\"\"");
   private static final Pattern SETTING_ON_NEXT_LINE = Pattern.compile("\\n\\h*+[^#;\\s]");
   private static final Pattern UNREADABLE = Pattern.compile("[\\x00\\uFEFF\\uFFFD]");
 
@@ -71,7 +73,7 @@ final class EnvironmentFileChecker {
   }
 
   static Optional<Finding> firstFinding(String text) {
-    Set<String> names = new HashSet<>();
+    Map<String, String> values = new HashMap<>();
     Matcher element = ELEMENT.matcher(text);
     for (int start = 0; start < text.length(); start = element.end()) {
       if (!element.region(start, text.length()).lookingAt()) {
@@ -82,8 +84,12 @@ final class EnvironmentFileChecker {
       if (name != null && UNREADABLE.matcher(element.group()).find()) {
         return finding(Fault.ENCODING, text, start);
       }
-      if (name != null && !names.add(name)) {
-        return finding(Fault.REPEATED, text, start);
+      if (name != null) {
+        String value = element.group().substring(element.group().indexOf('=') + 1).strip();
+        String earlier = values.put(name, value);
+        if (earlier != null && !EMPTY_VALUES.contains(earlier) && !earlier.equals(value)) {
+          return finding(Fault.REPEATED, text, start);
+        }
       }
       if (element.group("comment") != null
           && element.group().endsWith("\\")

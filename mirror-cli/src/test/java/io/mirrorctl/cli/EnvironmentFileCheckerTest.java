@@ -27,6 +27,8 @@ class EnvironmentFileCheckerTest {
         "OPTIONS=\"--nbd :1\n  --name \\\"a\\\"\"\n",
         "OPTIONS='--nbd :1\n  --allow ::1'\n",
         "DISK=/srv/bob's.img\n",
+        "OPTIONS=\nOPTIONS=\"\"\nOPTIONS=--allow ::1\n",
+        "DISK=/dev/sdb\nDISK=/dev/sdb\n",
         "# OPTIONS=--nbd :1 \\\n#  --allow ::1\nDISK=a\n"
       })
   void acceptsWhatSystemdReadsCompletely(String text) {
