@@ -15,7 +15,7 @@ class ApiOptionNamesTest {
   @Test
   void anOfferSurvivesWrappingAndKeepsItsReasonAndRemedy() {
     ArrayException refusal =
-        ArrayException.refused("no")
+        ArrayException.refused("use --force or --run, or mirrorctl add vol b --force")
             .offering(Option.FORCE, Option.RUN)
             .withRemedy(Remedy.OPERATOR)
             .after(List.of("b is missing"))
@@ -23,8 +23,8 @@ class ApiOptionNamesTest {
 
     ArrayException explained = names.explain(refusal);
 
-    assertThat(explained).hasMessageStartingWith(refusal.getMessage());
-    assertThat(explained.getMessage()).contains("withForce").doesNotContain("--run");
+    assertThat(explained)
+        .hasMessage("vol: b is missing; use withForce or --run, or mirrorctl add vol b --force");
     assertThat(explained.reason()).isEqualTo(ArrayException.Reason.PROTECTED);
     assertThat(ArrayException.remedyOf(explained)).isEqualTo(Remedy.OPERATOR);
   }

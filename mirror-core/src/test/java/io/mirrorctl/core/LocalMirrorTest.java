@@ -36,7 +36,7 @@ class LocalMirrorTest {
         .isInstanceOfSatisfying(
             ArrayException.class,
             e -> assertThat(e.reason()).isEqualTo(ArrayException.Reason.PROTECTED))
-        .hasMessageContainingAll(used, "holds", "NewArray.withForce() for --force");
+        .hasMessageContainingAll(used, "holds", "NewArray.withForce() overwrites it");
     assertThat(Files.readAllBytes(Path.of(used))).isEqualTo(before);
     assertThat(Files.readAllBytes(Path.of(other))).containsOnly(0);
 

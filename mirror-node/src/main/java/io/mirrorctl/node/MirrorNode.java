@@ -165,8 +165,8 @@ public final class MirrorNode implements Closeable {
   }
 
   /**
-   * Sends a request to the node. An error that offers {@code option} also names {@code method}, the
-   * equivalent Java method.
+   * Sends a request to the node. An error that offers {@code option} names {@code method}, the
+   * equivalent Java method, instead.
    */
   private <T> T send(NodeRequest<T> request, Option option, String method) throws IOException {
     return withApiErrorMessages(

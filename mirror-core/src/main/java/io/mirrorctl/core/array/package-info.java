@@ -28,7 +28,7 @@
  * </ol>
  *
  * <p>A record such as {@code MembershipLayer} holds the components that a layer offers to higher
- * ones, and its {@code create} method builds them from lower layers. These records only connect the
- * array: a component keeps the components that it uses, never a layer.
+ * ones, and its factory method builds them from lower layers. These records only connect the array:
+ * a component keeps the components that it uses, never a layer.
  */
 package io.mirrorctl.core.array;
