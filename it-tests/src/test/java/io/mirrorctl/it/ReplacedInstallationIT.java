@@ -112,9 +112,9 @@ class ReplacedInstallationIT {
     Tool monitor =
         LauncherCommand.of("monitor", "--socket", directory.resolve("s"), "--exec", hook);
 
-    assertThat(monitor.runUnchecked().status()).isEqualTo(ExitCode.USAGE.code());
+    assertThat(monitor.runUnchecked().status()).isEqualTo(ExitCode.FAILED.code());
     Files.writeString(hook, "#!/bin/sh\n");
-    assertThat(monitor.runUnchecked().status()).isEqualTo(ExitCode.USAGE.code());
+    assertThat(monitor.runUnchecked().status()).isEqualTo(ExitCode.FAILED.code());
     Tool.of("chmod", "+x", hook).run();
     assertThat(monitor.runUnchecked().status()).isEqualTo(ExitCode.NO_NODE.code());
   }

@@ -100,7 +100,9 @@ public final class MonitorCommand extends NodeSubcommand {
   @Override
   protected ExitCode run(Console console) throws IOException, InterruptedException {
     checkNames();
-    exec.ifPresent(this::checkHook);
+    if (exec.isPresent()) {
+      checkHook(exec.get());
+    }
     Optional<EventHookRunner.Settings> settings =
         exec.map(command -> new EventHookRunner.Settings(command, parseExecTimeout()));
     NodeClient node = node();
@@ -153,18 +155,21 @@ public final class MonitorCommand extends NodeSubcommand {
   }
 
   /** Rejects a hook that could never run. Only the shell can judge other forms of command. */
-  private void checkHook(String command) {
+  private static void checkHook(String command) throws CommandException {
     if (!command.matches("/[\\w./@+-]+")) {
       return;
     }
     Path hook = Path.of(command);
     if (!Files.isRegularFile(hook)) {
-      throw usage("--exec %s: there is no such file, so no alert would be sent; create it", hook);
+      throw new CommandException(
+          ExitCode.FAILED,
+          "--exec %s: there is no such file, so no alert would be sent; create it".formatted(hook));
     }
     if (!Files.isExecutable(hook)) {
-      throw usage(
-          "--exec %1$s: the file is not executable, so no alert would be sent; run chmod +x %1$s",
-          hook);
+      throw new CommandException(
+          ExitCode.FAILED,
+          "--exec %1$s: the file is not executable, so no alert would be sent; run chmod +x %1$s"
+              .formatted(hook));
     }
   }
 
