@@ -7,7 +7,6 @@ import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.ArrayException.Option;
 import io.mirrorctl.core.array.ArrayOptions;
 import io.mirrorctl.core.array.ClusterPort;
-import io.mirrorctl.core.array.ClusterPort.CurrentDiskRecord;
 import io.mirrorctl.core.array.MirrorArray;
 import io.mirrorctl.core.array.NewArray;
 import io.mirrorctl.core.block.BlockDevice;
@@ -237,18 +236,16 @@ public final class LocalMirror implements Mirror {
   public static LocalMirror assemble(
       String name, List<? extends BlockDevice> devices, ArrayOptions options, Env env)
       throws IOException {
-    return assemble(name, devices, options, CurrentDiskRecord.NONE, env);
+    return assemble(name, devices, options, ClusterPort.singleNode(), env);
   }
 
-  /** Assembles an array whose node records the current disks. This is not part of the API. */
-  public static LocalMirror assemble(
+  static LocalMirror assemble(
       String name,
       List<? extends BlockDevice> devices,
       ArrayOptions options,
-      CurrentDiskRecord record,
+      ClusterPort port,
       Env env)
       throws IOException {
-    ClusterPort port = ClusterPort.singleNode(record);
     MirrorArray array = MirrorArray.assemble(name, devices, options, port, env);
     SyncThread sync = new SyncThread(array, port, env);
     sync.start();

@@ -60,7 +60,8 @@ public final class CoreRules {
                     .and()
                     .doNotHaveFullyQualifiedName(core + "Mirror")
                     .and()
-                    .haveNameNotMatching(core + "(ApiOptionNames|DiskInspectionResult)(\\$.*)?")
+                    .haveNameNotMatching(
+                        core + "(ApiOptionNames|DiskInspectionResult|NodeMirrorAssembler)(\\$.*)?")
                     .and()
                     .doNotHaveSimpleName("package-info")
                     .should()

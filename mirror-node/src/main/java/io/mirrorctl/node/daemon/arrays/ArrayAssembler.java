@@ -1,8 +1,8 @@
 package io.mirrorctl.node.daemon.arrays;
 
 import com.google.common.collect.ImmutableList;
-import io.mirrorctl.core.LocalMirror;
 import io.mirrorctl.core.Mirror;
+import io.mirrorctl.core.NodeMirrorAssembler;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.ArrayOptions;
 import io.mirrorctl.core.array.ArrayStatus;
@@ -116,7 +116,7 @@ public final class ArrayAssembler {
       }
       DeviceAccess access =
           request.readOnly() ? new DeviceAccess.ReadOnly() : new DeviceAccess.Exclusive();
-      return LocalMirror.assemble(
+      return NodeMirrorAssembler.assemble(
           request.array(),
           open(request, disk -> metered(disks.open(disk, access)), notices),
           options(request).claimedBy(node),

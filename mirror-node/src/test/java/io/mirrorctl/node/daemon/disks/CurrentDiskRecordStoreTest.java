@@ -4,6 +4,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatIOException;
 
 import io.mirrorctl.core.LocalMirror;
+import io.mirrorctl.core.NodeMirrorAssembler;
 import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.array.ArrayException;
@@ -86,7 +87,7 @@ class CurrentDiskRecordStoreTest {
     for (Path disk : disks) {
       devices.add(open(disk));
     }
-    return LocalMirror.assemble(
+    return NodeMirrorAssembler.assemble(
         "m",
         devices,
         ArrayOptions.DEFAULT.withRun(true),
@@ -231,7 +232,7 @@ class CurrentDiskRecordStoreTest {
   void aClusteredArrayIsNeverProven() throws IOException {
     create(BitmapKind.CLUSTERED, a, b);
     ArrayOptions forced = ArrayOptions.DEFAULT.withForce(true);
-    LocalMirror.assemble(
+    NodeMirrorAssembler.assemble(
             "m",
             List.of(open(a), open(b)),
             forced,
