@@ -39,6 +39,7 @@ final class PrintedCommand {
           "--add-exports",
           "--add-opens",
           "--detach",
+          "--detail",
           "--direct-io",
           "--enable-native-access",
           "--examine",
@@ -58,6 +59,7 @@ final class PrintedCommand {
           "--setrw",
           "--show",
           "--stop",
+          "--unfreeze",
           "--zeroout",
           "--set-capacity");
 
