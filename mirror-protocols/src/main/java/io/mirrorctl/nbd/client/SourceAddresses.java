@@ -20,6 +20,10 @@ import java.util.stream.Stream;
 final class SourceAddresses {
   private static final int MAX_ALTERNATIVES = 16;
 
+  // InetAddress.getLoopbackAddress would fix its result for the whole JVM, and returns ::1 if the
+  // calling thread's network has no loopback address.
+  private static final InetAddress LOOPBACK = InetAddress.ofLiteral("127.0.0.1");
+
   private static final Cache<InetSocketAddress, InetAddress> ACCEPTED =
       CacheBuilder.newBuilder().maximumSize(1024).build();
 
@@ -54,7 +58,7 @@ final class SourceAddresses {
     if (!isRoutable(source)) {
       return List.of();
     }
-    return Stream.concat(addressesBeside(source), addressesBeside(InetAddress.getLoopbackAddress()))
+    return Stream.concat(addressesBeside(source), addressesBeside(LOOPBACK))
         .filter(other -> isRoutable(other) && other.getClass() == source.getClass())
         .filter(other -> !other.equals(source))
         .distinct()
