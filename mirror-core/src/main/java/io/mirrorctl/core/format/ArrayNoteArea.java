@@ -57,6 +57,16 @@ public sealed class ArrayNoteArea permits NoteArea {
     return startSector;
   }
 
+  @Override
+  public final boolean equals(Object other) {
+    return other instanceof ArrayNoteArea area && startSector == area.startSector;
+  }
+
+  @Override
+  public final int hashCode() {
+    return Long.hashCode(startSector);
+  }
+
   /**
    * A text note that the array's user stores on the members.
    *

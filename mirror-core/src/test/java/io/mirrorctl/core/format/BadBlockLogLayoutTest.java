@@ -78,8 +78,7 @@ class BadBlockLogLayoutTest {
         assertThat(OwnershipClaimArea.badBlockLogRange(member).overlaps(bitmap.range())).isFalse();
         assertThat(OwnershipClaimArea.of(member, bitmap)).isEqualTo(layout.claimArea());
         List<SectorRange> used = List.of(bitmap.range(), layout.claimArea().orElseThrow().range());
-        assertThat(ArrayNoteArea.of(member, used).map(ArrayNoteArea::range))
-            .isEqualTo(ArrayNoteArea.of(without, used).map(ArrayNoteArea::range));
+        assertThat(ArrayNoteArea.of(member, used)).isEqualTo(ArrayNoteArea.of(without, used));
       }
     }
   }
