@@ -166,19 +166,18 @@ class AioEngineTest extends TransferContract {
       frozen.write(0, filled(BLOCK * BLOCKS, 1));
       other.write(0, filled(BLOCK * BLOCKS, 1));
       Batch blockingBatch = aioEngine().blockingBatch();
-      var held = new LinkedBlockingQueue<Transfer.Outcome>();
+      var held = new HeldWrite();
       HostCommands.run("fsfreeze", "--freeze", mountPoint.toString());
       Thread submitter;
       try {
-        assertThat(
-                frozen.start(blockingBatch, 0, filled(BLOCK, 7), Transfer.write(false, held::add)))
-            .isTrue();
+        assertThat(frozen.start(blockingBatch, 0, filled(BLOCK, 7), held)).isTrue();
         assertThat(other.start(blockingBatch, 0, filled(BLOCK, 7), write())).isTrue();
         assertThat(device().start(blockingBatch, 0, filled(BLOCK, 7), write())).isTrue();
         submitter =
             Thread.ofPlatform()
                 .start(
                     deliversCompletions ? blockingBatch::submitAndDeliver : blockingBatch::submit);
+        held.submitting.await();
         for (int ended = 0; ended < 2; ) {
           aioEngine().assistBlockedThreads();
           Transfer.Outcome outcome = outcomes().poll(10, TimeUnit.MILLISECONDS);
@@ -187,13 +186,13 @@ class AioEngineTest extends TransferContract {
             ended++;
           }
         }
-        assertThat(held).isEmpty();
+        assertThat(held.outcomes).isEmpty();
         assertThat(submitter.isAlive()).isTrue();
       } finally {
         HostCommands.run("fsfreeze", "--unfreeze", mountPoint.toString());
       }
       submitter.join();
-      assertThat(held.take()).isEqualTo(Transfer.Outcome.DONE);
+      assertThat(held.outcomes.take()).isEqualTo(Transfer.Outcome.DONE);
       assertThat(outcomes()).isEmpty();
     }
   }
@@ -213,26 +212,49 @@ class AioEngineTest extends TransferContract {
       assertThat(blockingBatch.submitAndDeliverSome(TestTimeout.AFTER.toNanos())).isTrue();
       awaitDone(1);
 
-      var held = new LinkedBlockingQueue<Transfer.Outcome>();
+      var held = new HeldWrite();
       HostCommands.run("fsfreeze", "--freeze", mountPoint.toString());
       Thread submitter;
       try {
-        assertThat(
-                frozen.start(blockingBatch, 0, filled(BLOCK, 7), Transfer.write(false, held::add)))
-            .isTrue();
+        assertThat(frozen.start(blockingBatch, 0, filled(BLOCK, 7), held)).isTrue();
         submitter = Thread.ofPlatform().start(() -> deliverAll(blockingBatch));
+        held.submitting.await();
         slow.thaw();
         while (outcomes().isEmpty()) {
           aioEngine().assistBlockedThreads();
           Thread.onSpinWait();
         }
         awaitDone(1);
-        assertThat(held).isEmpty();
+        assertThat(held.outcomes).isEmpty();
       } finally {
         HostCommands.run("fsfreeze", "--unfreeze", mountPoint.toString());
       }
       submitter.join();
-      assertThat(held.take()).isEqualTo(Transfer.Outcome.DONE);
+      assertThat(held.outcomes.take()).isEqualTo(Transfer.Outcome.DONE);
+    }
+  }
+
+  /**
+   * A write that reports when a thread has selected it for submission. Until then, a helper would
+   * take it from a submitter that is merely slow, and would block in that submitter's place.
+   */
+  private static final class HeldWrite extends Transfer.Write {
+    final CountDownLatch submitting = new CountDownLatch(1);
+    final LinkedBlockingQueue<Transfer.Outcome> outcomes = new LinkedBlockingQueue<>();
+
+    HeldWrite() {
+      super(false);
+    }
+
+    @Override
+    public boolean mayBegin() {
+      submitting.countDown();
+      return true;
+    }
+
+    @Override
+    public void ended(Transfer.Outcome outcome) {
+      outcomes.add(outcome);
     }
   }
 
