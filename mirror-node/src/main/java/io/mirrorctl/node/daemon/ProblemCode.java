@@ -178,6 +178,18 @@ public enum ProblemCode {
       null,
       "One of several ZooKeeper servers is down, hangs or is not part of the majority.",
       "Start the server. Shared arrays stop if no majority of the servers is left."),
+  ZOOKEEPER_SERVER_NOT_STORING(
+      Severity.WARNING,
+      Scope.NODE,
+      null,
+      "A ZooKeeper server cannot store data, because its disk hangs, is full or is read-only, or because its data is damaged.",
+      "On its host, read `journalctl -u mirrorctl-zookeeper`, and repair the disk or free space. Do not stop another ZooKeeper host until then."),
+  ZOOKEEPER_FAILOVER_SLOW(
+      Severity.WARNING,
+      Scope.NODE,
+      null,
+      "The ZooKeeper servers may need longer than a session lasts to replace a silent leader.",
+      "Lower `tickTime` and `syncLimit` on the servers, or raise `--session-timeout`."),
   ISCSI_PATH_DOWN(
       Severity.WARNING,
       Scope.CLUSTER,
