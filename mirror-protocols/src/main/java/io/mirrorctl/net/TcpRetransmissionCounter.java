@@ -14,6 +14,10 @@ import java.util.List;
  * A utility that reads the kernel's retransmission count for the unacknowledged data of a TCP
  * connection. TCP keepalive does not probe the peer while sent data is unacknowledged. By default,
  * the kernel keeps retransmitting unacknowledged data for about 15 minutes.
+ *
+ * <p>If this host has no route to the peer, the kernel cannot send the data in the first place. It
+ * then sends window probes on the same schedule, so unanswered probes count as retransmissions. A
+ * peer that is merely slow to read answers each probe, which resets the count.
  */
 public final class TcpRetransmissionCounter {
   private static final List<Path> TABLES =
@@ -22,7 +26,12 @@ public final class TcpRetransmissionCounter {
   // Columns of these tables; see proc_net_tcp in the kernel documentation.
   private static final int LOCAL_COLUMN = 1;
   private static final int REMOTE_COLUMN = 2;
+  private static final int TIMER_COLUMN = 5;
   private static final int RETRANSMITS_COLUMN = 6;
+  private static final int PROBES_COLUMN = 8;
+
+  /** The start of the timer column while the kernel holds data that it cannot send. */
+  private static final String WINDOW_PROBE_TIMER = "04:";
 
   private TcpRetransmissionCounter() {}
 
@@ -48,10 +57,12 @@ public final class TcpRetransmissionCounter {
       try {
         for (String line : Files.readAllLines(table)) {
           String[] columns = line.strip().split(" +", -1);
-          if (columns.length > RETRANSMITS_COLUMN
+          if (columns.length > PROBES_COLUMN
               && columns[LOCAL_COLUMN].endsWith(localEnd)
               && columns[REMOTE_COLUMN].endsWith(remoteEnd)) {
-            return Integer.parseInt(columns[RETRANSMITS_COLUMN], 16);
+            return columns[TIMER_COLUMN].startsWith(WINDOW_PROBE_TIMER)
+                ? Integer.parseInt(columns[PROBES_COLUMN])
+                : Integer.parseInt(columns[RETRANSMITS_COLUMN], 16);
           }
         }
       } catch (NoSuchFileException e) {

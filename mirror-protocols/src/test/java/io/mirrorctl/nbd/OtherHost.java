@@ -28,6 +28,7 @@ public final class OtherHost implements Closeable {
   private final String name;
   private final String cable;
   private final String net;
+  private boolean routeRemoved;
 
   private OtherHost(int number) {
     long process = ProcessHandle.current().pid();
@@ -68,6 +69,19 @@ public final class OtherHost implements Closeable {
 
   public void plugIn() throws Exception {
     HostProgram.run("ip", "-n", name, "link", "set", "eth0", "up");
+  }
+
+  /** Makes this process's route to the other host unusable, so that no packet is even sent. */
+  public void removeRoute() throws Exception {
+    HostProgram.run("ip", "route", "add", "unreachable", remoteAddress());
+    routeRemoved = true;
+  }
+
+  public void restoreRoute() throws Exception {
+    if (routeRemoved) {
+      HostProgram.run("ip", "route", "del", "unreachable", remoteAddress());
+      routeRemoved = false;
+    }
   }
 
   /** Returns a program that will run on the other host. */
@@ -145,6 +159,7 @@ public final class OtherHost implements Closeable {
   @Override
   public void close() throws IOException {
     try {
+      restoreRoute();
       HostProgram.run("ip", "link", "del", cable);
       HostProgram.run("ip", "netns", "del", name);
     } catch (IOException | RuntimeException e) {

@@ -176,6 +176,28 @@ class DiskServerReconnectTest {
     }
   }
 
+  /** Without a route, the kernel never sends the request, and so it never retransmits it. */
+  @Test
+  void aLostRouteIsDetectedBeforeTheRequestTimesOut() throws Exception {
+    try (OtherHost host = OtherHost.start()) {
+      server = new FencedServer(directory, disk).alsoAt(host.remoteAddress());
+      NbdUri uri = host.call(server::start).remoteUri();
+      NbdClientConfig patient =
+          WITHOUT_RETRY.withTimeouts(WITHOUT_RETRY.connectTimeout(), Duration.ofDays(1));
+      try (NbdDevice device = NbdDevice.connect(uri, patient, Env.system())) {
+        host.removeRoute();
+        CompletableFuture<Void> written = CompletableFuture.runAsync(() -> write(device, 2));
+        try {
+          Awaitility.await().until(() -> device.sessionRecovery().orElseThrow().lostSession().isPresent());
+        } finally {
+          host.restoreRoute();
+        }
+        written.get();
+      }
+    }
+    assertThat(disk.peek(0, BLOCK)).isEqualTo(block(2));
+  }
+
   @Test
   void requestsThatOthersWaitForFailAtTheRetryLimit() throws Exception {
     try (OtherHost host = OtherHost.start()) {
