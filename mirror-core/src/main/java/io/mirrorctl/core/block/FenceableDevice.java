@@ -43,4 +43,12 @@ public interface FenceableDevice extends BlockDevice {
    * wait until the storage has been notified of the fence.
    */
   void fenceBeforeNextRequest(Map<Integer, Long> victims);
+
+  /**
+   * Notifies the device that the incarnation for which it was opened has ended, so that no request
+   * is worth waiting for. Requests that wait for a connection fail, and so do all later requests. A
+   * request in flight fails early only if the storage completes or drops it before it serves a node
+   * that has fenced this incarnation. This method does not block.
+   */
+  default void onIncarnationEnded() {}
 }

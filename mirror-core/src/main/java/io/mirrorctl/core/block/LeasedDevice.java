@@ -196,6 +196,13 @@ public final class LeasedDevice extends DelegatingBlockDevice implements Fenceab
     }
   }
 
+  @Override
+  public void onIncarnationEnded() {
+    if (device instanceof FenceableDevice fencing) {
+      fencing.onIncarnationEnded();
+    }
+  }
+
   private void runLeasedWrite(long offset, long length, LeaseCheckedWrite.Steps steps)
       throws IOException {
     boolean done = false;

@@ -556,6 +556,7 @@ public final class ClusterNode implements AutoCloseable {
       all = List.copyOf(arrays);
     }
     all.forEach(array -> array.halt(reason));
+    fencers.forEach(DiskServerNodeFencer::onIncarnationEnded);
     return all;
   }
 

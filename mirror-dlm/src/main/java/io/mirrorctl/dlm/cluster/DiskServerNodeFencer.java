@@ -99,6 +99,11 @@ final class DiskServerNodeFencer {
     disks.forEach(disk -> disk.fenceBeforeNextRequest(victims));
   }
 
+  /** Calls {@link FenceableDevice#onIncarnationEnded} on all disks, and does not block. */
+  void onIncarnationEnded() {
+    disks.forEach(FenceableDevice::onIncarnationEnded);
+  }
+
   /**
    * Fences the node that last used the given bitmap slot, if that node has died. A live node is not
    * fenced, because it might still hold other slots.

@@ -281,7 +281,8 @@ final class ClientHandshake {
     Reply reply = server.request(NbdProtocolConstants.OPT_IDENTIFY, encodeNodes(List.of(node)));
 
     if (reply.type() == NbdProtocolConstants.REP_ERR_POLICY) {
-      throw reply.toException(IoFailure.GONE, "the server does not serve " + node);
+      throw new NodeRefusedException("the server does not serve " + node + reply.messageSuffix())
+          .selfExplanatory();
     }
     if (reply.type() == NbdProtocolConstants.REP_ERR_PLATFORM) {
       throw reply.toException(IoFailure.GONE, "the server cannot serve %s yet".formatted(node));
@@ -296,6 +297,15 @@ final class ClientHandshake {
     ByteBuffer id = reply.data();
     server.readReply(NbdProtocolConstants.OPT_IDENTIFY).requireAck();
     return Optional.of(new UUID(id.getLong(), id.getLong()));
+  }
+
+  /** Signals that a disk server will never serve this incarnation, normally because it is fenced. */
+  static final class NodeRefusedException extends DeviceException {
+    private static final long serialVersionUID = 1L;
+
+    NodeRefusedException(String message) {
+      super(IoFailure.GONE, message);
+    }
   }
 
   private void fence(List<NodeIdentity> victims) throws IOException {

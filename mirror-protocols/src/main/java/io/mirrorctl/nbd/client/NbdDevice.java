@@ -72,6 +72,9 @@ public final class NbdDevice
   private static final int ZERO_BYTES = 1 << 20;
   private static final ByteBuffer ZEROES = ByteBuffer.allocateDirect(ZERO_BYTES).asReadOnlyBuffer();
 
+  private static final NbdRequest.Failure INCARNATION_ENDED =
+      new NbdRequest.Failure(IoFailure.CLOSED, "the node has left the cluster");
+
   private final String name;
   private final ServerDiskPathStabilityCheck pathCheck;
   private final ReconnectingServerLink link;
@@ -275,6 +278,15 @@ public final class NbdDevice
   @Override
   public void fenceBeforeNextRequest(Map<Integer, Long> victims) {
     adminClient.ifPresent(server -> server.fenceFirst(victims));
+  }
+
+  @Override
+  public void onIncarnationEnded() {
+    link.stop(INCARNATION_ENDED);
+    // A server that cannot fence might execute a write after a newer one, so its reply is awaited.
+    if (adminClient.isPresent()) {
+      link.abortSession(new DeviceException(IoFailure.CLOSED, INCARNATION_ENDED.text()));
+    }
   }
 
   @Override

@@ -29,7 +29,8 @@ import java.util.concurrent.TimeUnit;
  * after a reconnect, no data was lost. If data loss is ruled out, requests wait for the next
  * session and are resent. Requests of every type can safely be resent. When the retry limit
  * expires, the waiting requests fail and new requests fail immediately. The link keeps trying to
- * reconnect even after the retry limit has expired.
+ * reconnect even after the retry limit has expired. It stops only if the server has fenced this
+ * node, because a fence is permanent, or if {@link #stop} is called.
  *
  * <p>Before a new session accepts requests, the link verifies the disk's identity with a {@link
  * DiskIdentityCheck}. An outage lasts until a new session has passed the disk identity check.
@@ -271,6 +272,20 @@ final class ReconnectingServerLink {
     return true;
   }
 
+  /**
+   * Stops reconnecting, and fails the waiting requests and all later ones. Requests in flight end
+   * when the server replies or the session is lost. This method does not block.
+   */
+  void stop(Failure cause) {
+    synchronized (this) {
+      if (!closing) {
+        closeFailure = cause;
+        beginClosing();
+      }
+    }
+    parked.reportFailures();
+  }
+
   DiskIdentityCheck identityCheck() {
     return identityCheck;
   }
@@ -378,7 +393,7 @@ final class ReconnectingServerLink {
       synchronized (this) {
         closing = true;
         updateUsableSession();
-        parked.failAll(CLOSED);
+        parked.failAll(closeFailure);
       }
       parked.reportFailures();
       onKeeperExit();
@@ -411,7 +426,7 @@ final class ReconnectingServerLink {
             && unanswered.stream().anyMatch(NbdRequest::mayHaveModifiedData));
     parked.addFirst(unanswered);
     if (closing) {
-      parked.failAll(CLOSED);
+      parked.failAll(closeFailure);
       return false;
     }
     log(Level.WARNING, "connection lost; requests in flight: " + unanswered.size());
@@ -505,7 +520,11 @@ final class ReconnectingServerLink {
       clearConnectingThread();
       boolean isNewError = outage.onAttemptFailed(e, hadFullTimeout);
       log(isNewError ? Level.INFO : Level.DEBUG, "cannot reconnect yet");
-      if (e instanceof ClientSession.IncompatibleException && outage.failure() == null) {
+      if (e instanceof ClientHandshake.NodeRefusedException && !closing) {
+        log(Level.WARNING, "the server has refused this node permanently");
+        closeFailure = new Failure(IoFailure.GONE, ServerOutageState.describe(e), e);
+        beginClosing();
+      } else if (e instanceof ClientSession.IncompatibleException && outage.failure() == null) {
         outage.failWith(new Failure(IoFailure.GONE, ServerOutageState.describe(e), e));
         parked.failAll(outage.failure());
       }

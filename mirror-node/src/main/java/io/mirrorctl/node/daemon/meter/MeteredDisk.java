@@ -124,6 +124,13 @@ public final class MeteredDisk extends MeteredDevice
   }
 
   @Override
+  public void onIncarnationEnded() {
+    if (device() instanceof FenceableDevice disk) {
+      disk.onIncarnationEnded();
+    }
+  }
+
+  @Override
   public void close() throws IOException {
     try {
       super.close();

@@ -1,0 +1,215 @@
+package io.mirrorctl.nbd.client;
+
+import io.mirrorctl.nbd.DiskOperationGate;
+import static io.mirrorctl.nbd.FencedServer.node;
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatExceptionOfType;
+import static org.awaitility.Awaitility.await;
+
+import com.google.common.io.Closer;
+import io.mirrorctl.core.SuppressLogging;
+import io.mirrorctl.core.TestTimeout;
+import io.mirrorctl.core.array.ArrayCreation;
+import io.mirrorctl.core.array.ArrayOptions;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.WriteOption;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.env.StallTolerantClock;
+import io.mirrorctl.core.format.BitmapKind;
+import io.mirrorctl.core.simulation.SimDisk;
+import io.mirrorctl.core.simulation.SimOperation;
+import io.mirrorctl.dlm.cluster.ClusterArray;
+import io.mirrorctl.dlm.cluster.ClusterNode;
+import io.mirrorctl.dlm.cluster.LateWriteRegistry;
+import io.mirrorctl.dlm.cluster.PathPolicy;
+import io.mirrorctl.dlm.cluster.PeerAddedDiskFinder;
+import io.mirrorctl.dlm.cluster.WriteCoherenceMode;
+import io.mirrorctl.dlm.member.MemberSettings;
+import io.mirrorctl.dlm.store.Store;
+import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
+import io.mirrorctl.dlm.zookeeper.ZooKeeperStore;
+import io.mirrorctl.dlm.zookeeper.ZooKeeperOptions;
+import io.mirrorctl.nbd.FencedServer;
+import io.mirrorctl.nbd.NbdUri;
+import io.mirrorctl.nbd.NodeIdentity;
+import io.mirrorctl.nbd.client.NbdStatus.Connection;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.time.Duration;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CountDownLatch;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
+import org.junit.jupiter.api.extension.ExtendWith;
+import org.junit.jupiter.api.io.TempDir;
+
+/**
+ * Tests the disk requests of an incarnation that has halted or is fenced. The timeouts are so long
+ * that they never end a request.
+ */
+@ExtendWith(SuppressLogging.class)
+@Timeout(TestTimeout.SECONDS)
+class EndedIncarnationTest {
+  private static final int BLOCK = 512;
+  private static final Duration DAY = Duration.ofDays(1);
+
+  @TempDir Path directory;
+
+  private final Env env = StallTolerantClock.env();
+  private final Closer closer = Closer.create();
+  private final SimDisk disk = new SimDisk("a", 24 << 20);
+
+  @AfterEach
+  void stop() throws IOException {
+    closer.close();
+  }
+
+  private FencedServer serve(SimDisk served) throws IOException {
+    Path own = Files.createDirectory(directory.resolve(served.name()));
+    return closer.register(new FencedServer(own, served).start());
+  }
+
+  private NbdDevice connect(NbdUri uri, NodeIdentity self) throws IOException {
+    NbdClientConfig config =
+        NbdClientConfig.DEFAULT.withNode(self).withTimeouts(DAY, DAY).withRetryLimit(DAY);
+    return closer.register(NbdDevice.connect(uri, config, env));
+  }
+
+  private static void write(BlockDevice to, int value) throws IOException {
+    to.write(0, ByteBuffer.allocate(BLOCK).put(0, (byte) value), WriteOption.NONE);
+  }
+
+  /** Starts a write. The future holds the kind of its failure, or is empty after a success. */
+  private CompletableFuture<Optional<IoFailure>> startWrite(BlockDevice to, int value) {
+    return CompletableFuture.supplyAsync(
+        () -> {
+          try {
+            write(to, value);
+            return Optional.empty();
+          } catch (IOException e) {
+            return Optional.of(DeviceException.kindOf(e));
+          }
+        },
+        env.io());
+  }
+
+  @Test
+  void aFencedNodeDoesNotRetry() throws Exception {
+    FencedServer server = serve(disk);
+    NbdDevice victim = connect(server.uri(), node(2, 7));
+    var _ = connect(server.uri(), node(1, 6)).fence(Map.of(2, 7L));
+
+    CompletableFuture<Optional<IoFailure>> written = startWrite(victim, 1);
+    await().until(() -> victim.status().lastError().contains("fenced"));
+
+    assertThat(victim.status().connection()).as("the connection").isEqualTo(Connection.CLOSED);
+    assertThat(written.get()).contains(IoFailure.GONE);
+  }
+
+  @Test
+  void aHaltedNodeDoesNotWaitForUnreachableServers() throws Exception {
+    List<SimDisk> disks = List.of(disk, new SimDisk("b", disk.sizeBytes()));
+    ArrayCreation.plan(
+            new ArrayCreation.Request(
+                "any:shared", disks, List.of(), List.of(), BitmapKind.CLUSTERED, 2, "c", 64 << 10, 0,
+                true, false, false),
+            env)
+        .write();
+    FencedServer first = serve(disks.get(0));
+    FencedServer second = serve(disks.get(1));
+    ClusterNode node = join();
+    NodeIdentity self = node(1, node.self().number());
+    List<NbdDevice> members = List.of(connect(first.uri(), self), connect(second.uri(), self));
+    ClusterArray array =
+        node.assemble(
+            "shared", members, ArrayOptions.DEFAULT, WriteCoherenceMode.CLIENTS,
+            _ -> new PeerAddedDiskFinder.NotFound());
+    first.close();
+    second.close();
+    await().until(() -> members.stream().noneMatch(NbdDevice::isConnected));
+    CompletableFuture<Optional<IoFailure>> written = startWrite(array.device(), 1);
+    await().until(() -> isWaitingForADisk(array));
+
+    node.close();
+
+    assertThat(members)
+        .as("the connections")
+        .allMatch(member -> member.status().connection() == Connection.CLOSED);
+    assertThat(written.get()).isPresent();
+    node.whenQuiescent().get();
+  }
+
+  private static boolean isWaitingForADisk(ClusterArray array) {
+    return array.array().control().isUnresponsive(0);
+  }
+
+  private ClusterNode join() throws Exception {
+    EmbeddedZooKeeper zooKeeper =
+        EmbeddedZooKeeper.start(EmbeddedZooKeeper.Options.in(directory.resolve("zookeeper")));
+    closer.register(zooKeeper::close);
+    var options = ZooKeeperOptions.of(zooKeeper.connectString(), "/cluster");
+    ClusterNode node =
+        ClusterNode.join(
+            new ClusterNode.NodeContext("c", "n1", new LateWriteRegistry()),
+            MemberSettings.of(1),
+            loop -> timeout -> ZooKeeperStore.connect(options.withSessionTimeout(timeout), loop).<Store>thenApply(store -> store),
+            ClusterNode.FailurePolicy.NONE,
+            PathPolicy.LEAVE,
+            env,
+            new ClusterNode.Listener() {});
+    closer.register(node::close);
+    return node;
+  }
+
+  @Test
+  void anOldWriteOnADiskServerIsNotAwaitedAndCannotOvertakeANewerOne() throws Exception {
+    FencedServer server = serve(disk);
+    NbdDevice old = connect(server.uri(), node(1, 6));
+    DiskOperationGate hold =
+        DiskOperationGate.uninterruptible(disk, one -> one.kind() == SimOperation.Kind.WRITE);
+    closer.register(hold::release);
+    CompletableFuture<Optional<IoFailure>> written = startWrite(old, 1);
+    hold.awaitHeld(1);
+
+    old.onIncarnationEnded();
+
+    assertThat(written.get()).contains(IoFailure.CLOSED);
+    env.io().execute(hold::release);
+    write(connect(server.uri(), node(1, 7)), 2);
+    server.close();
+    assertThat(disk.peek(0, 1)).containsExactly(2);
+  }
+
+  @Test
+  void anOldWriteOnAServerThatCannotFenceIsAwaited() throws Exception {
+    FakeServer server = closer.register(new FakeServer(directory, disk));
+    NbdDevice old = connect(server.uri(), node(1, 6));
+    var arrived = new CountDownLatch(1);
+    var released = new CountDownLatch(1);
+    closer.register(released::countDown);
+    server.script =
+        (_, _) -> {
+          arrived.countDown();
+          released.await();
+          return false;
+        };
+    CompletableFuture<Optional<IoFailure>> written = startWrite(old, 1);
+    arrived.await();
+
+    old.onIncarnationEnded();
+
+    assertThatExceptionOfType(DeviceException.class)
+        .isThrownBy(() -> write(old, 2))
+        .matches(e -> e.failure() == IoFailure.CLOSED);
+    released.countDown();
+    assertThat(written.get()).as("the failure of the old write").isEmpty();
+  }
+}
