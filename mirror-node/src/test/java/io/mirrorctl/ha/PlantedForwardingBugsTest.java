@@ -110,6 +110,20 @@ class PlantedForwardingBugsTest {
             SCHEDULES + "aForwardedCommandDoesNotStartAfterAReset",
             "[writers]"),
         bug(
+            "a forwarded command waits for a head that is dead",
+            "ha/ScsiCommandForwarder",
+            "standing.isGone(peer) ||",
+            "",
+            SCHEDULES + "aVisitEndsWhenItsHeadIsDeadAndDoesNotStartLater",
+            "[the link has ended]"),
+        bug(
+            "a halted head waits for the commands that it has forwarded",
+            "ha/ScsiCommandForwarder",
+            "|| standing.end().isPresent()",
+            "",
+            SCHEDULES + "aHaltedHeadDoesNotWaitForTheMaster",
+            "[it ends]"),
+        bug(
             "a visit waits for a long write",
             RUNNER,
             "sentToRangeOwner = true; return canStart()",

@@ -1,5 +1,8 @@
 package io.mirrorctl.ha;
 
+import static java.util.stream.Collectors.groupingBy;
+import static java.util.stream.Collectors.summarizingLong;
+
 import com.google.common.util.concurrent.Uninterruptibles;
 import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.block.Batch;
@@ -23,9 +26,11 @@ import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.time.Duration;
 import java.util.Arrays;
+import java.util.Collection;
 import java.util.Map;
 import java.util.Queue;
 import java.util.Set;
+import java.util.TreeMap;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ConcurrentLinkedQueue;
 import java.util.concurrent.CountDownLatch;
@@ -34,6 +39,8 @@ import java.util.concurrent.Semaphore;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.function.Consumer;
+import java.util.function.LongPredicate;
+import java.util.stream.Stream;
 import org.jspecify.annotations.Nullable;
 
 /**
@@ -43,6 +50,9 @@ import org.jspecify.annotations.Nullable;
  * for the command. After that period, the LUN's master refuses to start the command if it would
  * modify the LUN. After an interlink failure, this head therefore has to wait only until the
  * validity periods of its forwarded commands have expired.
+ *
+ * <p>A head that has left the cluster may keep answering pings while its commands are stuck. The
+ * sender therefore ends the connection when either head has left.
  *
  * <p>Commands are sent as soon as their batch is submitted. Holding commands back to send several
  * at once would save system calls, but would increase latency. Each saved system call would also
@@ -83,9 +93,14 @@ final class ForwardedCommandSender {
 
   private final InterlinkSession link;
   private final Set<NexusSession> knownSessions;
+  private final LongPredicate mustDisconnect;
   private final Env env;
   private final Semaphore permits = new Semaphore(MAX_IN_FLIGHT, true);
   private final Map<Long, PendingCommand> waiting = new ConcurrentHashMap<>();
+
+  /** The writes that have lost the link, and that the other head may still start. */
+  private final Set<PendingCommand> expiring = ConcurrentHashMap.newKeySet();
+
   private final AtomicLong lastId = new AtomicLong();
 
   /** The sessions that have been announced to the other head, each with its ID on the interlink. */
@@ -117,8 +132,14 @@ final class ForwardedCommandSender {
    *
    * @param knownSessions the sessions that have sent commands over an earlier connection; this
    *     object adds the current connection's sessions to the set
+   * @param mustDisconnect returns whether the connection to the given incarnation must end
    */
-  ForwardedCommandSender(InterlinkSession link, Set<NexusSession> knownSessions, Env env) {
+  ForwardedCommandSender(
+      InterlinkSession link,
+      Set<NexusSession> knownSessions,
+      LongPredicate mustDisconnect,
+      Env env) {
+    this.mustDisconnect = mustDisconnect;
     this.link = link;
     this.knownSessions = knownSessions;
     this.env = env;
@@ -126,6 +147,10 @@ final class ForwardedCommandSender {
   }
 
   private void poll() {
+    if (mustDisconnect.test(link.peer().incarnation())) {
+      link.end("one of the two heads has left the cluster");
+      return;
+    }
     long now = env.ticker().read();
     isPeerStalled = waiting.values().stream().anyMatch(pending -> pending.isOverdueVisit(now));
     waiting.values().forEach(PendingCommand::sendInitiatorState);
@@ -204,6 +229,33 @@ final class ForwardedCommandSender {
       permits.release();
       pending.forwarded.onFailed(e);
     }
+  }
+
+  /** Returns what the unfinished commands are waiting for, with one entry per unit and cause. */
+  Stream<ForwardedCommandWait> waits() {
+    return Stream.concat(
+        waits(waiting.values(), ForwardedCommandWait.Cause.RESPONSE),
+        waits(expiring, ForwardedCommandWait.Cause.EXPIRY));
+  }
+
+  private Stream<ForwardedCommandWait> waits(
+      Collection<PendingCommand> commands, ForwardedCommandWait.Cause cause) {
+    long now = env.ticker().read();
+    return commands.stream()
+        .collect(
+            groupingBy(
+                pending -> pending.forwarded.unit(),
+                TreeMap::new,
+                summarizingLong(pending -> now - pending.createdAt)))
+        .entrySet()
+        .stream()
+        .map(ages ->
+            new ForwardedCommandWait(
+                ages.getKey(),
+                link.peer().name(),
+                cause,
+                ages.getValue().getCount(),
+                TimeUnit.NANOSECONDS.toMillis(ages.getValue().getMax())));
   }
 
   private static DeviceException notForwarded(InterlinkRequestResult reason) {
@@ -476,6 +528,7 @@ final class ForwardedCommandSender {
       if (!forwarded.modifies()) {
         return notForwarded(InterlinkRequestResult.DISCONNECTED);
       }
+      expiring.add(this);
       for (long left = expiresAt - env.ticker().read();
           left > 0;
           left = expiresAt - env.ticker().read()) {
@@ -483,6 +536,7 @@ final class ForwardedCommandSender {
         Future<?> _ = env.timer().schedule(expired::countDown, left, TimeUnit.NANOSECONDS);
         Uninterruptibles.awaitUninterruptibly(expired);
       }
+      expiring.remove(this);
       return new MasterLostException("the interlink went down before the master responded");
     }
   }

@@ -184,7 +184,8 @@ public final class IscsiHeadGroupMembership implements Closeable {
     return luns;
   }
 
-  Standing standing() {
+  /** Returns this head's membership of the cluster. */
+  public Standing standing() {
     return node.standing();
   }
 

@@ -4,6 +4,7 @@ import io.mirrorctl.core.block.Batch;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.dlm.lock.Standing;
 import io.mirrorctl.ha.link.InterlinkMessageListener;
 import io.mirrorctl.ha.link.InterlinkSession;
 import io.mirrorctl.net.ProtocolViolation;
@@ -13,11 +14,14 @@ import io.mirrorctl.scsi.protocol.ScsiResult;
 import io.mirrorctl.scsi.state.NexusSession;
 import java.io.IOException;
 import java.nio.ByteBuffer;
+import java.util.List;
 import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.TimeUnit;
 import java.util.function.Function;
+import java.util.function.LongPredicate;
+import java.util.stream.Stream;
 import org.jspecify.annotations.Nullable;
 
 /**
@@ -33,6 +37,7 @@ public final class ScsiCommandForwarder
   private static final long GRACE_PERIOD_NANOS = TimeUnit.SECONDS.toNanos(2);
 
   private final Function<String, Optional<ScsiTarget>> targets;
+  private final LongPredicate mustDisconnect;
   private final Env env;
 
   /** The sessions of this head that have forwarded commands to the other head. */
@@ -41,16 +46,37 @@ public final class ScsiCommandForwarder
   private volatile @Nullable Connection connection;
   private volatile long downSince;
 
+  /** The sender of the last connection that was lost, whose writes may not have expired yet. */
+  private volatile @Nullable ForwardedCommandSender lostSender;
+
   /** One interlink connection, with the commands that are forwarded over it in both directions. */
   private record Connection(
       InterlinkSession link, ForwardedCommandSender sender, ForwardedCommandExecutor executor) {}
 
   /**
-   * Creates a forwarder that is not connected yet.
+   * Creates a forwarder that is not connected yet, and that ignores the cluster's membership.
    *
    * @param targets looks up the targets of this head by name
    */
   public ScsiCommandForwarder(Function<String, Optional<ScsiTarget>> targets, Env env) {
+    this(targets, _ -> false, env);
+  }
+
+  /**
+   * Creates a forwarder that is not connected yet. It ends a connection as soon as this head or the
+   * other head has left the cluster.
+   *
+   * @param targets looks up the targets of this head by name
+   * @param standing the membership of this head
+   */
+  public ScsiCommandForwarder(
+      Function<String, Optional<ScsiTarget>> targets, Standing standing, Env env) {
+    this(targets, peer -> standing.isGone(peer) || standing.end().isPresent(), env);
+  }
+
+  private ScsiCommandForwarder(
+      Function<String, Optional<ScsiTarget>> targets, LongPredicate mustDisconnect, Env env) {
+    this.mustDisconnect = mustDisconnect;
     this.targets = targets;
     this.env = env;
     this.downSince = env.ticker().read();
@@ -68,6 +94,15 @@ public final class ScsiCommandForwarder
    */
   public boolean isReachable() {
     return isUp() || env.ticker().read() - downSince < GRACE_PERIOD_NANOS;
+  }
+
+  /** Returns what the commands that this head has forwarded are waiting for. */
+  public List<ForwardedCommandWait> waits() {
+    return Stream.concat(
+            Stream.ofNullable(lostSender), Stream.ofNullable(connection).map(Connection::sender))
+        .distinct()
+        .flatMap(ForwardedCommandSender::waits)
+        .toList();
   }
 
   @Override
@@ -101,7 +136,7 @@ public final class ScsiCommandForwarder
     connection =
         new Connection(
             link,
-            new ForwardedCommandSender(link, knownSessions, env),
+            new ForwardedCommandSender(link, knownSessions, mustDisconnect, env),
             new ForwardedCommandExecutor(link, targets, env));
   }
 
@@ -126,6 +161,7 @@ public final class ScsiCommandForwarder
     downSince = env.ticker().read();
     connection = null;
     if (previous != null) {
+      lostSender = previous.sender;
       previous.sender.onLinkDown();
       previous.executor.onLinkDown();
     }

@@ -2,14 +2,18 @@ package io.mirrorctl.scsi;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
+import com.google.common.collect.Sets;
 import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.core.block.Batch;
 import io.mirrorctl.core.block.ForwardingDevice;
 import io.mirrorctl.core.block.SharedRanges;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.dlm.lock.Standing;
 import io.mirrorctl.dlm.simulation.SimulatedNode;
 import io.mirrorctl.dlm.simulation.Simulation;
+import io.mirrorctl.dlm.store.StoreOp;
+import io.mirrorctl.ha.ForwardedCommandWait.Cause;
 import io.mirrorctl.ha.ScsiCommandForwarder;
 import io.mirrorctl.ha.link.SimulatedLink;
 import io.mirrorctl.scsi.protocol.AccessState;
@@ -52,6 +56,10 @@ class CommandForwardingSchedulesTest {
   private final List<String> writers = new ArrayList<>();
 
   private boolean isProxyMode;
+
+  /** The incarnations in the cluster's view. */
+  private final Set<Long> view = new HashSet<>(Set.of(1L, 2L));
+
   private final Head b = new Head("B", 1, 5);
   private final Head a = new Head("A", 2, 6);
   private final SimulatedLink link = new SimulatedLink(simulation, a.end(), b.end());
@@ -76,13 +84,14 @@ class CommandForwardingSchedulesTest {
 
     private boolean adopts = true;
     private int adopted;
+    private Optional<String> haltReason = Optional.empty();
 
     Head(String name, int number, long block) {
       super(disk);
       this.name = name;
       this.number = number;
       this.target = new ScsiTarget("iqn.2026-01.test:disks", number);
-      this.proxy = new ScsiCommandForwarder(_ -> Optional.of(target), env);
+      this.proxy = new ScsiCommandForwarder(_ -> Optional.of(target), new HeadStanding(), env);
       lockedBlocks.add(block);
       var groups =
           new TwoHeads(AccessState.NON_OPTIMIZED, number) {
@@ -97,6 +106,44 @@ class CommandForwardingSchedulesTest {
             }
           };
       target.map(0, new LogicalUnit(this, Initiator.properties(BLOCK), state, groups, env));
+    }
+
+    private final class HeadStanding implements Standing {
+      @Override
+      public int node() {
+        return number;
+      }
+
+      @Override
+      public long incarnation() {
+        return number;
+      }
+
+      @Override
+      public StoreOp.Check check() {
+        throw new AssertionError("forwarding makes no commit");
+      }
+
+      @Override
+      public Set<Long> view() {
+        // A head that is cut off does not learn that it was removed.
+        return Sets.union(view, Set.of(incarnation()));
+      }
+
+      @Override
+      public long nextIncarnation() {
+        return 3;
+      }
+
+      @Override
+      public Optional<String> end() {
+        return haltReason;
+      }
+
+      @Override
+      public void membershipRevoked(String found) {
+        throw new AssertionError(found);
+      }
     }
 
     SimulatedLink.End end() {
@@ -341,6 +388,64 @@ class CommandForwardingSchedulesTest {
     simulation.run(Duration.ofSeconds(1));
     assertThat(outcome(write(host, elsewhere, 2))).isEqualTo("GOOD");
     assertThat(writers).containsExactly("A", "B", "B");
+  }
+
+  /** B keeps answering pings, and is stuck before the write until long after its death. */
+  @Test
+  void aVisitEndsWhenItsHeadIsDeadAndDoesNotStartLater() {
+    Initiator host = a.host();
+    b.writeGate = new CompletableFuture<>();
+    CompletableFuture<String> old = write(host, WRITE, 1);
+    simulation.run(Duration.ofSeconds(20));
+    assertThat(old).as("while B is in the cluster").isNotDone();
+    assertWaitsFor(Cause.RESPONSE, 20_000);
+
+    view.remove(1L);
+    simulation.run(Duration.ofSeconds(1));
+    assertThat(link.hasEnded()).as("the link has ended").isTrue();
+    assertThat(old).as("while B may start the write").isNotDone();
+    assertWaitsFor(Cause.EXPIRY, 21_000);
+
+    assertThat(outcome(old)).isEqualTo("GOOD");
+    assertThat(a.proxy.waits()).isEmpty();
+    b.writeGate.complete(null);
+    simulation.run(Duration.ofSeconds(1));
+    assertThat(writers).as("writers").containsExactly("A");
+  }
+
+  private void assertWaitsFor(Cause cause, long millis) {
+    assertThat(a.proxy.waits())
+        .singleElement()
+        .satisfies(wait -> {
+          assertThat(wait.array()).isEqualTo(Initiator.properties(BLOCK).identity());
+          assertThat(wait.cause()).isEqualTo(cause);
+          assertThat(wait.commands()).isOne();
+          assertThat(wait.millis()).isBetween(millis, millis + 100);
+        });
+  }
+
+  @Test
+  void aCommandForADeadMasterEndsWithBusy() {
+    assertEndsWithBusy(() -> view.remove(1L));
+  }
+
+  /** The head cannot rejoin until its commands have ended. */
+  @Test
+  void aHaltedHeadDoesNotWaitForTheMaster() {
+    assertEndsWithBusy(() -> a.haltReason = Optional.of("its session has expired"));
+  }
+
+  private void assertEndsWithBusy(Runnable departure) {
+    isProxyMode = true;
+    Initiator host = a.host();
+    b.writeGate = new CompletableFuture<>();
+    CompletableFuture<String> old = write(host, WRITE, 1);
+    departure.run();
+
+    assertThat(outcome(old)).isEqualTo("BUSY");
+    b.writeGate.complete(null);
+    simulation.run(Duration.ofSeconds(1));
+    assertThat(writers).as("writers").isEmpty();
   }
 
   /** Each long write waits for the command that its head has forwarded. */

@@ -4,6 +4,7 @@ import static com.google.common.collect.ImmutableSet.toImmutableSet;
 
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.ha.ForwardedCommandWait;
 import io.mirrorctl.ha.IscsiHeadGroupMembership;
 import io.mirrorctl.ha.ScsiCommandForwarder;
 import io.mirrorctl.ha.link.InterlinkPeer;
@@ -61,6 +62,7 @@ public final class MultiHeadTargetService implements Closeable {
   private final ServedTargets served;
   private final LunMasterElection election;
   private final IscsiHaAdminOperations operations;
+  private final ScsiCommandForwarder proxy;
   private final ScsiCommandForwardingEndpoint link;
 
   /**
@@ -109,7 +111,7 @@ public final class MultiHeadTargetService implements Closeable {
     this.clusterChangeLock = new TargetChangeLock(headGroup.lockspace(), changeFollower, env);
     this.portalControl = portalControl;
     this.headRegistry = new IscsiHeadRegistry(group, store);
-    var proxy = new ScsiCommandForwarder(this::scsiTarget, env);
+    this.proxy = new ScsiCommandForwarder(this::scsiTarget, headGroup.standing(), env);
     BiFunction<UUID, IscsiTargetMultipathMode, PortGroups> groups =
         (array, mode) -> new IscsiHeadPortGroups(array, mode, group, headRegistry::heads, proxy);
     var unitFactory =
@@ -168,6 +170,10 @@ public final class MultiHeadTargetService implements Closeable {
 
   ServedTargets served() {
     return served;
+  }
+
+  List<ForwardedCommandWait> forwardedCommands() {
+    return proxy.waits();
   }
 
   IscsiHeadsSnapshot heads() {

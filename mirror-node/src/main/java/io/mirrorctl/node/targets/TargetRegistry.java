@@ -2,6 +2,7 @@ package io.mirrorctl.node.targets;
 
 import static io.mirrorctl.node.targets.TargetOperations.refused;
 
+import io.mirrorctl.ha.ForwardedCommandWait;
 import io.mirrorctl.node.answer.CommandException;
 import java.io.IOException;
 import java.util.Comparator;
@@ -388,5 +389,10 @@ public final class TargetRegistry {
    */
   public Optional<IscsiHeadsStatus.Link> link() {
     return multiHeadService().flatMap(local -> local.status(Map.of()).link());
+  }
+
+  /** Returns what the commands that this head has forwarded to another head are waiting for. */
+  public List<ForwardedCommandWait> forwardedCommands() {
+    return multiHeadService().map(MultiHeadTargetService::forwardedCommands).orElse(List.of());
   }
 }

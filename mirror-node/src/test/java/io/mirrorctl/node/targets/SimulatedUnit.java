@@ -53,7 +53,7 @@ public final class SimulatedUnit {
     this.incarnation = node.standing().incarnation();
     this.store = new ClusterTargetStore(node);
     this.target = new ScsiTarget(TARGET, incarnation);
-    this.link = new ScsiCommandForwarder(_ -> Optional.of(target), env);
+    this.link = new ScsiCommandForwarder(_ -> Optional.of(target), node.standing(), env);
     this.registry = new IscsiHeadRegistry(group, store);
     this.election = new LunMasterElection(group, registry::heads, env);
     var groups = new IscsiHeadPortGroups(array, mode, group, registry::heads, link);

@@ -299,7 +299,9 @@ final class ClientHandshake {
     return Optional.of(new UUID(id.getLong(), id.getLong()));
   }
 
-  /** Signals that a disk server will never serve this incarnation, normally because it is fenced. */
+  /**
+   * Signals that a disk server will never serve this incarnation, normally because it is fenced.
+   */
   static final class NodeRefusedException extends DeviceException {
     private static final long serialVersionUID = 1L;
 

@@ -188,7 +188,8 @@ class DiskServerReconnectTest {
         host.removeRoute();
         CompletableFuture<Void> written = CompletableFuture.runAsync(() -> write(device, 2));
         try {
-          Awaitility.await().until(() -> device.sessionRecovery().orElseThrow().lostSession().isPresent());
+          Awaitility.await()
+              .until(() -> device.sessionRecovery().orElseThrow().lostSession().isPresent());
         } finally {
           host.restoreRoute();
         }

@@ -1,6 +1,5 @@
 package io.mirrorctl.nbd.client;
 
-import io.mirrorctl.nbd.DiskOperationGate;
 import static io.mirrorctl.nbd.FencedServer.node;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatExceptionOfType;
@@ -29,8 +28,9 @@ import io.mirrorctl.dlm.cluster.WriteCoherenceMode;
 import io.mirrorctl.dlm.member.MemberSettings;
 import io.mirrorctl.dlm.store.Store;
 import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
-import io.mirrorctl.dlm.zookeeper.ZooKeeperStore;
 import io.mirrorctl.dlm.zookeeper.ZooKeeperOptions;
+import io.mirrorctl.dlm.zookeeper.ZooKeeperStore;
+import io.mirrorctl.nbd.DiskOperationGate;
 import io.mirrorctl.nbd.FencedServer;
 import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.nbd.NodeIdentity;
@@ -119,8 +119,18 @@ class EndedIncarnationTest {
     List<SimDisk> disks = List.of(disk, new SimDisk("b", disk.sizeBytes()));
     ArrayCreation.plan(
             new ArrayCreation.Request(
-                "any:shared", disks, List.of(), List.of(), BitmapKind.CLUSTERED, 2, "c", 64 << 10, 0,
-                true, false, false),
+                "any:shared",
+                disks,
+                List.of(),
+                List.of(),
+                BitmapKind.CLUSTERED,
+                2,
+                "c",
+                64 << 10,
+                0,
+                true,
+                false,
+                false),
             env)
         .write();
     FencedServer first = serve(disks.get(0));
@@ -130,7 +140,10 @@ class EndedIncarnationTest {
     List<NbdDevice> members = List.of(connect(first.uri(), self), connect(second.uri(), self));
     ClusterArray array =
         node.assemble(
-            "shared", members, ArrayOptions.DEFAULT, WriteCoherenceMode.CLIENTS,
+            "shared",
+            members,
+            ArrayOptions.DEFAULT,
+            WriteCoherenceMode.CLIENTS,
             _ -> new PeerAddedDiskFinder.NotFound());
     first.close();
     second.close();
@@ -160,7 +173,10 @@ class EndedIncarnationTest {
         ClusterNode.join(
             new ClusterNode.NodeContext("c", "n1", new LateWriteRegistry()),
             MemberSettings.of(1),
-            loop -> timeout -> ZooKeeperStore.connect(options.withSessionTimeout(timeout), loop).<Store>thenApply(store -> store),
+            loop ->
+                timeout ->
+                    ZooKeeperStore.connect(options.withSessionTimeout(timeout), loop)
+                        .<Store>thenApply(store -> store),
             ClusterNode.FailurePolicy.NONE,
             PathPolicy.LEAVE,
             env,

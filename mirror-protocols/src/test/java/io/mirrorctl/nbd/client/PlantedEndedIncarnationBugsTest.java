@@ -40,6 +40,7 @@ class PlantedEndedIncarnationBugsTest {
             "if (adminClient.isPresent()) { link.abortSession(",
             "if (true) { link.abortSession(")
         .assertFoundBy(
-            TESTS + "anOldWriteOnAServerThatCannotFenceIsAwaited", "[the failure of the old write]");
+            TESTS + "anOldWriteOnAServerThatCannotFenceIsAwaited",
+            "[the failure of the old write]");
   }
 }

@@ -3,6 +3,7 @@ package io.mirrorctl.node.daemon.iscsi;
 import com.google.common.base.Joiner;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.ha.ForwardedCommandWait;
 import io.mirrorctl.iscsi.IscsiServer.TargetTraffic;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.node.answer.CommandException;
@@ -289,6 +290,11 @@ public final class IscsiFrontEnd implements ProtocolFrontEnd {
   @Override
   public void onArraysChanged() {
     targets.ifPresent(NodeTargetManager::onArraysChanged);
+  }
+
+  /** Returns what the commands that this head has forwarded to another head are waiting for. */
+  public List<ForwardedCommandWait> forwardedCommands() {
+    return registry().map(TargetRegistry::forwardedCommands).orElse(List.of());
   }
 
   public List<String> headsWithoutAddress() {

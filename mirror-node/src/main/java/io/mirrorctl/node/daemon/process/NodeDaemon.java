@@ -149,7 +149,9 @@ public final class NodeDaemon implements Closeable {
     arrays.addFrontEnd(nbd);
     arrays.addFrontEnd(iscsi);
     var slots = new SlotOwnerLookup(config.name(), membership);
-    this.waitReports = new LockAndWaitReportCollector(slots, arrays, peerDiskLocator, env);
+    this.waitReports =
+        new LockAndWaitReportCollector(
+            slots, arrays, peerDiskLocator, iscsi::forwardedCommands, env);
     this.health = new NodeHealthMonitor(config, membership, arrays, iscsi, events, env);
     this.status =
         new NodeStatusPublisher(

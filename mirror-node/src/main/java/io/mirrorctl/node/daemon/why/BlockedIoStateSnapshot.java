@@ -1,6 +1,7 @@
 package io.mirrorctl.node.daemon.why;
 
 import io.mirrorctl.core.array.ArrayWait;
+import io.mirrorctl.ha.ForwardedCommandWait;
 import io.mirrorctl.node.cluster.ClusterSnapshot;
 import io.mirrorctl.node.daemon.ArrayLockReport;
 import io.mirrorctl.node.daemon.arrays.NotRunningArray;
@@ -21,6 +22,7 @@ import java.util.Optional;
  * @param arrays the running arrays
  * @param notRunning the shared arrays that are temporarily not running
  * @param commands the commands that are being executed, in order of arrival
+ * @param forwarded the SCSI commands that this node has forwarded to another head
  */
 record BlockedIoStateSnapshot(
     String self,
@@ -28,7 +30,8 @@ record BlockedIoStateSnapshot(
     Optional<String> membershipFailure,
     List<ArraySnapshot> arrays,
     List<NotRunningArray> notRunning,
-    List<Command> commands) {
+    List<Command> commands,
+    List<Forwarded> forwarded) {
 
   /**
    * The state of one array.
@@ -52,6 +55,13 @@ record BlockedIoStateSnapshot(
       boolean paused,
       List<PeerAddedDiskLocator.PendingDisk> pendingDisks,
       Optional<ClusterState> shared) {}
+
+  /**
+   * The forwarded SCSI commands of one LUN.
+   *
+   * @param array the name of the array, or empty if this node does not run it
+   */
+  record Forwarded(Optional<String> array, ForwardedCommandWait commands) {}
 
   /** A member that has requests in flight. */
   record Disk(String name, InFlightRequests.Summary requests) {}

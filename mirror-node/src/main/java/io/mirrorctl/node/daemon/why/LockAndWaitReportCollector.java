@@ -7,6 +7,7 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.resync.SyncProgress;
 import io.mirrorctl.dlm.cluster.ClusterArray;
 import io.mirrorctl.dlm.lock.SlotState;
+import io.mirrorctl.ha.ForwardedCommandWait;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.cluster.ClusterSnapshot;
@@ -27,10 +28,12 @@ import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
+import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.Future;
 import java.util.concurrent.TimeUnit;
+import java.util.function.Supplier;
 
 /**
  * Collects the data for the {@code locks} and {@code why} commands: which locks each node holds,
@@ -51,6 +54,7 @@ public final class LockAndWaitReportCollector implements AutoCloseable {
   private final RunningArrayRegistry arrays;
 
   private final PeerAddedDiskLocator peerDiskLocator;
+  private final Supplier<List<ForwardedCommandWait>> forwardedCommands;
   private final RunningAdminCommandTracker commands;
   private final Env env;
 
@@ -65,8 +69,10 @@ public final class LockAndWaitReportCollector implements AutoCloseable {
       SlotOwnerLookup slots,
       RunningArrayRegistry arrays,
       PeerAddedDiskLocator peerDiskLocator,
+      Supplier<List<ForwardedCommandWait>> forwardedCommands,
       Env env) {
     this.slots = slots;
+    this.forwardedCommands = forwardedCommands;
     this.peerDiskLocator = peerDiskLocator;
 
     this.arrays = arrays;
@@ -185,7 +191,18 @@ public final class LockAndWaitReportCollector implements AutoCloseable {
                         command.array,
                         command.array.flatMap(this::diskWithPendingWrites),
                         env.millis() - command.startMillis))
+                .toList(),
+            forwardedCommands.get().stream()
+                .map(wait -> new BlockedIoStateSnapshot.Forwarded(nameOf(wait.array()), wait))
+                .filter(forwarded -> name.isEmpty() || name.equals(forwarded.array()))
                 .toList()));
+  }
+
+  private Optional<String> nameOf(UUID array) {
+    return arrays.all().stream()
+        .filter(running -> running.uuid().equals(array))
+        .map(RunningArray::name)
+        .findFirst();
   }
 
   /**

@@ -1,6 +1,7 @@
 package io.mirrorctl.node.daemon.why;
 
 import io.mirrorctl.dlm.member.HoldCause;
+import io.mirrorctl.ha.ForwardedCommandWait;
 import io.mirrorctl.node.daemon.BlockedOperation;
 import io.mirrorctl.node.daemon.arrays.NotRunningArray;
 import java.util.ArrayList;
@@ -40,6 +41,7 @@ final class WaitChainBuilder {
   private List<BlockedOperation> build() {
     List<BlockedOperation> all = new ArrayList<>();
     snapshot.arrays().forEach(array -> all.addAll(new ArrayWaitChainBuilder(array, node).build()));
+    snapshot.forwarded().forEach(forwarded -> all.add(forwardedWait(forwarded)));
     snapshot.notRunning().forEach(notRunning -> all.add(notRunningWait(notRunning)));
     snapshot.commands().stream()
         .filter(command -> isNodeWide(command))
@@ -119,6 +121,29 @@ final class WaitChainBuilder {
         .ifPresent(reasons::add);
     reasons.addAll(node.clusterProblems());
     return reasons;
+  }
+
+  private BlockedOperation forwardedWait(BlockedIoStateSnapshot.Forwarded forwarded) {
+    ForwardedCommandWait wait = forwarded.commands();
+    String who =
+        wait.commands() == 1
+            ? "a forwarded iSCSI command"
+            : "the first of %d forwarded iSCSI commands".formatted(wait.commands());
+    BlockedOperation waiter =
+        switch (wait.cause()) {
+          case RESPONSE ->
+              BlockedOperation.of(who, "a response from " + wait.head())
+                  .because(node.peerProblem(wait.head()).stream().toList())
+                  .advising(
+                      "run mirrorctl why on %s; the wait ends if that node is declared dead"
+                          .formatted(wait.head()));
+          case EXPIRY ->
+              BlockedOperation.of(
+                      who, "the deadline after which %s cannot start it".formatted(wait.head()))
+                  .advising("no action is needed, because the deadline passes within 5 seconds");
+        };
+    BlockedOperation timed = waiter.by(wait.head()).since(wait.millis());
+    return forwarded.array().map(timed::in).orElse(timed);
   }
 
   private BlockedOperation notRunningWait(NotRunningArray notRunning) {

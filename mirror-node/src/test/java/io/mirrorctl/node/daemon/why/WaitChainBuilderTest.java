@@ -1,10 +1,13 @@
 package io.mirrorctl.node.daemon.why;
 
 import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.tuple;
 
 import com.google.common.collect.ImmutableList;
 import io.mirrorctl.core.array.ArrayWait;
 import io.mirrorctl.dlm.member.HoldCause;
+import io.mirrorctl.ha.ForwardedCommandWait;
+import io.mirrorctl.ha.ForwardedCommandWait.Cause;
 import io.mirrorctl.node.cluster.ClusterSnapshot;
 import io.mirrorctl.node.daemon.ArrayLockReport;
 import io.mirrorctl.node.daemon.BlockedOperation;
@@ -17,6 +20,7 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.OptionalInt;
 import java.util.OptionalLong;
+import java.util.UUID;
 import org.junit.jupiter.api.Test;
 
 /** In these tests, node n1 has slot 0 of array m, n2 has slot 1, and n3 has slot 2. */
@@ -118,7 +122,7 @@ class WaitChainBuilderTest {
 
   private static BlockedIoStateSnapshot snapshot(Optional<ClusterSnapshot> cluster) {
     return new BlockedIoStateSnapshot(
-        "n1", cluster, Optional.empty(), List.of(), List.of(), List.of());
+        "n1", cluster, Optional.empty(), List.of(), List.of(), List.of(), List.of());
   }
 
   private static BlockedIoStateSnapshot snapshot(
@@ -126,7 +130,7 @@ class WaitChainBuilderTest {
       BlockedIoStateSnapshot.ArraySnapshot array,
       BlockedIoStateSnapshot.Command... commands) {
     return new BlockedIoStateSnapshot(
-        "n1", cluster, Optional.empty(), List.of(array), List.of(), List.of(commands));
+        "n1", cluster, Optional.empty(), List.of(array), List.of(), List.of(commands), List.of());
   }
 
   /** Returns one line per waiter, with its causes indented below it. */
@@ -422,6 +426,7 @@ class WaitChainBuilderTest {
                     "disk x is not there",
                     NotRunningArray.Cause.NEVER_IN_USE,
                     OptionalLong.empty())),
+            List.of(),
             List.of());
 
     assertThat(render(snapshot))
@@ -435,6 +440,35 @@ class WaitChainBuilderTest {
   }
 
   @Test
+  void forwardedCommandsNameTheHeadThatTheyWaitFor() {
+    var array = new UUID(1, 2);
+    var snapshot =
+        new BlockedIoStateSnapshot(
+            "n1",
+            Optional.empty(),
+            Optional.empty(),
+            List.of(),
+            List.of(),
+            List.of(),
+            List.of(
+                new BlockedIoStateSnapshot.Forwarded(
+                    Optional.of("m"),
+                    new ForwardedCommandWait(array, "n2", Cause.RESPONSE, 5, 9000)),
+                new BlockedIoStateSnapshot.Forwarded(
+                    Optional.of("brief"),
+                    new ForwardedCommandWait(array, "n2", Cause.RESPONSE, 1, 3)),
+                new BlockedIoStateSnapshot.Forwarded(
+                    Optional.empty(),
+                    new ForwardedCommandWait(array, "n3", Cause.EXPIRY, 1, 2000))));
+
+    assertThat(WaitChainBuilder.of(snapshot))
+        .extracting(BlockedOperation::array, BlockedOperation::by, BlockedOperation::millis)
+        .containsExactly(
+            tuple(Optional.of("m"), Optional.of("n2"), OptionalLong.of(9000)),
+            tuple(Optional.empty(), Optional.of("n3"), OptionalLong.of(2000)));
+  }
+
+  @Test
   void aStopReportsWhichDiskItWaitsFor() {
     BlockedIoStateSnapshot snapshot =
         new BlockedIoStateSnapshot(
@@ -445,7 +479,8 @@ class WaitChainBuilderTest {
             List.of(),
             List.of(
                 new BlockedIoStateSnapshot.Command(
-                    CommandText.of("stop", "m"), Optional.of("m"), Optional.of("/dev/b"), 4000)));
+                    CommandText.of("stop", "m"), Optional.of("m"), Optional.of("/dev/b"), 4000)),
+            List.of());
 
     assertThat(render(snapshot))
         .containsExactly(
@@ -461,6 +496,7 @@ class WaitChainBuilderTest {
             Optional.empty(),
             Optional.of("the members: no answer within 5 s"),
             List.of(array(3000, List.of(), Optional.of(shared()))),
+            List.of(),
             List.of(),
             List.of());
 
