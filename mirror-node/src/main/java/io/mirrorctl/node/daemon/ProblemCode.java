@@ -69,7 +69,7 @@ public enum ProblemCode {
       Scope.NODE,
       null,
       "Client requests have failed.",
-      "Resolve the cause, and remount file systems that received errors. The problem ends when requests succeed again and none has failed for 10 seconds."),
+      "Resolve the cause, and remount file systems that received errors. The problem ends when no request has failed for 10 seconds, and either requests succeed again or an in-sync disk shows no fault."),
   LAST_COPY_UNRESPONSIVE(
       Severity.CRITICAL,
       Scope.NODE,
@@ -184,12 +184,6 @@ public enum ProblemCode {
       null,
       "A ZooKeeper server cannot store data, because its disk hangs, is full or is read-only, or because its data is damaged.",
       "On its host, read `journalctl -u mirrorctl-zookeeper`, and repair the disk or free space. Do not stop another ZooKeeper host until then."),
-  ZOOKEEPER_FAILOVER_SLOW(
-      Severity.WARNING,
-      Scope.NODE,
-      null,
-      "The ZooKeeper servers may need longer than a session lasts to replace a silent leader.",
-      "Lower `tickTime` and `syncLimit` on the servers, or raise `--session-timeout`."),
   ISCSI_PATH_DOWN(
       Severity.WARNING,
       Scope.CLUSTER,

@@ -92,7 +92,7 @@ final class ArrayHealthChecker {
     array
         .clientDevice()
         .failures()
-        .unresolvedCause()
+        .unresolvedCause(!members.hasSoundCopy(status))
         .ifPresent(cause ->
             out.accept(
                 finding(

@@ -25,6 +25,7 @@ import java.util.stream.Stream;
  */
 final class MemberDiskHealthCheck {
   private static final Duration ERROR_WINDOW = Duration.ofHours(1);
+  private static final long MIN_FREE_BYTES = 1 << 20;
   private static final long SLOW_THRESHOLD_MILLIS = 1_000;
 
   private final RunningArray array;
@@ -73,6 +74,35 @@ final class MemberDiskHealthCheck {
                         risk.disk(),
                         risk.disk() + " " + risk.fault())
                     .advice(risk.advice())));
+  }
+
+  /**
+   * Returns whether some in-sync disk shows no sign of a fault, so that a client's request would
+   * succeed now. Call {@link #findProblems} first.
+   */
+  boolean hasSoundCopy(ArrayStatus status) {
+    return status.members().stream()
+        .anyMatch(member ->
+            member.state() instanceof MemberState.InSync
+                && fault(member, ArrayHealthChecker.STALL_THRESHOLD_MILLIS).isEmpty()
+                && !hasErrors(member)
+                && openDisks.apply(member.disk()).filter(this::refusesRequests).isEmpty());
+  }
+
+  private boolean refusesRequests(MeteredDisk disk) {
+    return disk.failures().showsDefect(ERROR_WINDOW)
+        || Optional.ofNullable(probes.get(disk))
+            .flatMap(probe -> probe.latest().host().member())
+            .filter(space -> space.unallocatedBytes() > 0 && space.freeBytes() < MIN_FREE_BYTES)
+            .isPresent();
+  }
+
+  private boolean hasErrors(ArrayStatus.MemberStatus member) {
+    ErrorCount last = errors.get(member.deviceUuid());
+    return member.badSectors() > 0
+        || (last != null
+            && last.count() > 0
+            && env.millis() - last.changedMillis() < ERROR_WINDOW.toMillis());
   }
 
   /** Returns the disks that might be delaying client requests. */
@@ -189,13 +219,11 @@ final class MemberDiskHealthCheck {
             .map(checksumStatus -> checksumStatus.wrongBlocks().getOrDefault(member.disk(), 0L))
             .orElse(0L);
     long count = member.readErrors() + corrupt;
-    ErrorCount last =
-        errors.merge(
+    errors.merge(
             member.deviceUuid(),
             new ErrorCount(count, env.millis()),
             (old, now) -> old.count() == count ? old : now);
-    if (member.badSectors() > 0
-        || (count > 0 && env.millis() - last.changedMillis() < ERROR_WINDOW.toMillis())) {
+    if (hasErrors(member)) {
       out.accept(
           new HealthFinding(
                   ProblemCode.DISK_ERRORS,

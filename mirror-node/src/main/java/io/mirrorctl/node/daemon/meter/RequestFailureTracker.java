@@ -15,7 +15,8 @@ import java.util.concurrent.ConcurrentHashMap;
 /**
  * Remembers why a device's requests failed, until there is evidence that the device works again. A
  * period without errors is not sufficient evidence, because a client that has received an error
- * often stops sending requests.
+ * often stops sending requests. The evidence is a later request that succeeded, or the caller's
+ * knowledge that the cause has ended.
  *
  * <p>Threading: any thread. Successful requests never call this class.
  */
@@ -33,7 +34,7 @@ public final class RequestFailureTracker {
   private final LatencyHistogram reads;
   private final Ticker ticker;
 
-  private record LastFailure(String cause, long nanos, long successes) {}
+  private record LastFailure(String cause, boolean isDefect, long nanos, long successes) {}
 
   RequestFailureTracker(BlockDevice device, LatencyHistogram reads, Ticker ticker) {
     this.device = device;
@@ -46,8 +47,17 @@ public final class RequestFailureTracker {
       latest.put(
           kind,
           new LastFailure(
-              String.valueOf(cause.getMessage()), ticker.read(), kind.counts().requests()));
+              String.valueOf(cause.getMessage()), isDefect(cause), ticker.read(), kind.counts().requests()));
     }
+  }
+
+  /** Returns whether a failure can persist although the device is connected and responds. */
+  private static boolean isDefect(IOException cause) {
+    return !(cause instanceof DeviceException e)
+        || switch (e.failure()) {
+          case MEDIUM, READ_ONLY, OTHER -> true;
+          default -> false;
+        };
   }
 
   private boolean isCausedByClient(IOException cause) {
@@ -67,16 +77,37 @@ public final class RequestFailureTracker {
   }
 
   /**
-   * Returns the cause of the latest unresolved failure. A failure is unresolved if it is recent, or
-   * if no request of the same kind has succeeded after it.
+   * Returns whether the latest request of some kind failed within the given period, for another
+   * reason than a lost connection, a timeout or a lack of space.
    */
-  public Optional<String> unresolvedCause() {
+  public boolean showsDefect(Duration period) {
     return latest.entrySet().stream()
-        .filter(kind ->
-            ticker.read() - kind.getValue().nanos() < QUIET_PERIOD.toNanos()
-                || kind.getKey().counts().requests() == kind.getValue().successes())
-        .map(Map.Entry::getValue)
+        .anyMatch(kind ->
+            kind.getValue().isDefect()
+                && isWithin(period, kind.getValue())
+                && kind.getKey().counts().requests() == kind.getValue().successes());
+  }
+
+  /**
+   * Returns the cause of the latest unresolved failure, and forgets the resolved ones. A failure is
+   * unresolved if it is recent, or if its cause may persist and no request of the same kind has
+   * succeeded after it.
+   *
+   * @param causeMayPersist whether anything suggests that another request would fail too
+   */
+  public Optional<String> unresolvedCause(boolean causeMayPersist) {
+    latest.forEach((kind, failure) -> {
+      if (!isWithin(QUIET_PERIOD, failure)
+          && !(causeMayPersist && kind.counts().requests() == failure.successes())) {
+        latest.remove(kind, failure);
+      }
+    });
+    return latest.values().stream()
         .max(Comparator.comparingLong(LastFailure::nanos))
         .map(LastFailure::cause);
+  }
+
+  private boolean isWithin(Duration period, LastFailure failure) {
+    return ticker.read() - failure.nanos() < period.toNanos();
   }
 }

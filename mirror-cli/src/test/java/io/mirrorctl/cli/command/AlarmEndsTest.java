@@ -1,0 +1,48 @@
+package io.mirrorctl.cli.command;
+
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
+import static org.awaitility.Awaitility.await;
+
+import io.mirrorctl.core.TestTimeout;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.format.BitmapKind;
+import io.mirrorctl.node.daemon.NodeConfig;
+import io.mirrorctl.node.daemon.ProblemCode;
+import io.mirrorctl.node.daemon.process.NodeDaemon;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.nio.file.Path;
+import java.util.List;
+import org.junit.jupiter.api.Tag;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
+
+/** Tests that an alarm ends with its cause on a node whose clients have gone. */
+@Tag("slow")
+class AlarmEndsTest {
+  @TempDir Path directory;
+
+  @Test
+  void ioErrorsEndOnceAnotherDiskIsInSync() throws Exception {
+    List<Path> files = CommandRig.disks(directory, BitmapKind.INTERNAL, "a", "b");
+    try (var disk = new UnreliableDisk(files.getFirst());
+        NodeDaemon node =
+            NodeDaemon.start(
+                NodeConfig.of("n1").withSocket(directory.resolve("n1")), Env.system())) {
+      var rig = new HealthRig(node, directory);
+      rig.succeed("assemble", "m", disk, "--run");
+      BlockDevice client = node.device("m");
+      disk.failRequests();
+      assertThatThrownBy(() -> client.read(0, ByteBuffer.allocate(4096)))
+          .isInstanceOf(IOException.class);
+      assertThat(rig.find(ProblemCode.IO_ERRORS)).isPresent();
+
+      disk.recover();
+      rig.succeed("add", "m", rig.emptyDisk(), "--wait");
+
+      await().atMost(TestTimeout.AFTER).until(() -> rig.find(ProblemCode.IO_ERRORS).isEmpty());
+    }
+  }
+}
