@@ -63,6 +63,10 @@ public enum EventKind {
   NODE_UNREACHABLE(
       Severity.CRITICAL,
       "The node that `monitor` watches has died, has not responded for 30 seconds, or has been stopped for 15 minutes."),
+  ALERT_CRITICAL(
+      Severity.CRITICAL,
+      "For hooks that receive [alerts](../monitoring.md#mail): an incident has begun or worsened, and a problem is critical. `message` lists the problems."),
+  ALERT_WARNING(Severity.WARNING, "Like `alert-critical`, but no current problem is critical."),
   PROBLEM_WARNING(
       Severity.WARNING,
       "A [problem](problems.md) that has no dedicated event has started, or planned work has lasted 15 minutes."),
@@ -135,6 +139,8 @@ public enum EventKind {
   EVENTS_LOST(
       Severity.WARNING, "This listener was too slow. `message` says how many events it missed."),
 
+  ALL_CLEAR(
+      Severity.INFO, "For hooks that receive alerts: all problems of the incident have ended."),
   PROBLEM_RESOLVED(Severity.INFO, "A warning or a critical problem has ended."),
   NODE_STOPPING(Severity.INFO, "The node is shutting down on request.", "node"),
   NODE_REACHABLE(Severity.INFO, "The node that `monitor` watches responds again."),

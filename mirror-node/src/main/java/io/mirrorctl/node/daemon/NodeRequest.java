@@ -7,6 +7,7 @@ import com.fasterxml.jackson.annotation.JsonFormat;
 import com.fasterxml.jackson.annotation.JsonInclude;
 import com.fasterxml.jackson.annotation.JsonTypeInfo;
 import com.fasterxml.jackson.annotation.JsonTypeName;
+import com.google.common.hash.Hashing;
 import io.mirrorctl.core.array.Checksums;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.node.cluster.ClusterMembers;
@@ -16,6 +17,7 @@ import io.mirrorctl.node.cluster.QuorumReport;
 import io.mirrorctl.node.targets.IscsiHeadsStatus;
 import io.mirrorctl.node.targets.TargetChangeRequest;
 import io.mirrorctl.node.targets.TargetStatus;
+import java.nio.charset.StandardCharsets;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
@@ -658,6 +660,47 @@ public sealed interface NodeRequest<A> {
    */
   @JsonTypeName("problems")
   record Problems() implements Query<Health> {}
+
+  /**
+   * Returns what a monitor needs in order to send alerts, and optionally replaces its incident
+   * record. It counts as a query because it changes nothing that the node uses. Nodes of earlier
+   * releases reject this request.
+   *
+   * @param group the name of the record, which monitors with the same hook have in common
+   */
+  @JsonTypeName("alerts")
+  record Alerts(String group, Optional<Replacement> replacement) implements Query<AlertView> {
+    public Alerts {
+      checkArgument(group.matches("[0-9a-f]{32}"), "a group must be 32 hexadecimal digits");
+      requireNonNull(replacement);
+    }
+
+    /**
+     * A compare-and-set of the record.
+     *
+     * @param expectedDigest the SHA-256 of the text to replace
+     */
+    public record Replacement(String expectedDigest, String text) {
+      public Replacement {
+        requireNonNull(expectedDigest);
+        requireNonNull(text);
+      }
+
+      /** Returns a replacement that applies only to the given text. */
+      public static Replacement of(String expected, String text) {
+        return new Replacement(digest(expected), text);
+      }
+
+      /** Returns the new text if the current text is the expected one, and otherwise that text. */
+      public String applyTo(String current) {
+        return digest(current).equals(expectedDigest) ? text : current;
+      }
+
+      private static String digest(String text) {
+        return Hashing.sha256().hashString(text, StandardCharsets.UTF_8).toString();
+      }
+    }
+  }
 
   /**
    * Returns a notice for each member disk that would not survive a restart, such as a deleted file.

@@ -2,6 +2,7 @@ package io.mirrorctl.cli.command.watch;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
+import com.google.errorprone.annotations.CanIgnoreReturnValue;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.daemon.NodeEvent;
@@ -132,13 +133,15 @@ final class EventHookRunner implements AutoCloseable {
     }
   }
 
-  private void execute(NodeEvent event) throws InterruptedException {
+  /** Runs the command immediately, bypassing the queue, and returns whether it succeeded. */
+  @CanIgnoreReturnValue
+  boolean execute(NodeEvent event) throws InterruptedException {
     Process process;
     try {
       process = start(event);
     } catch (IOException e) {
       console.note("%s was not run for %s: %s", settings.command(), event.event(), e.getMessage());
-      return;
+      return false;
     }
     try {
       env.io().execute(() -> writeInput(process, event));
@@ -147,11 +150,14 @@ final class EventHookRunner implements AutoCloseable {
             "%s was killed for %s of %s: it was still running after %d ms; raise"
                 + " --exec-timeout to allow more time",
             settings.command(), event.event(), event.array(), settings.limit().toMillis());
-      } else if (process.exitValue() != 0) {
+        return false;
+      }
+      if (process.exitValue() != 0) {
         console.note(
             "%s exited with status %d for %s",
             settings.command(), process.exitValue(), event.event());
       }
+      return process.exitValue() == 0;
     } finally {
       kill(process);
     }

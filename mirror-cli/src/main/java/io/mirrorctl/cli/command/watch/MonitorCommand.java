@@ -1,9 +1,12 @@
 package io.mirrorctl.cli.command.watch;
 
+import com.google.common.base.Strings;
+import com.google.common.collect.Comparators;
 import io.mirrorctl.cli.command.base.HealthReportFormatter;
 import io.mirrorctl.cli.command.base.NodeSubcommand;
 import io.mirrorctl.cli.command.base.SpellingSuggester;
 import io.mirrorctl.cli.output.Console;
+import io.mirrorctl.core.block.SizeLimitedFileIo;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
@@ -15,12 +18,14 @@ import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.Severity;
 import io.mirrorctl.node.daemon.control.NodeClient;
 import java.io.IOException;
+import java.nio.charset.StandardCharsets;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.HashSet;
 import java.util.Iterator;
 import java.util.LinkedHashSet;
+import java.util.List;
 import java.util.Optional;
 import java.util.Set;
 import org.jspecify.annotations.Nullable;
@@ -39,6 +44,9 @@ import picocli.CommandLine.Option;
     })
 public final class MonitorCommand extends NodeSubcommand {
   private static final Duration RECONNECT_DELAY = Duration.ofSeconds(1);
+
+  /** The line with which a script asks for alerts, so that the service suits old and new hooks. */
+  private static final String ALERTS_MARKER = "# mirrorctl: alerts";
 
   @Option(
       names = "--event",
@@ -83,6 +91,27 @@ public final class MonitorCommand extends NodeSubcommand {
   private String execTimeout;
 
   @Option(
+      names = "--alerts",
+      description =
+          "Run the --exec command once for each incident instead of each event, on only one of"
+              + " the hosts that have the same command. The events are alert-warning,"
+              + " alert-critical and all-clear, and a command that fails is retried. This option"
+              + " implies --reconnect. A script that contains the line \""
+              + ALERTS_MARKER
+              + "\" gets alerts without this option, unless --event is given.")
+  private boolean alerts;
+
+  @Option(
+      names = "--alert-delay",
+      paramLabel = "TIME",
+      defaultValue = "30s",
+      description =
+          "Send an alert when no further problem has appeared for this time, but at the latest"
+              + " after twice this time. Send the all-clear when there has been no problem for"
+              + " this time (default: ${DEFAULT-VALUE}).")
+  private String alertDelay;
+
+  @Option(
       names = "--reconnect",
       description =
           "Wait for the node if it is not running or stops. Problems that were already"
@@ -105,19 +134,32 @@ public final class MonitorCommand extends NodeSubcommand {
     }
     Optional<EventHookRunner.Settings> settings =
         exec.map(command -> new EventHookRunner.Settings(command, parseExecTimeout()));
+    Optional<AlertSender.Settings> alertSettings = alertSettings();
     NodeClient node = node();
     Env env = Env.system();
     try (EventHookRunner hookRunner =
             settings.isPresent()
                 ? new EventHookRunner(settings.get(), node.socket(), console, env)
                 : null;
-        var watchdog = new NodeWatchdog(node, event -> deliver(event, console, hookRunner), env)) {
+        AlertSender alertSender =
+            hookRunner != null && alertSettings.isPresent()
+                ? new AlertSender(
+                    alertSettings.get(),
+                    node,
+                    hookRunner,
+                    sent -> print(console, sent),
+                    console,
+                    env)
+                : null;
+        var watchdog =
+            new NodeWatchdog(
+                node, event -> deliver(event, console, hookRunner, alertSender), env)) {
       var reportedProblems = new ReportedProblems();
       NodeClient.Progress<NodeEvent> listener =
           event -> {
             watchdog.onEvent(event);
             if (reportedProblems.isNew(event)) {
-              deliver(event, console, hookRunner);
+              deliver(event, console, hookRunner, alertSender);
             }
             // Check the output only if there is no hook, because a hook is useful even if no
             // process reads the output.
@@ -126,6 +168,9 @@ public final class MonitorCommand extends NodeSubcommand {
             }
           };
       watchdog.start();
+      if (alertSender != null) {
+        alertSender.start();
+      }
       while (true) {
         try {
           env.ioWhenPossible(watchdog::check);
@@ -133,7 +178,7 @@ public final class MonitorCommand extends NodeSubcommand {
           return ExitCode.DONE;
         } catch (CommandException e) {
           watchdog.onDisconnected();
-          if (!reconnect || e.code() != ExitCode.NO_NODE) {
+          if ((!reconnect && alertSender == null) || e.code() != ExitCode.NO_NODE) {
             throw e;
           }
           env.sleep(RECONNECT_DELAY);
@@ -142,15 +187,60 @@ public final class MonitorCommand extends NodeSubcommand {
     }
   }
 
-  private void deliver(NodeEvent event, Console console, @Nullable EventHookRunner hookRunner) {
+  private void deliver(
+      NodeEvent event,
+      Console console,
+      @Nullable EventHookRunner hookRunner,
+      @Nullable AlertSender alertSender) {
+    if (alertSender != null) {
+      alertSender.submit(event);
+    }
     if (!matchesFilter(event)) {
       return;
     }
     if (isShown(event, console)) {
       print(console, event);
     }
-    if (hookRunner != null) {
+    if (hookRunner != null && alertSender == null) {
       hookRunner.submit(event);
+    }
+  }
+
+  /** Returns the settings for alerts, or empty if the hook gets every event. */
+  private Optional<AlertSender.Settings> alertSettings() {
+    if (alerts && (exec.isEmpty() || !names.isEmpty())) {
+      throw usage("--alerts needs --exec, and cannot be combined with --event");
+    }
+    Duration delay = parseDuration("--alert-delay", alertDelay);
+    if (delay.isZero()) {
+      throw usage("--alert-delay must be greater than 0");
+    }
+    Optional<String> script = exec.flatMap(MonitorCommand::readScript);
+    boolean asksForAlerts =
+        script.stream().flatMap(String::lines).map(String::strip).anyMatch(ALERTS_MARKER::equals);
+    if (!alerts && !(asksForAlerts && names.isEmpty())) {
+      return Optional.empty();
+    }
+    Severity severity = Comparators.max(minSeverity.orElse(Severity.WARNING), Severity.WARNING);
+    String group =
+        AlertSender.group(
+            List.of(
+                script.orElseGet(exec::orElseThrow),
+                Strings.nullToEmpty(System.getenv("MAILTO")),
+                severity.toString()));
+    return Optional.of(new AlertSender.Settings(group, delay, parseExecTimeout(), severity));
+  }
+
+  /** Returns the content of a hook that is given as the path of a small file. */
+  private static Optional<String> readScript(String command) {
+    if (!command.matches("[\\w./@+-]*/[\\w./@+-]+")) {
+      return Optional.empty();
+    }
+    try {
+      return Optional.of(
+          new String(SizeLimitedFileIo.read(Path.of(command)), StandardCharsets.ISO_8859_1));
+    } catch (IOException _) {
+      return Optional.empty();
     }
   }
 

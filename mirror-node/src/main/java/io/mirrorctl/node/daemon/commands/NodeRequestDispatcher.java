@@ -30,6 +30,7 @@ import io.mirrorctl.node.daemon.control.ControlServer;
 import io.mirrorctl.node.daemon.events.EventFeed;
 import io.mirrorctl.node.daemon.health.ArrayPlacementFinder;
 import io.mirrorctl.node.daemon.health.NodeHealthMonitor;
+import io.mirrorctl.node.daemon.inventory.IncidentRecords;
 import io.mirrorctl.node.daemon.inventory.NodeAddressRegistry;
 import io.mirrorctl.node.daemon.inventory.RememberedArrays;
 import io.mirrorctl.node.daemon.iscsi.IscsiFrontEnd;
@@ -61,6 +62,7 @@ public final class NodeRequestDispatcher {
   private final DamageLogCommands damage;
   private final OkToStopCheck stopCheck;
   private final MonitorEventStreamer eventStreamer;
+  private final IncidentRecords incidents;
   private final RunningConfig config;
   private final RememberedArrays remembered;
   private final NodeAddressRegistry addressRegistry;
@@ -98,6 +100,7 @@ public final class NodeRequestDispatcher {
     this.stopCheck = new OkToStopCheck(arrays, slots, env);
     this.syncWaits = new SyncWaitRequestHandler(arrays, slots, events, env);
     this.eventStreamer = new MonitorEventStreamer(arrays, health, events);
+    this.incidents = new IncidentRecords(config, slots.membership());
     this.damage = new DamageLogCommands(config, arrays, syncWaits);
     this.config = new RunningConfig(config, arrays, remembered::autostart, iscsi, nbdEndpoints);
   }
@@ -166,6 +169,7 @@ public final class NodeRequestDispatcher {
       case NodeRequest.NbdAddresses _ ->
           nbdEndpoints.get().stream().map(one -> one.fromAnywhere().toString()).toList();
       case NodeRequest.Problems _ -> health.current();
+      case NodeRequest.Alerts r -> health.alertView(() -> incidents.exchange(r));
       case NodeRequest.Risks _ -> AtRiskMemberMonitor.notices(arrays.all());
       case NodeRequest.DiskIo _ -> DiskIoMethodStatus.ofProcess();
       case NodeRequest.Config _ -> config.toMap();

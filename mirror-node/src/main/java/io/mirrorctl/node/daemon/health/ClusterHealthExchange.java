@@ -1,6 +1,8 @@
 package io.mirrorctl.node.daemon.health;
 
+import com.fasterxml.jackson.annotation.JsonInclude;
 import com.google.common.collect.Comparators;
+import com.google.common.collect.ImmutableMap;
 import com.google.common.primitives.Longs;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.dlm.cluster.ClusterNode;
@@ -31,7 +33,7 @@ import tools.jackson.databind.json.JsonMapper;
  * Exchanges health reports between the nodes of a cluster. Each node keeps its own problems in an
  * ephemeral ZooKeeper entry (docs/reference/formats.md). Entries are written and read only after a
  * change, so this class sends no ZooKeeper requests while the problems and the cluster membership
- * stay the same. The entries are informational: no decision depends on them.
+ * stay the same. The entries are informational: only displays and alerts depend on them.
  *
  * <p>Threading: one thread at a time. {@link #exchange} blocks while ZooKeeper does not respond.
  */
@@ -48,14 +50,30 @@ final class ClusterHealthExchange {
    *     releases omit this key
    * @param starting the names of the arrays whose first start attempt is in progress; nodes of
    *     earlier releases omit this key
+   * @param missingCopies the number of missing copies of each array that lacks more than one; nodes
+   *     of earlier releases omit this key
    */
   record NodeReport(
-      List<String> shared, List<String> configured, List<String> starting, List<Problem> problems) {
+      List<String> shared,
+      List<String> configured,
+      List<String> starting,
+      List<Problem> problems,
+      @JsonInclude(JsonInclude.Include.NON_EMPTY) Map<String, Integer> missingCopies) {
+    NodeReport(
+        List<String> shared,
+        List<String> configured,
+        List<String> starting,
+        List<Problem> problems) {
+      this(shared, configured, starting, problems, Map.of());
+    }
+
     NodeReport(
         List<String> shared,
         @Nullable List<String> configured,
         @Nullable List<String> starting,
-        List<Problem> problems) {
+        List<Problem> problems,
+        @Nullable Map<String, Integer> missingCopies) {
+      this.missingCopies = missingCopies == null ? Map.of() : ImmutableMap.copyOf(missingCopies);
       this.shared = List.copyOf(shared);
       this.configured = configured == null ? List.of() : List.copyOf(configured);
       this.starting = starting == null ? List.of() : List.copyOf(starting);
@@ -70,7 +88,12 @@ final class ClusterHealthExchange {
       Bytes data = Bytes.utf8(JsonMapper.shared().writeValueAsString(this));
       return data.size() <= MAX_BYTES || problems.isEmpty()
           ? data
-          : new NodeReport(shared, configured, starting, problems.subList(0, problems.size() / 2))
+          : new NodeReport(
+                  shared,
+                  configured,
+                  starting,
+                  problems.subList(0, problems.size() / 2),
+                  missingCopies)
               .encode();
     }
 

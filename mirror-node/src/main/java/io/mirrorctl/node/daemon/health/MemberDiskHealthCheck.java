@@ -220,9 +220,9 @@ final class MemberDiskHealthCheck {
             .orElse(0L);
     long count = member.readErrors() + corrupt;
     errors.merge(
-            member.deviceUuid(),
-            new ErrorCount(count, env.millis()),
-            (old, now) -> old.count() == count ? old : now);
+        member.deviceUuid(),
+        new ErrorCount(count, env.millis()),
+        (old, now) -> old.count() == count ? old : now);
     if (hasErrors(member)) {
       out.accept(
           new HealthFinding(

@@ -1,5 +1,7 @@
 package io.mirrorctl.node.daemon.health;
 
+import io.mirrorctl.core.array.ArrayStatus;
+import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.reconcile.ArrayReconciler;
@@ -8,6 +10,7 @@ import io.mirrorctl.node.cluster.ClusterConfig;
 import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.cluster.ClusterSnapshot;
 import io.mirrorctl.node.cluster.OfflineNode;
+import io.mirrorctl.node.daemon.AlertView;
 import io.mirrorctl.node.daemon.Health;
 import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.NodeRequest;
@@ -28,10 +31,12 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
+import java.util.TreeMap;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.Future;
 import java.util.function.BooleanSupplier;
+import java.util.function.Supplier;
 import java.util.stream.Stream;
 
 /**
@@ -60,6 +65,9 @@ public final class NodeHealthMonitor implements AutoCloseable {
   /** The maximum time that the node's start waits for the first snapshots. */
   private static final Duration FIRST_SNAPSHOT_TIMEOUT = Duration.ofSeconds(10);
 
+  /** How long a node tells monitors that it has just started. They query it once a second. */
+  private static final Duration JUST_STARTED = Duration.ofSeconds(10);
+
   private final String name;
   private final List<String> configuredArrays;
   private final RunningArrayRegistry arrays;
@@ -74,6 +82,7 @@ public final class NodeHealthMonitor implements AutoCloseable {
   private final AsyncProbeResultCache<List<HealthFinding>> attachments;
   private volatile Await.Task<List<Problem>> attachmentQuery = List::of;
   private volatile BooleanSupplier knowsItsArrays = () -> true;
+  private volatile long startedMillis;
   private volatile Future<?> timer = CompletableFuture.completedFuture(null);
 
   /**
@@ -169,6 +178,7 @@ public final class NodeHealthMonitor implements AutoCloseable {
   public void start(BooleanSupplier knowsItsArrays) {
     this.knowsItsArrays = knowsItsArrays;
     refreshSnapshots(FIRST_SNAPSHOT_TIMEOUT);
+    startedMillis = env.millis();
     transition = Optional.empty();
     var cycle =
         new AsyncProbeResultCache<Boolean>(
@@ -218,6 +228,37 @@ public final class NodeHealthMonitor implements AutoCloseable {
         clusterCheck()
             .map(check -> check.stalenessNotes(reports.reports().keySet()))
             .orElse(List.of()));
+  }
+
+  /**
+   * Returns what a monitor needs in order to send alerts.
+   *
+   * @param record supplies the incident record; it is not called while ZooKeeper is known to be
+   *     unreachable, because it would block
+   */
+  public AlertView alertView(Supplier<Optional<String>> record) {
+    boolean isServing = transition.isEmpty();
+    refreshSnapshots(SNAPSHOT_TIMEOUT);
+    ClusterHealthExchange.PeerReports peers = peerReports.latest();
+    ClusterHealthExchange.NodeReport own = ownReport();
+    List<ClusterHealthExchange.NodeReport> reports =
+        Stream.concat(Stream.of(own), peers.reports().values().stream()).toList();
+    Optional<ClusterHealthCheck> check = clusterCheck();
+    long rebootStart = env.wallClock().millis() - PLANNED_WORK_LIMIT.toMillis();
+    boolean settled =
+        isServing
+            && !AlertFindings.hasPlannedWork(reports)
+            && check.stream()
+                .allMatch(one -> one.stalenessNotes(peers.reports().keySet()).isEmpty())
+            && peers.away().stream()
+                .noneMatch(node -> !node.lost() && node.sinceMillis() > rebootStart);
+    return new AlertView(
+        name,
+        own.shared(),
+        AlertFindings.of(reports),
+        settled,
+        !isServing || env.millis() - startedMillis < JUST_STARTED.toMillis(),
+        check.stream().allMatch(ClusterHealthCheck::isConnected) ? record.get() : Optional.empty());
   }
 
   private void refreshSnapshots(Duration timeout) {
@@ -286,7 +327,26 @@ public final class NodeHealthMonitor implements AutoCloseable {
 
   private ClusterHealthExchange.NodeReport ownReport() {
     return new ClusterHealthExchange.NodeReport(
-        sharedArrays(), configuredArrays, startingArrays(), tracker.update(this::collectFindings));
+        sharedArrays(),
+        configuredArrays,
+        startingArrays(),
+        tracker.update(this::collectFindings),
+        missingCopies());
+  }
+
+  private Map<String, Integer> missingCopies() {
+    Map<String, Integer> missing = new TreeMap<>();
+    for (RunningArray array : arrays.all()) {
+      ArrayStatus status = array.status();
+      long inSync =
+          status.members().stream()
+              .filter(one -> one.state() instanceof MemberState.InSync)
+              .count();
+      if (status.raidDisks() - inSync > 1) {
+        missing.put(array.name(), status.raidDisks() - (int) inSync);
+      }
+    }
+    return missing;
   }
 
   private List<String> startingArrays() {

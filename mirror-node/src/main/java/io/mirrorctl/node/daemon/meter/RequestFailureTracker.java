@@ -47,7 +47,10 @@ public final class RequestFailureTracker {
       latest.put(
           kind,
           new LastFailure(
-              String.valueOf(cause.getMessage()), isDefect(cause), ticker.read(), kind.counts().requests()));
+              String.valueOf(cause.getMessage()),
+              isDefect(cause),
+              ticker.read(),
+              kind.counts().requests()));
     }
   }
 

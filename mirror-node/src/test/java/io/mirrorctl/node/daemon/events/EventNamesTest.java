@@ -61,7 +61,13 @@ class EventNamesTest {
       add(NodeEventFactory.problem(NOW, arrayProblem, kind), made);
     }
     add(NodeEventFactory.problem(NOW, nodeProblem, EventKind.TAKEOVER_WAITING), made);
-    for (EventKind kind : List.of(EventKind.NODE_UNREACHABLE, EventKind.NODE_REACHABLE)) {
+    for (EventKind kind :
+        List.of(
+            EventKind.NODE_UNREACHABLE,
+            EventKind.NODE_REACHABLE,
+            EventKind.ALERT_CRITICAL,
+            EventKind.ALERT_WARNING,
+            EventKind.ALL_CLEAR)) {
       add(NodeEventFactory.ofMonitor(NOW, kind, "x"), made);
     }
 

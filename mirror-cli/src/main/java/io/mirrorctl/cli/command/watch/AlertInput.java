@@ -1,0 +1,158 @@
+package io.mirrorctl.cli.command.watch;
+
+import static java.util.stream.Collectors.toUnmodifiableSet;
+
+import io.mirrorctl.cli.command.watch.Incident.Entry;
+import io.mirrorctl.cli.command.watch.Incident.State;
+import io.mirrorctl.node.daemon.AlertView;
+import io.mirrorctl.node.daemon.AlertView.Finding;
+import io.mirrorctl.node.daemon.EventKind;
+import io.mirrorctl.node.daemon.EventWireTexts;
+import io.mirrorctl.node.daemon.NodeEvent;
+import io.mirrorctl.node.daemon.ProblemCode;
+import io.mirrorctl.node.daemon.Severity;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Optional;
+import java.util.Set;
+import java.util.stream.Stream;
+
+/**
+ * Feeds a node's events and problems to an {@link IncidentTracker}. Most events only repeat a
+ * problem. The others reveal a fault that may end before the node is queried, or a single
+ * occurrence that is no problem at all.
+ *
+ * <p>Threading: one thread at a time.
+ */
+final class AlertInput {
+  /** The view of a node of an earlier release, which reports only through its events. */
+  static final AlertView EARLIER_RELEASE =
+      new AlertView("", List.of(), List.of(), true, false, Optional.empty());
+
+  private static final Set<String> REPEAT_A_PROBLEM =
+      names(
+          EventKind.PROBLEM_CRITICAL,
+          EventKind.PROBLEM_WARNING,
+          EventKind.ARRAY_DEGRADED,
+          EventKind.OVERRULED,
+          EventKind.MEMBER_AT_RISK,
+          EventKind.PATH_LOST,
+          EventKind.UNFENCED,
+          EventKind.INTERLINK_DOWN,
+          EventKind.ONE_PATH);
+
+  /** The occurrences that the departure or return of a host can cause. */
+  private static final Set<String> SIDE_EFFECTS =
+      names(EventKind.UNFLUSHED_WRITES_LOST, EventKind.SESSION_LOST, EventKind.LOGIN_REFUSED);
+
+  /** The events that mark a start or a planned stop when their severity is {@code info}. */
+  private static final Set<String> TRANSITIONS =
+      names(
+          EventKind.NODE_UP,
+          EventKind.NODE_DOWN,
+          EventKind.NODE_STOPPING,
+          EventKind.REJOINED,
+          EventKind.LEFT,
+          EventKind.MEMBER_FAILED);
+
+  private final IncidentTracker tracker;
+  private final Severity minSeverity;
+  private final String host;
+  private AlertView latest = EARLIER_RELEASE;
+  private Optional<Finding> unreachable = Optional.empty();
+
+  /**
+   * Creates the input.
+   *
+   * @param host the name of this host, which stands for the node until its name is known
+   */
+  AlertInput(IncidentTracker tracker, Severity minSeverity, String host) {
+    this.tracker = tracker;
+    this.minSeverity = minSeverity;
+    this.host = host;
+  }
+
+  private static Set<String> names(EventKind... kinds) {
+    return Stream.of(kinds).map(EventKind::toString).collect(toUnmodifiableSet());
+  }
+
+  /**
+   * Runs one step of the tracker.
+   *
+   * @param events the events since the previous step
+   * @param view the view that the node supplied after those events, or empty if it did not respond
+   */
+  void step(List<NodeEvent> events, Optional<AlertView> view) throws InterruptedException {
+    view.ifPresent(fresh -> latest = fresh);
+    if (view.filter(AlertView::starting).isPresent()) {
+      tracker.onTransition();
+    }
+    events.forEach(event -> accept(event, view.isPresent()));
+    List<Finding> findings = new ArrayList<>(view.map(AlertView::findings).orElse(List.of()));
+    unreachable.ifPresent(findings::add);
+    findings.removeIf(finding -> finding.severity().compareTo(minSeverity) < 0);
+    tracker.step(view, findings);
+  }
+
+  private void accept(NodeEvent event, boolean hasView) {
+    if (EventKind.NODE_REACHABLE.matches(event)) {
+      unreachable = Optional.empty();
+    } else if (event.severity().compareTo(Severity.WARNING) < 0) {
+      if (TRANSITIONS.contains(event.event()) && !event.state()) {
+        tracker.onTransition();
+      }
+    } else if (EventKind.NODE_UNREACHABLE.matches(event)) {
+      // A node that has never responded may merely be slow to start.
+      boolean isKnown = !latest.node().isEmpty();
+      String key = nodeDownKey(isKnown ? latest.node() : "host " + host);
+      unreachable = Optional.of(finding(key, event));
+      add(key, event, isKnown ? State.PENDING : State.TENTATIVE, false);
+    } else if (latest.node().isEmpty()) {
+      add(noticeKey(event), event, State.PENDING, true);
+    } else if (event.state() || REPEAT_A_PROBLEM.contains(event.event())) {
+      if (!hasView) {
+        add(noticeKey(event), event, State.TENTATIVE, true);
+      }
+    } else if (EventKind.NODE_DOWN.matches(event) || EventKind.HALTED.matches(event)) {
+      add(nodeDownKey(event.node().orElse(latest.node())), event, State.PENDING, false);
+    } else if (EventKind.MEMBER_FAILED.matches(event)) {
+      String key =
+          Finding.key(
+              ProblemCode.ARRAY_DEGRADED.toString(), event.array(), event.array(), owner(event));
+      add(key, event, State.PENDING, false);
+    } else {
+      State state = SIDE_EFFECTS.contains(event.event()) ? State.TENTATIVE : State.PENDING;
+      add(noticeKey(event), event, state, true);
+    }
+  }
+
+  private void add(String key, NodeEvent event, State state, boolean notice) {
+    if (event.severity().compareTo(minSeverity) >= 0) {
+      tracker.onOccurrence(key, new Entry(state, finding(key, event), notice));
+    }
+  }
+
+  private static Finding finding(String key, NodeEvent event) {
+    String text =
+        EventWireTexts.problemCode(event).isPresent()
+            ? event.message()
+            : "[%s] %s".formatted(event.event(), event.sentence());
+    return new Finding(key, event.severity(), event.array(), text);
+  }
+
+  private static String nodeDownKey(String node) {
+    return Finding.key(ProblemCode.NODE_DOWN.toString(), "", node, "");
+  }
+
+  private String noticeKey(NodeEvent event) {
+    return Finding.key(
+        "event " + event.event() + EventWireTexts.problemCode(event).map(" "::concat).orElse(""),
+        event.array(),
+        event.disk().or(event::node).orElse(""),
+        owner(event));
+  }
+
+  private String owner(NodeEvent event) {
+    return event.array().isEmpty() || latest.shared().contains(event.array()) ? "" : latest.node();
+  }
+}
