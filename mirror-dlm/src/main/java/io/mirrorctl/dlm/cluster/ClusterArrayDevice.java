@@ -124,12 +124,18 @@ final class ClusterArrayDevice implements BlockDevice {
     return switch (outlook) {
       case RETRY_ELSEWHERE -> new RetryOnAnyNodeException(IoFailure.GONE, failure);
       case RETRY_NOW ->
-          isFlush
-              ? wrapFailure(IoFailure.VOLATILE_LOSS, failure)
-              : new RetryOnAnyNodeException(IoFailure.BUSY, failure);
+          isFlush ? lossInOutage(failure) : new RetryOnAnyNodeException(IoFailure.BUSY, failure);
       case NO_RETRY, RETRY_LATER ->
-          wrapFailure(isFlush ? IoFailure.VOLATILE_LOSS : IoFailure.GONE, failure);
+          isFlush ? lossInOutage(failure) : wrapFailure(IoFailure.GONE, failure);
     };
+  }
+
+  /**
+   * Returns the error of a flush that has failed because the disks were unreachable. The cause
+   * records the outage, because a lost path can look like a medium error.
+   */
+  private static DeviceException lossInOutage(IOException failure) {
+    return wrapFailure(IoFailure.VOLATILE_LOSS, wrapFailure(IoFailure.GONE, failure));
   }
 
   private static DeviceException wrapFailure(IoFailure kind, IOException failure) {

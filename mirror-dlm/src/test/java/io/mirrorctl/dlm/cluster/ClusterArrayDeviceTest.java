@@ -82,6 +82,15 @@ class ClusterArrayDeviceTest {
             DeviceException.class, e -> assertThat(e.failure()).isEqualTo(IoFailure.VOLATILE_LOSS));
   }
 
+  /** An attached host then waits, instead of passing the error on to its program. */
+  @Test
+  void aFlushThatFailsDuringAnOutageNamesTheOutageAsItsCause() {
+    outlook.complete(RetryDiagnosis.RETRY_LATER);
+    assertThatThrownBy(() -> flush(IoFailure.MEDIUM))
+        .cause()
+        .hasFieldOrPropertyWithValue("failure", IoFailure.GONE);
+  }
+
   /** The array reported the loss to the first flush, whose client has to wait for the response. */
   @Test
   void aLossIsVisibleToOtherClientsWhileItsCauseIsBeingDetermined() throws Exception {

@@ -6,6 +6,7 @@ import io.mirrorctl.core.block.RetryOnAnyNodeException;
 import io.mirrorctl.nbd.DiskClientIdentity;
 import io.mirrorctl.nbd.NbdProtocolConstants;
 import java.io.IOException;
+import java.util.concurrent.RejectedExecutionException;
 
 /**
  * The reason why a request fails.
@@ -35,13 +36,14 @@ record RequestError(int error, String text) {
   }
 
   /**
-   * Returns the error for a request that the device rejected or failed. If the failure may be
-   * temporary, a client that has attached the array receives ESHUTDOWN, which makes it retry on
-   * another connection.
+   * Returns the error for a request that the device rejected or failed. If the failure is
+   * transient, a client that has attached the array receives ESHUTDOWN. That client then reconnects
+   * and replays its unflushed writes, so the reply also suits a flush that reports lost writes.
    */
   static RequestError of(IOException e, Request request, DiskClientIdentity client) {
     String text = e.getMessage() == null ? e.toString() : e.getMessage();
-    if (e instanceof RetryOnAnyNodeException) {
+    if (e instanceof RetryOnAnyNodeException
+        || (client instanceof DiskClientIdentity.Attached && isTransient(e))) {
       return new RequestError(NbdProtocolConstants.ESHUTDOWN, text);
     }
     int error =
@@ -55,12 +57,34 @@ record RequestError(int error, String text) {
               request.has(NbdProtocolConstants.CMD_FLAG_FAST_ZERO)
                   ? NbdProtocolConstants.ENOTSUP
                   : NbdProtocolConstants.EINVAL;
-          case GONE, TIMEOUT ->
-              client instanceof DiskClientIdentity.Attached
-                  ? NbdProtocolConstants.ESHUTDOWN
-                  : NbdProtocolConstants.EIO; // ESHUTDOWN makes an attached client wait and retry.
-          case MEDIUM, VOLATILE_LOSS, BUSY, OTHER -> NbdProtocolConstants.EIO;
+          case GONE, TIMEOUT, MEDIUM, VOLATILE_LOSS, BUSY, OTHER -> NbdProtocolConstants.EIO;
         };
     return new RequestError(error, text);
+  }
+
+  /**
+   * Returns whether a failure was caused by an outage, rather than by a disk that has rejected the
+   * request or by a bug. The kinds {@code VOLATILE_LOSS} and {@code OTHER} do not say why a request
+   * has failed, so their causes decide.
+   */
+  private static boolean isTransient(Throwable failure) {
+    Throwable cause = failure.getCause();
+    if (failure instanceof DeviceException e) {
+      return switch (e.failure()) {
+        case GONE, TIMEOUT, CLOSED, BUSY -> true;
+        case MEDIUM, NO_SPACE, READ_ONLY, INVALID, NOT_SUPPORTED -> false;
+        case VOLATILE_LOSS -> cause == null || isTransient(cause);
+        case OTHER -> cause != null && isTransient(cause);
+      };
+    }
+    if (cause != null) {
+      return isTransient(cause);
+    }
+    return switch (failure) {
+      case RejectedExecutionException _, OutOfMemoryError _ -> true;
+      case RuntimeException _, Error _ -> false;
+      // Disks report a DeviceException, so the coordination with the other nodes has failed.
+      default -> true;
+    };
   }
 }

@@ -102,8 +102,10 @@ public final class MemberWriteDispatcher {
     long now = losses.get();
     if (now > alreadyReported) {
       reportedLosses = now;
+      String message = lastLossReason + ": writes since the previous flush may be lost";
+      // The cause shows that the disks work again, so that a client can repeat its writes.
       throw new DeviceException(
-          IoFailure.OTHER, lastLossReason + ": writes since the previous flush may be lost");
+          IoFailure.OTHER, message, new DeviceException(IoFailure.VOLATILE_LOSS, message));
     }
     restartsAtLastFlush = restarted;
   }
