@@ -40,6 +40,9 @@ public final class ArrayIoPath {
   /** The maximum number of bytes that a large zeroing or discard request locks at a time. */
   private static final long PIECE_BYTES = 64L << 20;
 
+  /** The size of the steps in which such a request crosses another node's resync window. */
+  private static final long CROSSING_BYTES = 4L << 20;
+
   private final MemberSetManager members;
   private final MemberIoQuiesceGate gate;
   private final RangeLock rangeLock;
@@ -481,17 +484,32 @@ public final class ArrayIoPath {
         end,
         PIECE_BYTES,
         (at, piece) -> {
-          SectorRange range = SectorRange.coveringBytes(at, piece);
-          try (var _ = rangeLock.acquire(range)) {
-            Runnable recordChecksums = integrityHook.beforeZeroing(range);
-            applyWrite(
-                at,
-                piece,
-                options,
-                recordChecksums,
-                leg -> operation.apply(leg.member(), at, piece, options));
+          if (!writes.isSuspended(SectorRange.coveringBytes(at, piece))) {
+            zeroPiece(at, piece, options, operation);
+            return;
+          }
+          // Resync windows move upwards. The whole piece would wait until they have passed its end,
+          // and so would every following piece. Going downwards meets them only once.
+          for (long to = at + piece; to > at; ) {
+            long from = Math.max(at, (to - 1) / CROSSING_BYTES * CROSSING_BYTES);
+            zeroPiece(from, to - from, options, operation);
+            to = from;
           }
         });
+  }
+
+  private void zeroPiece(long at, long length, Set<WriteOption> options, ZeroOperation operation)
+      throws IOException {
+    SectorRange range = SectorRange.coveringBytes(at, length);
+    try (var _ = rangeLock.acquire(range)) {
+      Runnable recordChecksums = integrityHook.beforeZeroing(range);
+      applyWrite(
+          at,
+          length,
+          options,
+          recordChecksums,
+          leg -> operation.apply(leg.member(), at, length, options));
+    }
   }
 
   /** Executes a data-modifying operation on the members. The caller must hold the range lock. */

@@ -211,6 +211,11 @@ public final class MemberWriteDispatcher {
     return new MirroredWriteOperation(this, context, range, durable, onFailure, operation);
   }
 
+  /** Returns whether a write to the range would now have to wait for another node's resync. */
+  boolean isSuspended(SectorRange range) {
+    return context.suspended().isBeingCopied(range);
+  }
+
   /** Sends an internal operation of the array to every writable member. */
   public void runOnWritableMembers(ParallelMemberIo.LegOperation operation) throws IOException {
     runOnWritableMembers(Durability.NONE, operation);

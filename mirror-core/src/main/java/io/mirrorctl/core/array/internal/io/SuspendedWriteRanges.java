@@ -99,6 +99,16 @@ public final class SuspendedWriteRanges {
     }
   }
 
+  /** Returns whether another node is currently copying part of the range. */
+  boolean isBeingCopied(SectorRange range) {
+    lock.lock();
+    try {
+      return isSuspended(range);
+    } finally {
+      lock.unlock();
+    }
+  }
+
   public void exit(SectorRange range) {
     if (!shared) {
       return;
