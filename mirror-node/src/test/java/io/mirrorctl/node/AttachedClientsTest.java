@@ -11,9 +11,11 @@ import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.nbd.client.NbdClientConfig;
 import io.mirrorctl.nbd.client.NbdDevice;
 import io.mirrorctl.net.Endpoint;
+import io.mirrorctl.planted.PlantedBug;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.nio.file.Path;
+import java.util.List;
 import java.util.Optional;
 import java.util.UUID;
 import org.junit.jupiter.api.AfterEach;
@@ -75,6 +77,31 @@ class AttachedClientsTest {
         .hasMessageContaining("h2 has had it attached since")
         .hasMessageContaining(ExclusiveClientAttachLock.PERMANENT_REFUSAL);
     attach(a, H1, false).close();
+  }
+
+  @Test
+  void aDisplacedHostIsRefusedPermanentlyWhileTheNewHolderIsConnected() throws Exception {
+    attach(a, H1, false).detach();
+    try (NbdDevice holder = attach(a, H2, false)) {
+      for (Endpoint node : List.of(a, b)) {
+        assertThatThrownBy(() -> attach(node, H1, true))
+            .hasMessageContaining(ExclusiveClientAttachLock.PERMANENT_REFUSAL);
+      }
+      holder.write(0, ByteBuffer.allocate(4096));
+    }
+  }
+
+  @Tag("slow")
+  @Test
+  void aPlantedTemporaryRefusalIsFound() throws Exception {
+    PlantedBug.of(
+            "displaced-waits: a displaced host is told to try again",
+            "nbd/server/NbdServerConnection",
+            "displaced.isPresent()",
+            "false")
+        .assertFoundBy(
+            "node.AttachedClientsTest#aDisplacedHostIsRefusedPermanentlyWhileTheNewHolderIsConnected",
+            "h2 has it attached");
   }
 
   @Tag("slow")

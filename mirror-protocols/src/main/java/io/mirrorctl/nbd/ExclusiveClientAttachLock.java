@@ -80,6 +80,17 @@ public interface ExclusiveClientAttachLock {
       return new Claim(holder, -Math.abs(number));
     }
 
+    /** Returns whether this claim names a client other than the given one. */
+    public boolean displaces(Client client) {
+      return !hasNoHolder() && !holder.id().equals(client.id());
+    }
+
+    /** Returns the permanent refusal for a client that this claim {@link #displaces}. */
+    public String displacementReason() {
+      return "%s has had it attached since, so unwritten data is stale and will be lost. Save open files elsewhere; then %s"
+          .formatted(holder.name(), PERMANENT_REFUSAL);
+    }
+
     /**
      * Checks whether a client may attach the array after the previous holder has disconnected.
      * Returns the reason for refusing the client, or empty if the client may attach the array.
@@ -98,8 +109,7 @@ public interface ExclusiveClientAttachLock {
             hasNoHolder()
                 ? "the cluster does not know who had it attached, because the array or ZooKeeper's data was recreated. Unwritten data will be lost, so save open files elsewhere; then "
                     + PERMANENT_REFUSAL
-                : "%s has had it attached since, so unwritten data is stale and will be lost. Save open files elsewhere; then %s"
-                    .formatted(holder.name(), PERMANENT_REFUSAL));
+                : displacementReason());
       }
       return hasActiveHolder() && !holder.isOnSameHostAs(client)
           ? exclusionReason.apply(this)
@@ -136,6 +146,15 @@ public interface ExclusiveClientAttachLock {
 
   /** Returns the record of which client last held the array. May be called at any time. */
   Claim lastClaim() throws IOException;
+
+  /**
+   * Returns the claim that has displaced a client, which must have been admitted earlier. The claim
+   * is confirmed to be at least as recent as this call, because an older one might name the
+   * client's predecessor. May be called at any time, and does not wait for the lock.
+   *
+   * @return empty if the client is still the holder, or if that cannot be determined in time
+   */
+  Optional<Claim> displacingClaim(Client client, Duration timeout) throws InterruptedException;
 
   /**
    * Returns a lock for a device that only this process uses. The lock forgets the last client when
@@ -194,6 +213,11 @@ public interface ExclusiveClientAttachLock {
       @Override
       public Claim lastClaim() {
         return last;
+      }
+
+      @Override
+      public Optional<Claim> displacingClaim(Client client, Duration timeout) {
+        return Optional.of(last).filter(claim -> claim.displaces(client));
       }
     };
   }

@@ -111,7 +111,8 @@ final class DefaultLock implements Lock {
     }
     CompletableFuture<ValueBlock> value = new CompletableFuture<>();
     lockspace.onLoop(() -> {
-      if (closed || lockspace.isEnded()) {
+      // A node that is leaving can no longer catch up, so it might read an outdated value.
+      if (closed || lockspace.terminalOutcome().isPresent()) {
         value.completeExceptionally(closedException());
       } else {
         reads.removeIf(CompletableFuture::isDone);

@@ -66,6 +66,27 @@ final class AttachedClient {
   }
 
   /**
+   * Returns the permanent refusal for a reconnecting client if another client has attached the
+   * export since. The field {@link #holder} is no evidence of that, because this node might have
+   * been paused while the array changed hands.
+   *
+   * @param maxWaitNanos how long to wait for the attach lock's confirmation
+   */
+  Optional<String> displacementReason(DiskClientIdentity.Attached client, long maxWaitNanos)
+      throws InterruptedException {
+    if (!client.reconnecting()) {
+      return Optional.empty();
+    }
+    return attachLock
+        .displacingClaim(lockClient(client), Duration.ofNanos(maxWaitNanos))
+        .map(ExclusiveClientAttachLock.Claim::displacementReason);
+  }
+
+  private static ExclusiveClientAttachLock.Client lockClient(DiskClientIdentity.Attached client) {
+    return new ExclusiveClientAttachLock.Client(client.id(), client.name());
+  }
+
+  /**
    * Admits a session, which stays registered until {@link #onSessionEnded} is called.
    *
    * @param maxWaitNanos how long to wait for another client to leave
@@ -103,7 +124,7 @@ final class AttachedClient {
       long left = Math.max(0, deadline - env.ticker().read());
       refusal =
           attachLock.acquire(
-              new ExclusiveClientAttachLock.Client(client.id(), client.name()),
+              lockClient(client),
               client.reconnecting(),
               Duration.ofNanos(left),
               claim -> gracePeriod.refusalReason(claim, env),

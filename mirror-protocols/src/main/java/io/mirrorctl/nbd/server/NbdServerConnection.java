@@ -196,13 +196,22 @@ final class NbdServerConnection
     if (refusal.isPresent()) {
       return refusal.get();
     }
+    Export export = handshake.export();
+    // This refusal is permanent, so it precedes all those that make the client try again.
+    if (handshake.client() instanceof DiskClientIdentity.Attached client) {
+      Optional<String> displaced =
+          export.attachedClient().displacementReason(client, maxWaitNanos());
+      if (displaced.isPresent()) {
+        releaseWriterLock();
+        return displaced.get();
+      }
+    }
     boolean writes = !handshake.validator().isReadOnly();
     if (!writes) {
       releaseWriterLock();
     } else if (writeLockedExport == null && server.fences().isEmpty()) {
       return "the cluster cannot currently confirm that the export may be written to; connect again";
     }
-    Export export = handshake.export();
     var candidate =
         new NbdTransmissionSession(
             peer, transport, input, handshake, server, () -> cleanUp(export));

@@ -1,6 +1,7 @@
 package io.mirrorctl.nbd.server;
 
 import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import static org.assertj.core.api.Assertions.catchThrowableOfType;
 
 import io.mirrorctl.core.TestTimeout;
@@ -21,6 +22,7 @@ import java.io.UncheckedIOException;
 import java.nio.ByteBuffer;
 import java.time.Duration;
 import java.util.List;
+import java.util.Optional;
 import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeUnit;
@@ -86,6 +88,31 @@ class AttachedClientTest {
 
       assertThat(old).failsWithin(TestTimeout.AFTER);
       assertThat(disk.peek(0, 1)[0]).isEqualTo((byte) 2);
+    }
+  }
+
+  /** The array changes hands through another node while this one is paused. */
+  @Test
+  void theClaimDecidesWhichHostIsDisplacedAndNotTheConnectedSession() throws Exception {
+    var next = new ExclusiveClientAttachLock.Client(new UUID(2, 2), "h2");
+    ExclusiveClientAttachLock lock = ExclusiveClientAttachLock.processLocal();
+    try (TestServer server = TestServer.start()) {
+      server.exports.add("vol", disk, "", false, lock, ExportWriteAccessLock.ALLOW_ALL);
+      try (NbdDevice _ = attach(server, false)) {
+        assertThat(lock.acquire(next, false, Duration.ZERO, _ -> Optional.empty(), () -> {}))
+            .isEmpty();
+
+        assertThatThrownBy(() -> attach(server, true))
+            .hasMessageContaining(ExclusiveClientAttachLock.PERMANENT_REFUSAL);
+        assertThatThrownBy(() ->
+                NbdDevice.attach(
+                    NbdUri.parse(server.uri("vol")),
+                    NbdClientConfig.DEFAULT,
+                    next,
+                    true,
+                    StallTolerantClock.env()))
+            .hasMessageNotContaining(ExclusiveClientAttachLock.PERMANENT_REFUSAL);
+      }
     }
   }
 

@@ -41,6 +41,7 @@ final class ClusterWideAttachmentLock implements ExclusiveClientAttachLock {
   private static final int NAME_BYTES = ValueBlock.BYTES - 3 * Long.BYTES;
   private static final String LEAVING = "the node is about to leave the array";
 
+  private final Lockspace array;
   private final Lock lock;
 
   /** The callback that notifies the attached client when another node requests the lock. */
@@ -60,6 +61,7 @@ final class ClusterWideAttachmentLock implements ExclusiveClientAttachLock {
       CompletableFuture.completedFuture(new LockOutcome.Released());
 
   ClusterWideAttachmentLock(Lockspace array, Env env) {
+    this.array = array;
     this.lock = array.lock("attached", _ -> env.ioWhenPossible(this::onBlockingRequest));
   }
 
@@ -131,7 +133,7 @@ final class ClusterWideAttachmentLock implements ExclusiveClientAttachLock {
   }
 
   private String readHolderName() throws InterruptedException, ExecutionException {
-    return decodeClaim(lock.read().get().content()).holder().name();
+    return readClaim().get().holder().name();
   }
 
   /**
@@ -180,6 +182,29 @@ final class ClusterWideAttachmentLock implements ExclusiveClientAttachLock {
                 written.thenCompose(_ -> lock.read()),
                 "determining which host has the array attached")
             .content());
+  }
+
+  @Override
+  public Optional<Claim> displacingClaim(Client client, Duration timeout)
+      throws InterruptedException {
+    // A ZooKeeper server can lag behind, but a read reflects all commits that precede one of this
+    // node's own. The first read only spares the rightful holder that commit.
+    CompletableFuture<Claim> current =
+        readClaim()
+            .thenCompose(seen ->
+                seen.displaces(client)
+                    ? array.catchUp().thenCompose(_ -> readClaim())
+                    : CompletableFuture.completedFuture(seen));
+    try {
+      return Optional.of(current.get(timeout.toNanos(), TimeUnit.NANOSECONDS))
+          .filter(claim -> claim.displaces(client));
+    } catch (ExecutionException | TimeoutException e) {
+      return Optional.empty();
+    }
+  }
+
+  private CompletableFuture<Claim> readClaim() {
+    return lock.read().thenApply(value -> decodeClaim(value.content()));
   }
 
   private static Claim decodeClaim(Bytes block) {

@@ -3,10 +3,14 @@ package io.mirrorctl.node.daemon.arrays;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.awaitility.Awaitility.await;
 
+import com.google.common.reflect.Reflection;
 import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.dlm.lock.Lock;
+import io.mirrorctl.dlm.lock.Lockspace;
 import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
 import io.mirrorctl.nbd.ExclusiveClientAttachLock;
+import io.mirrorctl.planted.PlantedBug;
 import java.io.IOException;
 import java.nio.file.Path;
 import java.time.Duration;
@@ -14,10 +18,13 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
 import java.util.UUID;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.function.Function;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
@@ -151,5 +158,66 @@ class ClusterWideAttachmentLockTest {
     b.lock.release(true);
     assertThat(a.lock.acquire(H2, false, TestTimeout.AFTER, claimCheck, () -> {})).isEmpty();
     assertThat(claims).hasSize(3);
+  }
+
+  /**
+   * Returns a lockspace whose ZooKeeper server lags behind: its locks keep returning their initial
+   * value until the node catches up.
+   */
+  private static Lockspace lagging(Lockspace real) {
+    var caughtUp = new AtomicBoolean();
+    return Reflection.newProxy(
+        Lockspace.class,
+        (_, method, arguments) -> {
+          Object result = method.invoke(real, arguments);
+          if (method.getName().equals("catchUp")) {
+            return ((CompletableFuture<?>) result).thenRun(() -> caughtUp.set(true));
+          }
+          var lock = (Lock) result;
+          var old = CompletableFuture.completedFuture(lock.read().get());
+          return Reflection.newProxy(
+              Lock.class,
+              (_, call, values) ->
+                  call.getName().equals("read") && !caughtUp.get()
+                      ? old
+                      : call.invoke(lock, values));
+        });
+  }
+
+  @Test
+  void anOutdatedClaimDoesNotDisplaceTheHolder() throws Exception {
+    assertThat(acquire(a, H1, false, TestTimeout.AFTER, () -> {})).isEmpty();
+    a.lock.release(false);
+    try (var third = new ArrayUser(server, 3)) {
+      var behind = new ClusterWideAttachmentLock(lagging(third.lockspace()), Env.system());
+      assertThat(acquire(b, H2, false, TestTimeout.AFTER, () -> {})).isEmpty();
+
+      assertThat(behind.displacingClaim(H2, TestTimeout.AFTER)).as("displaced by").isEmpty();
+      assertThat(behind.displacingClaim(H1, TestTimeout.AFTER).orElseThrow().holder())
+          .isEqualTo(H2);
+    }
+  }
+
+  @Test
+  void aNodeThatCannotConfirmAClaimDisplacesNoHost() throws Exception {
+    assertThat(acquire(b, H2, false, TestTimeout.AFTER, () -> {})).isEmpty();
+    assertThat(a.lock.displacingClaim(H1, TestTimeout.AFTER)).isPresent();
+
+    var left = a.user.lockspace().leave(Lockspace.Leaving.CLEAN);
+    assertThat(a.lock.displacingClaim(H1, TestTimeout.AFTER)).isEmpty();
+    assertThat(left).succeedsWithin(TestTimeout.AFTER);
+  }
+
+  @Tag("slow")
+  @Test
+  void aPlantedUseOfAnUnconfirmedClaimIsFound() throws Exception {
+    PlantedBug.of(
+            "displaced-stale: an outdated claim rejects the rightful holder",
+            "node/daemon/arrays/ClusterWideAttachmentLock",
+            "array.catchUp().thenCompose(_ -> readClaim())",
+            "readClaim()")
+        .assertFoundBy(
+            "node.daemon.arrays.ClusterWideAttachmentLockTest#anOutdatedClaimDoesNotDisplaceTheHolder",
+            "displaced by");
   }
 }
