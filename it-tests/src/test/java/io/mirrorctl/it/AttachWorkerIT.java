@@ -26,6 +26,7 @@ import java.nio.file.attribute.PosixFilePermissions;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.UUID;
+import java.util.concurrent.CompletableFuture;
 import java.util.stream.Collectors;
 import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.AfterEach;
@@ -66,7 +67,8 @@ class AttachWorkerIT {
     install("first");
     supervisor =
         Background.start(
-            mirrorctl("attach", "v", "--foreground", "--via", "fuse", "--nbd", array.uri()),
+            // The node is listed twice, so that the worker has another one to try.
+            mirrorctl("attach", "v", "--foreground", "--via", "fuse", "--nbd", array.uri(), "--nbd", array.uri()),
             Files.createTempFile(directory, "attach", ".log"));
     supervisor.await("the device", () -> supervisor.log().contains("ready name="));
   }
@@ -198,6 +200,35 @@ class AttachWorkerIT {
     }
     Tool.of("umount", mountPoint).run();
     Tool.of("e2fsck", "-fn", file("device")).run();
+    assertThat(supervisor.terminate()).isZero();
+  }
+
+  @Test
+  void aHungWorkerIsReplacedAndLosesNoWrite() throws Exception {
+    write("notrunc").run();
+    ProcessHandle hung = worker();
+    Tool.of("sh", "-c", "kill -s STOP " + hung.pid()).run();
+
+    write("notrunc,fsync").run();
+
+    assertThat(hung.isAlive()).isFalse();
+    awaitState("state=SERVING");
+    assertThat(supervisor.terminate()).isZero();
+  }
+
+  @Test
+  void aWorkerLeavesAHungNodeBeforeItsRequestTimesOut() throws Exception {
+    CompletableFuture<?> written;
+    array.node().pause();
+    try {
+      written = Await.start(Env.system().io(), () -> write("notrunc,fsync").run());
+      supervisor.await("the failover", () -> supervisor.log().contains("lost the connection"));
+    } finally {
+      array.node().resume();
+    }
+
+    assertThat(supervisor.log()).contains("the node does not respond");
+    assertThat(written).succeedsWithin(TestTimeout.AFTER);
     assertThat(supervisor.terminate()).isZero();
   }
 

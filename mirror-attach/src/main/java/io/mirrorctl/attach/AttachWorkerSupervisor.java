@@ -25,7 +25,8 @@ import org.jspecify.annotations.Nullable;
  * that descriptor open, so requests wait while no worker is running. The descriptor is the
  * supervisor's standard input, because Java passes only the standard streams to a child process.
  *
- * <p>A new worker must not serve requests until the previous worker has exited. A reload replaces
+ * <p>A new worker must not serve requests until the previous worker has exited. That also applies
+ * to a worker that was killed because it hung (see {@link WorkerWatchdog}). A reload replaces
  * the worker with one that runs the currently installed version of mirrorctl. The new worker is
  * started before the old one is stopped. If the new worker fails to start, the old worker keeps
  * serving the device.
@@ -125,7 +126,9 @@ final class AttachWorkerSupervisor implements Closeable {
     try {
       while (!finished.isDone()) {
         long start = env.millis();
-        int status = currentWorker().serve(state.node(), detachRequested, this::handle);
+        int status =
+            currentWorker()
+                .serve(state.node(), detachRequested, this::handle, state::onRestarting, env);
         if (!firstReport.isDone()) {
           firstReport.completeExceptionally(
               new IOException("the process exited with status " + status));

@@ -49,8 +49,13 @@ final class WorkerProcess {
   private final List<Path> files;
   private final List<String> command;
 
-  private WorkerProcess(Process process, SupervisorWorkerChannel channel, List<Path> files)
+  /** Whether the worker answers pings. Workers of earlier releases do not, and are not watched. */
+  private final boolean answersPings;
+
+  private WorkerProcess(
+      Process process, SupervisorWorkerChannel channel, List<Path> files, boolean answersPings)
       throws IOException {
+    this.answersPings = answersPings;
     this.process = process;
     this.channel = channel;
     this.files = files;
@@ -123,10 +128,15 @@ final class WorkerProcess {
     try {
       channel.send(SupervisorWorkerChannel.Type.CONFIGURE, config.encode());
       SupervisorWorkerChannel.Message reply = channel.receive();
+      boolean answersPings = reply.type() == SupervisorWorkerChannel.Type.ALIVE;
+      if (answersPings) {
+        reply = channel.receive();
+      }
       if (reply.type() != SupervisorWorkerChannel.Type.READY) {
         throw new IOException(reply.text());
       }
-      return new WorkerProcess(process, channel, reply.text().lines().map(Path::of).toList());
+      return new WorkerProcess(
+          process, channel, reply.text().lines().map(Path::of).toList(), answersPings);
     } catch (IOException e) {
       channel.close();
       throw e;
@@ -158,25 +168,74 @@ final class WorkerProcess {
 
   /**
    * Tells the worker to serve requests, and forwards the worker's reports to {@code reports} until
-   * the worker exits. Returns the worker's exit status.
+   * the worker exits. A worker that hangs is killed. Returns the worker's exit status.
+   *
+   * @param onHang receives the reason why requests wait for a worker that hangs
    */
   int serve(
       int preferredNode,
       CompletableFuture<?> detachRequested,
-      Consumer<SupervisorWorkerChannel.Message> reports) {
+      Consumer<SupervisorWorkerChannel.Message> reports,
+      Consumer<String> onHang,
+      Env env) {
     channel.send(SupervisorWorkerChannel.Type.SERVE, Integer.toString(preferredNode));
     BackgroundTasks.onSuccess(
         detachRequested, _ -> channel.send(SupervisorWorkerChannel.Type.DETACH, ""));
+    var watchdog = new WorkerWatchdog(new Watched(), onHang);
+    if (answersPings) {
+      env.ioWhenPossible(() -> watch(watchdog, env));
+    }
     try {
       while (true) {
-        reports.accept(channel.receive());
+        SupervisorWorkerChannel.Message message = channel.receive();
+        if (message.type() == SupervisorWorkerChannel.Type.ALIVE) {
+          watchdog.onAnswer();
+        } else {
+          watchdog.setSuspended(true); // Handling a report can block, for example on the log.
+          reports.accept(message);
+          watchdog.setSuspended(false);
+        }
       }
     } catch (IOException e) {
       // The worker has exited or is about to.
     } finally {
       close();
+      watchdog.setSuspended(true);
     }
     return process.exitValue();
+  }
+
+  private void watch(WorkerWatchdog watchdog, Env env) {
+    try {
+      while (process.isAlive()) {
+        watchdog.check();
+        env.sleep(WorkerWatchdog.INTERVAL);
+      }
+    } catch (InterruptedException e) {
+      Thread.currentThread().interrupt();
+    }
+  }
+
+  private final class Watched implements WorkerWatchdog.Worker {
+    @Override
+    public long pid() {
+      return process.pid();
+    }
+
+    @Override
+    public void ping() {
+      channel.send(SupervisorWorkerChannel.Type.PING, "");
+    }
+
+    @Override
+    public boolean isBusy() {
+      return WorkerWatchdog.hasBusyThread(process.pid());
+    }
+
+    @Override
+    public void kill() {
+      WorkerProcess.kill(process.toHandle());
+    }
   }
 
   /**

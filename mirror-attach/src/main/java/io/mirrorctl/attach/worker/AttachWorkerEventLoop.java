@@ -3,6 +3,8 @@ package io.mirrorctl.attach.worker;
 import static java.util.Objects.requireNonNull;
 import static java.util.Objects.requireNonNullElse;
 
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.env.BackgroundTasks;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.nbd.ExclusiveClientAttachLock;
@@ -126,6 +128,7 @@ final class AttachWorkerEventLoop {
 
   private void querySize(NonBlockingNbdConnection current, int index) {
     nextSizeMillis = Long.MAX_VALUE;
+    long startNanos = env.ticker().read();
     env.ioWhenPossible(() -> {
       try {
         long bytes = nodeFinder.querySize(index);
@@ -136,11 +139,24 @@ final class AttachWorkerEventLoop {
           }
         });
       } catch (IOException e) {
-        // Ignore the failure, because the size query is repeated periodically.
+        // Other failures are ignored, because the size query is repeated periodically.
+        if (DeviceException.kindOf(e) == IoFailure.TIMEOUT) {
+          post(() -> leaveIfHung(current, startNanos));
+        }
       } finally {
         post(() -> nextSizeMillis = env.millis() + SIZE_INTERVAL_MILLIS);
       }
     });
+  }
+
+  /**
+   * Fails over without waiting for the request timeout if the node's process hangs. A node that
+   * only waits for its disks or for the cluster still answers the size query.
+   */
+  private void leaveIfHung(NonBlockingNbdConnection queried, long queryStartNanos) {
+    if (connection == queried && nodes.size() > 1 && queried.isSilentSince(queryStartNanos)) {
+      onConnectionLost(new DeviceException(IoFailure.GONE, "the node does not respond"));
+    }
   }
 
   private void reportSize() {
@@ -236,6 +252,14 @@ final class AttachWorkerEventLoop {
     }
     supervisor.send(SupervisorWorkerChannel.Type.DETACHED, Boolean.toString(flushed));
     stopped = true;
+  }
+
+  /**
+   * Answers the supervisor's ping from the I/O thread, which proves that the loop is running. Any
+   * thread may call this method.
+   */
+  void ping() {
+    post(() -> supervisor.send(SupervisorWorkerChannel.Type.ALIVE, ""));
   }
 
   /** Makes {@link #run} return. Any thread may call this method. */

@@ -68,6 +68,7 @@ public final class AttachWorkerMain {
       // An unsuitable Java runtime must fail here, before this worker takes over the device.
       NativeFileDescriptor _ = NativeFileDescriptor.of(trial);
     }
+    supervisor.send(SupervisorWorkerChannel.Type.ALIVE, "");
     supervisor.send(
         SupervisorWorkerChannel.Type.READY, String.join("\n", requiredFiles(config.tls())));
     SupervisorWorkerChannel.Message message = supervisor.receive();
@@ -101,6 +102,7 @@ public final class AttachWorkerMain {
         switch (supervisor.receive().type()) {
           case STOP -> loop.stop();
           case DETACH -> loop.detach();
+          case PING -> loop.ping();
           default -> {}
         }
       }

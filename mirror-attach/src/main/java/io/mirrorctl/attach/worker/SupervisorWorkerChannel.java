@@ -16,7 +16,7 @@ import java.nio.channels.SocketChannel;
 public final class SupervisorWorkerChannel implements Closeable {
   /**
    * The type of a message. The type is transmitted as the name of its constant. The supervisor
-   * sends the first four types, and the worker sends the others.
+   * sends the first five types, and the worker sends the others.
    */
   public enum Type {
     /** Configures the worker. The message text is the {@link WorkerConfig}. */
@@ -30,6 +30,13 @@ public final class SupervisorWorkerChannel implements Closeable {
     STOP,
     /** Tells the worker to flush the array and release it. */
     DETACH,
+    /** Asks the worker for an {@link #ALIVE} message. */
+    PING,
+    /**
+     * Answers a {@link #PING}. A worker also sends this message before {@link #READY}, to announce
+     * that it answers pings. Workers of earlier releases do not.
+     */
+    ALIVE,
     /**
      * Reports that the worker is ready to take over the device. The message text lists the files
      * that the worker needs, one per line.

@@ -196,6 +196,11 @@ public final class NonBlockingNbdConnection implements Closeable {
     }
   }
 
+  /** Returns whether a request is pending, and nothing has arrived since the given ticker time. */
+  public boolean isSilentSince(long nanos) {
+    return !pending.isEmpty() && lastReceiveNanos - nanos < 0;
+  }
+
   /** Blocks until all queued requests have completed. */
   public void drain(Duration timeout) throws IOException {
     while (!pending.isEmpty()) {
