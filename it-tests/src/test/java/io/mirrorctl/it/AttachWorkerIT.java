@@ -68,7 +68,16 @@ class AttachWorkerIT {
     supervisor =
         Background.start(
             // The node is listed twice, so that the worker has another one to try.
-            mirrorctl("attach", "v", "--foreground", "--via", "fuse", "--nbd", array.uri(), "--nbd", array.uri()),
+            mirrorctl(
+                "attach",
+                "v",
+                "--foreground",
+                "--via",
+                "fuse",
+                "--nbd",
+                array.uri(),
+                "--nbd",
+                array.uri()),
             Files.createTempFile(directory, "attach", ".log"));
     supervisor.await("the device", () -> supervisor.log().contains("ready name="));
   }

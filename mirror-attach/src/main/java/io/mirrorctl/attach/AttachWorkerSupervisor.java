@@ -26,10 +26,10 @@ import org.jspecify.annotations.Nullable;
  * supervisor's standard input, because Java passes only the standard streams to a child process.
  *
  * <p>A new worker must not serve requests until the previous worker has exited. That also applies
- * to a worker that was killed because it hung (see {@link WorkerWatchdog}). A reload replaces
- * the worker with one that runs the currently installed version of mirrorctl. The new worker is
- * started before the old one is stopped. If the new worker fails to start, the old worker keeps
- * serving the device.
+ * to a worker that was killed because it hung (see {@link WorkerWatchdog}). A reload replaces the
+ * worker with one that runs the currently installed version of mirrorctl. The new worker is started
+ * before the old one is stopped. If the new worker fails to start, the old worker keeps serving the
+ * device.
  *
  * <p>Threading: any thread.
  */

@@ -18,13 +18,14 @@ import org.jspecify.annotations.Nullable;
  * <p>A node that might have lost writes fails only one flush; the next flush succeeds. If two
  * flushes ran concurrently, one could succeed even though writes were lost. This class therefore
  * keeps at most one flush in flight. After every failed flush, the connection is replaced and the
- * unflushed writes are replayed. A failed flush is retried until the number of failures exceeds the
- * number of nodes. Failures that are caused by a lack of space do not count towards this limit. The
- * failure is reported only after the last retry.
+ * unflushed writes are replayed.
+ *
+ * <p>A node reports a transient fault by ending the connection, and the flush then waits for the
+ * next one. An error reply means that the disks have rejected the flush, or that the node runs an
+ * earlier release, which reports lost writes in this way. The flush fails once the error replies
+ * since the last outage outnumber the nodes. A lack of space does not count as such a reply.
  */
 final class FlushCoordinator {
-  private static final Duration MAX_TIMEOUT = Duration.ofHours(12);
-
   /** Receives the result of a flush. */
   interface Waiter {
     void onFlushed(boolean success);
@@ -131,6 +132,9 @@ final class FlushCoordinator {
     if (inFlight && timedOut) {
       timeout = doubledTimeout(timeout);
     }
+    if (replayReason == null && !timedOut) {
+      failures = 0; // The outage may have caused the earlier failures.
+    }
     inFlight = false;
     replayReason = null;
   }
@@ -142,7 +146,7 @@ final class FlushCoordinator {
 
   private static Duration doubledTimeout(Duration time) {
     return Comparators.min(
-        MAX_TIMEOUT, Comparators.max(Timeouts.NODE_REQUEST, time.multipliedBy(2)));
+        StallPolicy.MAX_TIMEOUT, Comparators.max(Timeouts.NODE_REQUEST, time.multipliedBy(2)));
   }
 
   boolean isRequested() {

@@ -75,13 +75,11 @@ final class KernelRequest {
 
   long firstRefusalMillis = NEVER;
 
-  /**
-   * The number of connections that were lost while this request was stalled, that is, had been in
-   * flight for several seconds.
-   */
-  int stalls;
+  /** The number of times that this request has outlasted its timeout; see {@link StallPolicy}. */
+  int timeouts;
 
-  long stalledMillis;
+  /** The number of connections on which this read alone has stalled; see {@link StallPolicy}. */
+  int stalls;
 
   /** The value of {@link UnflushedWriteQueue#generation} when this read started. */
   long generation;

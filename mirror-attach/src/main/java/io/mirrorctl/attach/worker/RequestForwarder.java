@@ -2,6 +2,7 @@ package io.mirrorctl.attach.worker;
 
 import static java.util.Objects.requireNonNull;
 
+import com.google.common.collect.Comparators;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.env.Env;
@@ -29,6 +30,10 @@ import org.jspecify.annotations.Nullable;
  * no requests in flight. Second, the array must not have been written by another client since this
  * client was last connected.
  *
+ * <p>A request fails if a node answers it with an error, or if a node has refused this client
+ * permanently. A node reports a transient fault by ending the connection instead; see {@link
+ * StallPolicy}.
+ *
  * <p>Threading: one thread. No method blocks.
  */
 final class RequestForwarder {
@@ -45,20 +50,14 @@ final class RequestForwarder {
 
   private static final long RETRY_DELAY_MILLIS = 500;
 
-  /**
-   * The time limit for retrying a failing request. This limit applies when the array refuses a
-   * write that is being replayed. The limit also applies when a request hangs on each new
-   * connection.
-   */
+  /** The time for which a replayed write is retried while the array refuses it. */
   private static final long RETRY_TIMEOUT_MILLIS = 60_000;
 
   /**
-   * The time after which a request in flight counts as stalled. If the connection is lost while a
-   * request is stalled, that request is the suspected cause.
+   * The time for which a node's reply proves that this host still holds the array. It is well below
+   * the time that another host must wait before it can attach the array.
    */
-  private static final long STALL_MILLIS = 5_000;
-
-  private static final int MAX_STALLS = 3;
+  private static final long CONFIRMATION_MILLIS = 10_000;
 
   private final RequestLog log;
   private final KernelBlockRequestChannel kernel;
@@ -79,6 +78,9 @@ final class RequestForwarder {
   private long retryAtMillis;
   private long reclaimAtMillis = Long.MIN_VALUE;
   private long arrayBytes;
+
+  /** The time until which a read may be answered from the request log alone. */
+  private long confirmedUntilMillis = Long.MIN_VALUE;
 
   /**
    * Creates the data path and recovers any requests that the previous worker left in the request
@@ -203,7 +205,11 @@ final class RequestForwarder {
   }
 
   private void sendNextPart(KernelRequest request) {
-    long end = request.modifiesData() ? request.end() : skipLoggedData(request);
+    long now = env.millis();
+    long end =
+        request.modifiesData() || needsConfirmation(request, now)
+            ? request.end()
+            : skipLoggedData(request);
     long offset = request.offset + request.completedBytes;
     if (offset == request.end()) {
       onSuccess(request);
@@ -213,19 +219,28 @@ final class RequestForwarder {
     NonBlockingNbdConnection.Completion completion =
         error -> {
           if (error == null) {
+            confirmedUntilMillis = Math.max(confirmedUntilMillis, now + CONFIRMATION_MILLIS);
             request.completedBytes += length;
             sendNextPart(request);
           } else {
             onError(request, error);
           }
         };
-    request.sentMillis = env.millis();
+    request.sentMillis = now;
     switch (request.kind) {
       case READ -> node.read(offset, log.data(request, offset, length), completion);
       case WRITE -> node.write(offset, log.data(request, offset, length), completion);
       default ->
           node.writeZeroes(offset, length, request.kind == KernelRequest.Kind.ZERO, completion);
     }
+  }
+
+  /**
+   * Returns whether a read must go to the node even if the request log has all its data. A
+   * connection can look intact although another host has long since attached the array.
+   */
+  private boolean needsConfirmation(KernelRequest read, long nowMillis) {
+    return read.completedBytes == 0 && !read.gapsOnly && nowMillis >= confirmedUntilMillis;
   }
 
   /**
@@ -300,8 +315,8 @@ final class RequestForwarder {
     if (!request.isAcknowledged()) {
       LOG.log(
           System.Logger.Level.WARNING,
-          "failing a request that has stalled {0} connections: {1}",
-          request.stalls,
+          "failing a request at byte {0,number,#}, which stalls on every connection; check the disks with mirrorctl status: {1}",
+          request.offset,
           cause.getMessage());
     } else if (!changes.hasRefused()) {
       LOG.log(
@@ -330,15 +345,16 @@ final class RequestForwarder {
    */
   void onDisconnected(IOException cause) {
     node = null;
+    boolean timedOut = DeviceException.kindOf(cause) == IoFailure.TIMEOUT;
+    List<KernelRequest> hopeless = StallPolicy.onConnectionLost(inFlight, timedOut, env.millis());
     for (KernelRequest request : List.copyOf(inFlight)) {
       endAttempt(request);
-      if (recordStall(request)) {
+      if (hopeless.contains(request)) {
         logAndFail(request, cause);
       } else {
         queued.add(request);
       }
     }
-    boolean timedOut = DeviceException.kindOf(cause) == IoFailure.TIMEOUT;
     if (timedOut && !flushes.isRequested()) {
       // Replaying the writes now could make the next connection time out as well.
       changes.deferReplay();
@@ -347,23 +363,10 @@ final class RequestForwarder {
     queued.addAll(delayed);
     delayed.clear();
     awaitingSpace.clear();
+    // An outage does not count as time in which the array has refused a write.
+    queued.forEach(request -> request.firstRefusalMillis = KernelRequest.NEVER);
     queued.removeIf(KernelRequest::modifiesData);
     changes.replay();
-  }
-
-  /**
-   * Records that a connection was lost with this request in flight. Returns whether the request
-   * appears to be causing repeated connection failures. For example, a read of a bad sector can
-   * cause such failures.
-   */
-  private boolean recordStall(KernelRequest request) {
-    long waited = env.millis() - request.sentMillis;
-    if (waited < STALL_MILLIS) {
-      return false;
-    }
-    request.stalls++;
-    request.stalledMillis += waited;
-    return request.stalls >= MAX_STALLS && request.stalledMillis >= RETRY_TIMEOUT_MILLIS;
   }
 
   /**
@@ -386,8 +389,9 @@ final class RequestForwarder {
     flushes.request(waiter);
   }
 
+  /** Returns the time that the node gets to answer the oldest request in flight. */
   Duration timeout() {
-    return flushes.timeout();
+    return inFlight.stream().map(StallPolicy::timeout).reduce(flushes.timeout(), Comparators::max);
   }
 
   /** Returns the result of the last attempt to receive a request. */

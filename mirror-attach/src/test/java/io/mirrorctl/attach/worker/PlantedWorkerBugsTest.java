@@ -73,7 +73,47 @@ class PlantedWorkerBugsTest {
                 "kernel.isReplyStarted(request)",
                 "false"),
             KILLS,
-            "the magic number"));
+            "the magic number"),
+        Arguments.of(
+            bug(
+                "worker-stall-count: outages count against a write",
+                "StallPolicy",
+                "stalled.stream().anyMatch(KernelRequest::modifiesData)",
+                "false"),
+            "RequestForwarderTest#aWriteWaitsThroughAnyNumberOfOutages",
+            "to be true"),
+        Arguments.of(
+            bug(
+                "worker-timeout: a slow request never gets its answer",
+                "StallPolicy",
+                "request.timeouts++",
+                "request.timeouts += 0"),
+            "RequestForwarderTest#aSlowRequestGetsTimeForItsAnswer",
+            "the request is answered"),
+        Arguments.of(
+            bug(
+                "worker-flush-count: flush errors of separate outages add up",
+                "FlushCoordinator",
+                "replayReason == null && !timedOut",
+                "false"),
+            "RequestForwarderTest#flushErrorsOfSeparateOutagesDoNotAddUp",
+            "to be true"),
+        Arguments.of(
+            bug(
+                "worker-refusal-time: an outage counts as a refusal",
+                "RequestForwarder",
+                "request.firstRefusalMillis = KernelRequest.NEVER",
+                "{}"),
+            "RequestForwarderTest#anOutageDoesNotUseUpTheRetriesOfARefusedReplay",
+            "to be true"),
+        Arguments.of(
+            bug(
+                "worker-unconfirmed: a displaced host reads from its log",
+                "RequestForwarder",
+                "nowMillis >= confirmedUntilMillis",
+                "false"),
+            "RequestForwarderTest#theLogAloneAnswersReadsOnlyShortlyAfterAReplyFromTheNode",
+            "to be false"));
   }
 
   private static PlantedBug bug(String name, String file, String right, String wrong) {

@@ -119,6 +119,99 @@ class RequestForwarderTest {
   }
 
   @Test
+  void aWriteWaitsThroughAnyNumberOfOutages() {
+    nodes.stallTime = Duration.ofSeconds(25);
+    nodes.fatalWrites = 100;
+    device.write(0, 1, 1);
+
+    assertFlushLeaves(1);
+  }
+
+  @Test
+  void aSlowRequestGetsTimeForItsAnswer() {
+    nodes.slowBytes = 2 * BLOCK;
+    nodes.slowTime = Duration.ofMinutes(10);
+    nodes.refuseBelow(BLOCK);
+
+    assertThat(device.read(1, 1)).containsOnly(0);
+    device.write(1, 1, 1);
+    assertFlushLeaves(0, 1);
+    assertThat(device.succeeds(device.start(NbdProtocolConstants.CMD_READ, 0, 1, 0))).isFalse();
+    assertThat(device.worker.forwarder.timeout()).isEqualTo(Timeouts.NODE_REQUEST);
+  }
+
+  @Test
+  void aReadThatCausesAnOutageOnEveryConnectionFails() {
+    nodes.stallTime = Duration.ofSeconds(25);
+    nodes.fatalReads = 100;
+
+    assertThat(device.succeeds(device.start(NbdProtocolConstants.CMD_READ, 0, 1, 0))).isFalse();
+  }
+
+  @Test
+  void aReadThatStallsTogetherWithAWriteWaits() {
+    nodes.stallTime = Duration.ofSeconds(25);
+    nodes.fatalWrites = 100;
+    device.worker.holdReadReplies = true;
+    var write = device.start(NbdProtocolConstants.CMD_WRITE, 0, 1, 1);
+    var read = device.start(NbdProtocolConstants.CMD_READ, 1, 1, 0);
+    assertThat(device.succeeds(write)).isTrue();
+    device.worker.holdReadReplies = false;
+
+    assertThat(device.result(read)).containsOnly(0);
+  }
+
+  /** A node of an earlier release reports the lost writes of each outage as an error. */
+  @Test
+  void flushErrorsOfSeparateOutagesDoNotAddUp() {
+    device.write(0, 1, 1);
+    nodes.loseWrites(10);
+    var flush = device.start(NbdProtocolConstants.CMD_FLUSH, 0, 0, 0);
+    for (int outage = 0; outage < 10; outage++) {
+      int before = nodes.connections;
+      while (nodes.connections < before + 2 && !flush.done) {
+        device.run(1);
+      }
+      nodes.die();
+    }
+
+    assertThat(device.succeeds(flush)).isTrue();
+    assertThat(durable()).startsWith(1);
+  }
+
+  @Test
+  void anOutageDoesNotUseUpTheRetriesOfARefusedReplay() {
+    device.write(0, 1, 1);
+    nodes.refusedWrites = 20;
+    nodes.die();
+    var flush = device.start(NbdProtocolConstants.CMD_FLUSH, 0, 0, 0);
+    device.run(20);
+    device.worker.reachable = false;
+    nodes.die();
+    device.run(LONG_TIME);
+    device.worker.reachable = true;
+
+    assertThat(device.succeeds(flush)).isTrue();
+  }
+
+  /** Another host may have attached the array while the connection was idle. */
+  @Test
+  void theLogAloneAnswersReadsOnlyShortlyAfterAReplyFromTheNode() {
+    device.write(0, 1, 1);
+    device.worker.holdReadReplies = true;
+    assertThat(device.read(0, 1)).containsOnly(1);
+
+    device.run(LONG_TIME);
+    var read = device.start(NbdProtocolConstants.CMD_READ, 0, 1, 0);
+    device.run(100);
+    assertThat(read.done).isFalse();
+
+    nodes.loseWrites(1);
+    device.worker.holdReadReplies = false;
+    assertThat(device.result(read)).containsOnly(1);
+  }
+
+  @Test
   void aSlowReplayCostsOneTimeoutAndIsLeftToTheNextFlush() {
     for (int i = 0; i < 4; i++) {
       device.write(2 * i, 1, 1);

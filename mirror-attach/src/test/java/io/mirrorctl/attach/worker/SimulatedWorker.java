@@ -144,7 +144,7 @@ final class SimulatedWorker {
         network.remove(random.nextInt(network.size())).run();
       }
     } catch (DeviceException e) {
-      nanos += e.failure() == IoFailure.TIMEOUT ? forwarder.timeout().toNanos() : 0;
+      nanos += (e.failure() == IoFailure.TIMEOUT ? forwarder.timeout() : nodes.stallTime).toNanos();
       disconnect();
       forwarder.onDisconnected(e);
     }
@@ -219,6 +219,7 @@ final class SimulatedWorker {
         List<Operation> replies) {
       network.add(() -> {
         try {
+          nodes.requestTimeout = forwarder.timeout();
           operation.run();
           replies.add(() -> completion.completed(null));
         } catch (DeviceException e) {

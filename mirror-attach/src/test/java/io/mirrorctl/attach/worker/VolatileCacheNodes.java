@@ -4,6 +4,7 @@ import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import java.nio.ByteBuffer;
 import java.time.Duration;
+import java.time.temporal.ChronoUnit;
 import java.util.Arrays;
 
 /** A model of nodes whose disks lose unflushed writes when a node dies. */
@@ -22,8 +23,19 @@ final class VolatileCacheNodes {
   /** The number of further writes that end their connection immediately. */
   int fatalWrites;
 
-  /** Reads and writes that start below this offset time out. */
+  /** The time that passes before a fatal request ends its connection. */
+  Duration stallTime = Duration.ZERO;
+
+  /** The number of further reads that end their connection. */
+  int fatalReads;
+
+  /** Reads and writes that start below this offset take {@link #slowTime}. */
   int slowBytes;
+
+  Duration slowTime = ChronoUnit.FOREVER.getDuration();
+
+  /** The time for which the host waits for the current request. */
+  Duration requestTimeout = Duration.ZERO;
 
   int unreadableOffset = -1;
 
@@ -78,6 +90,7 @@ final class VolatileCacheNodes {
 
   synchronized void read(long offset, ByteBuffer into) throws DeviceException {
     checkSector(offset);
+    failIf(fatalReads-- > 0, IoFailure.GONE);
     failIf(
         offset <= unreadableOffset && unreadableOffset < offset + into.remaining(),
         IoFailure.MEDIUM);
@@ -101,7 +114,7 @@ final class VolatileCacheNodes {
   }
 
   private void checkSector(long offset) throws DeviceException {
-    failIf(offset < slowBytes, IoFailure.TIMEOUT);
+    failIf(offset < slowBytes && slowTime.compareTo(requestTimeout) > 0, IoFailure.TIMEOUT);
     failIf(offset < refusedBytes, IoFailure.MEDIUM);
   }
 

@@ -53,11 +53,7 @@ class TransientFaultReportingTest {
 
   private NbdDevice attach() throws IOException {
     return NbdDevice.attach(
-        NbdUri.parse(server.uri("vol")),
-        CONFIG,
-        HOST,
-        false,
-        StallTolerantClock.env());
+        NbdUri.parse(server.uri("vol")), CONFIG, HOST, false, StallTolerantClock.env());
   }
 
   private static void write(NbdDevice device) throws IOException {
