@@ -1,8 +1,6 @@
 package io.mirrorctl.dlm.cluster;
 
-import com.google.common.primitives.Longs;
 import io.mirrorctl.core.array.ArrayException;
-import io.mirrorctl.core.array.ClusterPort.InSyncMembers;
 import io.mirrorctl.core.array.internal.assembly.StartEvidence;
 import io.mirrorctl.core.array.internal.assembly.StartRules;
 import io.mirrorctl.core.env.Await;
@@ -30,8 +28,9 @@ import java.util.UUID;
  *       cluster.
  *   <li>A vote among the nodes detects whether ZooKeeper was restored from a backup. Each node
  *       votes by publishing its local {@linkplain LocalInSyncRecordStore copy} of the record. The
- *       vote passes if a majority of the nodes that are entitled to vote confirm the record that is
- *       stored in ZooKeeper, and no copy is newer.
+ *       vote passes if a majority of the nodes that are entitled to vote have a copy, no copy is
+ *       newer than the record in ZooKeeper, and one of them confirms it. A {@link WitnessVoter}
+ *       breaks a tie.
  *   <li>If an operator has stopped the array, the check assumes that the disks have since been used
  *       outside the cluster.
  * </ul>
@@ -56,6 +55,19 @@ public final class DegradedStartSafetyCheck {
         new InSyncDiskRecordStore(node, array, new ClusterNode.StartOptions(localStore, false));
   }
 
+  /**
+   * Makes a node store every array's record and vote on it, until its incarnation ends. This method
+   * returns immediately.
+   */
+  public static void followRecords(Lockspace.Node node, LocalInSyncRecordStore localStore) {
+    new InSyncRecordFollower(
+            node.store(),
+            localStore,
+            array -> new DegradedStartSafetyCheck(node, array, localStore).vote(),
+            node.env()::ioWhenPossible)
+        .start();
+  }
+
   /** Excludes an ejected node from votes on which disks are in sync, until the node joins again. */
   public static void excludeVoter(Lockspace.Node node, int ejected) throws IOException {
     new ClusterJoinCounter(node).markEjected(ejected);
@@ -73,7 +85,8 @@ public final class DegradedStartSafetyCheck {
             VOTE_ACTION,
             _ ->
                 Optional.of(
-                    node.standing().incarnation() + "\n" + localStore.load(array).orElse("")));
+                    new InSyncVote(node.standing().incarnation(), localStore.load(array).orElse(""))
+                        .encode()));
   }
 
   /** Records that an operator has stopped the array on the last node that was using it. */
@@ -106,34 +119,25 @@ public final class DegradedStartSafetyCheck {
         joins.uncounted(),
         joins.voters().size(),
         votes,
+        WitnessVoter.votes(node.store(), array, node.standing().incarnation()),
         inSync);
   }
 
   /** Returns a node's vote, or empty if the node has not published a readable one. */
   private Optional<StartEvidence.Vote> voteOf(int voter) throws IOException {
-    String text =
-        Await.uninterruptibly(votes().read(key(voter)), VOTE_ACTION)
-            .map(ClusterTextRecord::text)
-            .orElse("");
-    int end = text.indexOf('\n');
-    Long incarnation = Longs.tryParse(text.substring(0, Math.max(0, end)));
-    if (incarnation == null) {
-      return Optional.empty();
-    }
-    try {
-      InSyncMembers copy = InSyncDisksRecord.decode(text.substring(end + 1)).members();
-      return Optional.of(
-          new StartEvidence.Vote(copy, node.standing().view().contains(incarnation)));
-    } catch (IllegalArgumentException missingOrDamaged) {
-      return Optional.empty();
-    }
+    return Await.uninterruptibly(votes().read(key(voter)), VOTE_ACTION)
+        .map(ClusterTextRecord::text)
+        .flatMap(InSyncVote::decode)
+        .flatMap(vote ->
+            LocalInSyncCopy.decode(vote.copy())
+                .map(copy -> copy.asVote(node.standing().view().contains(vote.incarnation()))));
   }
 
   private ClusterTextRecordStore votes() {
-    return new ClusterTextRecordStore(node, "in-sync-votes");
+    return new ClusterTextRecordStore(node, InSyncVote.OF_NODES);
   }
 
   private String key(int voter) {
-    return array + "." + voter;
+    return InSyncVote.name(array, Integer.toString(voter));
   }
 }

@@ -31,7 +31,7 @@ import java.util.function.UnaryOperator;
 final class InSyncDiskRecordStore {
   private static final System.Logger LOG = Slf4jLoggerBridge.of(InSyncDiskRecordStore.class);
 
-  private static final String KIND = "in-sync";
+  static final String KIND = "in-sync";
 
   private final Lockspace.Node node;
   private final UUID array;
@@ -126,7 +126,7 @@ final class InSyncDiskRecordStore {
       return Optional.of(
           existing.map(old -> old.with(members)).orElse(InSyncDisksRecord.of(members)));
     });
-    startOptions.localRecordStore().save(array, InSyncDisksRecord.of(members).encode());
+    startOptions.localRecordStore().save(array, LocalInSyncCopy.of(members).encode());
   }
 
   private void replace(UnaryOperator<Optional<InSyncDisksRecord>> change) throws IOException {

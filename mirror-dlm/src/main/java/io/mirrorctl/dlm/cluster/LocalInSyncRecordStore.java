@@ -33,6 +33,16 @@ public interface LocalInSyncRecordStore {
    */
   void save(UUID array, String copy);
 
+  /**
+   * Saves a copy like {@link #save}, but only if {@link #load} still returns {@code expected}. A
+   * store that several threads use must override this method and make it atomic.
+   */
+  default void saveIfUnchanged(UUID array, Optional<String> expected, String copy) {
+    if (load(array).equals(expected)) {
+      save(array, copy);
+    }
+  }
+
   /** Returns the copy that was saved last. */
   Optional<String> load(UUID array);
 }

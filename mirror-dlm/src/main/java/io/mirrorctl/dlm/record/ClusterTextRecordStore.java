@@ -126,9 +126,8 @@ public final class ClusterTextRecordStore {
   }
 
   private ClusterTextRecord decode(String path, StoreEntry entry) throws StoreException {
-    String text = entry.data().text();
-    int end = text.indexOf('\n');
-    if (!text.startsWith(MAGIC) || end < 0) {
+    Optional<String> text = textOf(entry);
+    if (text.isEmpty()) {
       if (overwritesUnreadable) {
         return new ClusterTextRecord("", entry.version());
       }
@@ -137,7 +136,16 @@ public final class ClusterTextRecordStore {
           "the record at %s was written by another version of this program; run the same release on all nodes"
               .formatted(path));
     }
-    return new ClusterTextRecord(text.substring(end + 1), entry.version());
+    return new ClusterTextRecord(text.get(), entry.version());
+  }
+
+  /** Returns the text of the record in an entry, or empty if its header is damaged or unknown. */
+  public static Optional<String> textOf(StoreEntry entry) {
+    String text = entry.data().text();
+    int end = text.indexOf('\n');
+    return text.startsWith(MAGIC) && end >= 0
+        ? Optional.of(text.substring(end + 1))
+        : Optional.empty();
   }
 
   /**

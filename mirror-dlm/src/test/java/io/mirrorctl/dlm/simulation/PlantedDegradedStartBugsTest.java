@@ -27,8 +27,8 @@ class PlantedDegradedStartBugsTest {
             PlantedBug.of(
                 "proof-minority: a minority of nodes can confirm the in-sync record",
                 "core/array/internal/assembly/StartRules",
-                "2 * confirmations <= evidence.voters()",
-                "confirmations == 0"),
+                "2 * support + tieBreaker <= evidence.voters()",
+"support == 0"),
             "aMinorityCannotRuleOutARestoredBackup",
             "I5:"),
         Arguments.of(
@@ -43,7 +43,7 @@ class PlantedDegradedStartBugsTest {
             PlantedBug.of(
                 "proof-veto: a node with a higher event count is outvoted",
                 "core/array/internal/assembly/StartRules",
-                "copy.events() > record.members().events()",
+                "Math.max(vote.copy().events(), vote.seen().orElse(0)) > record.members().events()",
                 "false"),
             "oneNodeWithALaterStateOverrulesTheMajority",
             "I5:"),

@@ -35,6 +35,21 @@ public final class DegradedStartPolicy {
     return inSyncRecords;
   }
 
+  /**
+   * Makes the node's current incarnation store the in-sync records of all arrays and vote on them.
+   * This method does not block.
+   */
+  void followRecords() {
+    try {
+      if (membership.isPresent()) {
+        DegradedStartSafetyCheck.followRecords(
+            membership.get().node().lockspaceContext(), inSyncRecords);
+      }
+    } catch (IOException outOfCluster) {
+      // This method is called again when the node has rejoined.
+    }
+  }
+
   /** Returns whether the node is in a cluster and its incarnation has not ended. */
   boolean isClusterMember() {
     try {

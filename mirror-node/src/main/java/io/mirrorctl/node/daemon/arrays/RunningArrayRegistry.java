@@ -57,6 +57,7 @@ public final class RunningArrayRegistry implements ClusterMembership.MembershipL
     this.host =
         new NodeArrayHost(starter, catalog, restartState, this::all, this::onPathLost, events, env);
     this.reconciler = new ArrayReconciler<>(host, ReconcilerTiming.DEFAULT, env);
+    starter.degradedStartPolicy().followRecords();
   }
 
   /** Returns the reconciler, to which the sources of desired arrays report. */
@@ -293,6 +294,7 @@ public final class RunningArrayRegistry implements ClusterMembership.MembershipL
   /** Restarts the clustered arrays, and waits for them so that their LUNs can resume next. */
   @Override
   public void onRejoined(ClusterNode node) {
+    starter.degradedStartPolicy().followRecords();
     reconciler.onRejoined();
     try {
       reconciler.awaitAttempts(() -> node.endReason().isPresent());

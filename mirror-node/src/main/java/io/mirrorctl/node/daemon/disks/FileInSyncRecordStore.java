@@ -53,6 +53,15 @@ public final class FileInSyncRecordStore implements LocalInSyncRecordStore {
     replace(array, Optional.of(copy));
   }
 
+  @Override
+  public void saveIfUnchanged(UUID array, Optional<String> expected, String copy) {
+    // Without an entry, the expected copy came from the file, which has not been replaced since.
+    Optional<String> next = Optional.of(copy);
+    if (latest.putIfAbsent(array, next) == null || latest.replace(array, expected, next)) {
+      persist(array, true);
+    }
+  }
+
   /**
    * Discards this node's copy of the record that lists an array's in-sync disks. Afterwards, this
    * node can no longer confirm that the cluster's copy of the record is up to date.
@@ -62,12 +71,17 @@ public final class FileInSyncRecordStore implements LocalInSyncRecordStore {
   }
 
   private void replace(UUID array, Optional<String> copy) {
-    if (copy.equals(latest.put(array, copy)) || directory.isEmpty()) {
+    persist(array, !copy.equals(latest.put(array, copy)));
+  }
+
+  /** Writes a changed copy. For an unchanged one, it waits for the write that may be in flight. */
+  private void persist(UUID array, boolean changed) {
+    if (directory.isEmpty()) {
       return;
     }
     StateFile file = file(directory.get(), array);
     // Concurrent calls can queue their writes in either order, so each writes the latest copy.
-    CompletableFuture.runAsync(() -> write(file, load(array)), writer)
+    CompletableFuture.runAsync(changed ? () -> write(file, load(array)) : () -> {}, writer)
         .completeOnTimeout(null, WRITE_TIMEOUT.toMillis(), TimeUnit.MILLISECONDS)
         .join();
   }

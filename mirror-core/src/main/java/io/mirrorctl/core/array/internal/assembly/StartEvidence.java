@@ -71,6 +71,7 @@ public sealed interface StartEvidence {
    *     cluster; empty if that number is unknown
    * @param voters the number of nodes that are entitled to vote, whether they are up or down
    * @param votes the readable votes of those nodes
+   * @param witnesses the readable votes of the hosts that run ZooKeeper but no node
    * @param inSync the disks that are in sync according to their superblocks, by name. The map is
    *     empty while a node only checks whether an attempt is worthwhile
    */
@@ -79,8 +80,19 @@ public sealed interface StartEvidence {
       OptionalLong uncountedJoins,
       int voters,
       List<Vote> votes,
+      List<Vote> witnesses,
       Map<String, Superblock> inSync)
-      implements StartEvidence {}
+      implements StartEvidence {
+    /** Creates the evidence of a cluster without a witness. */
+    public Votes(
+        Optional<InSyncRecord> record,
+        OptionalLong uncountedJoins,
+        int voters,
+        List<Vote> votes,
+        Map<String, Superblock> inSync) {
+      this(record, uncountedJoins, voters, votes, List.of(), inSync);
+    }
+  }
 
   /**
    * The node's durable record of an unshared array. Like {@link Votes}, it is needed only for a
@@ -157,9 +169,19 @@ public sealed interface StartEvidence {
   /**
    * A node's published copy of the cluster's record.
    *
-   * @param isFromLiveNode whether the incarnation that published it is a member of the cluster
+   * @param copy the members that the voter last knew to be in sync. It lists no disk if the voter
+   *     has never used the array, or if an operator has stopped the array there
+   * @param isFromLiveNode whether the vote was published by a running voter, so that it cannot come
+   *     from a backup
+   * @param seen the event count of the latest record that the voter has read. It is empty if the
+   *     voter stores the record only while it runs the array, as earlier releases do
    */
-  record Vote(InSyncMembers copy, boolean isFromLiveNode) {}
+  record Vote(InSyncMembers copy, boolean isFromLiveNode, OptionalLong seen) {
+    /** Creates the vote of an earlier release. */
+    public Vote(InSyncMembers copy, boolean isFromLiveNode) {
+      this(copy, isFromLiveNode, OptionalLong.empty());
+    }
+  }
 
   /** The result of reading the cluster's record of the in-sync disks. */
   sealed interface StoredRecord {}

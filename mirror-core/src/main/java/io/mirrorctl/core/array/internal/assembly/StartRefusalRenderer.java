@@ -99,8 +99,10 @@ final class StartRefusalRenderer {
       case StartVerdict.NewerVote _ ->
           "ZooKeeper's record of the array is older than a node's own record; ZooKeeper may have been restored from a backup";
       case StartVerdict.NoMajority cause ->
-          "only %d of %d nodes confirm which disks are current, and a majority is required"
+          "only %d of %d nodes confirm which disks are current, and a majority is required; reconnect the missing disks, start more nodes, or eject the nodes that are permanently lost"
               .formatted(cause.confirmations(), cause.voters());
+      case StartVerdict.NoConfirmation _ ->
+          "no running node can confirm which disks are current, because each was down when the members last changed, has never used the array, or had it stopped by an operator; reconnect the missing disks, or start a node that last used the array";
       case StartVerdict.NotInRecord cause ->
           "%s is stale according to the cluster's record".formatted(cause.disk());
       case StartVerdict.NoNodeRecord _ ->

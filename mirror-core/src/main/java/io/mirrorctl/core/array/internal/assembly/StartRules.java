@@ -1,5 +1,6 @@
 package io.mirrorctl.core.array.internal.assembly;
 
+import java.util.Collection;
 import io.mirrorctl.core.array.ClusterPort.AvailableDisks;
 import io.mirrorctl.core.array.ClusterPort.InSyncMembers;
 import io.mirrorctl.core.array.MemberState;
@@ -219,8 +220,8 @@ public final class StartRules {
   // Stage 4: the proof that an automatic degraded start needs.
 
   /**
-   * Allows the start only if the record provably has missed no change, and lists every in-sync
-   * disk. A superblock that matches the record is not enough, because a program that does not
+   * Allows the start only if the record provably has missed no change, and vouches for every
+   * in-sync disk. A superblock that matches the record is not enough, because a program that does not
    * update the record may have failed that disk and written to a missing one. The seal rules out
    * use after an operator's stop, the join count rules out earlier releases, and the votes rule out
    * a ZooKeeper that was restored from a backup.
@@ -233,23 +234,59 @@ public final class StartRules {
     if (!evidence.uncountedJoins().equals(record.seal())) {
       return new Refused(new StartVerdict.UncountedJoin(), Remedy.RECONNECT);
     }
-    // The vote of an earlier incarnation could itself come from the backup.
-    List<InSyncMembers> copies =
-        evidence.votes().stream().filter(Vote::isFromLiveNode).map(Vote::copy).toList();
-    if (copies.stream().anyMatch(copy -> copy.events() > record.members().events())) {
+    List<Vote> votes = live(evidence.votes());
+    List<Vote> witnesses = live(evidence.witnesses());
+    if (Stream.concat(votes.stream(), witnesses.stream()).anyMatch(vote -> isNewer(vote, record))) {
       return new Refused(new StartVerdict.NewerVote(), Remedy.RECONNECT);
     }
-    int confirmations = (int) copies.stream().filter(copy -> confirms(copy, record)).count();
-    if (2 * confirmations <= evidence.voters()) {
-      return new Refused(
-          new StartVerdict.NoMajority(confirmations, evidence.voters()), Remedy.RECONNECT);
+    int support = (int) votes.stream().filter(vote -> supports(vote, record)).count();
+    int tieBreaker = witnesses.stream().anyMatch(vote -> supports(vote, record)) ? 1 : 0;
+    if (2 * support + tieBreaker <= evidence.voters()) {
+      return new Refused(new StartVerdict.NoMajority(support, evidence.voters()), Remedy.RECONNECT);
+    }
+    if (votes.stream().noneMatch(vote -> confirms(vote.copy(), record))) {
+      return new Refused(new StartVerdict.NoConfirmation(), Remedy.RECONNECT);
     }
     for (Map.Entry<String, Superblock> disk : evidence.inSync().entrySet()) {
-      if (!record.members().disks().containsKey(disk.getValue().deviceUuid())) {
+      if (!isCurrentByRecord(disk.getValue(), record, evidence.inSync().values())) {
         return new Refused(new StartVerdict.NotInRecord(disk.getKey()), Remedy.USE_CURRENT_DISKS);
       }
     }
     return ALLOWED;
+  }
+
+  /** Omits the votes of earlier incarnations, which could themselves come from the backup. */
+  private static List<Vote> live(List<Vote> votes) {
+    return votes.stream().filter(Vote::isFromLiveNode).toList();
+  }
+
+  private static boolean isNewer(Vote vote, InSyncRecord record) {
+    return Math.max(vote.copy().events(), vote.seen().orElse(0)) > record.members().events();
+  }
+
+  /**
+   * Returns whether a vote that is not newer than the record counts toward the majority. An older
+   * vote counts only if its voter stores every record, even while it does not run the array. Such a
+   * voter would know of any later change that was made while it was in the cluster.
+   */
+  private static boolean supports(Vote vote, InSyncRecord record) {
+    InSyncMembers copy = vote.copy();
+    boolean isOlder = copy.disks().isEmpty() || copy.events() < record.members().events();
+    return confirms(copy, record) || (isOlder && vote.seen().isPresent());
+  }
+
+  /**
+   * Returns whether a disk that is in sync according to the superblocks is current. An outage can
+   * interrupt a change of members between the superblocks and the record. The disk is then current
+   * if a recorded member still lists it, because no write has followed the interrupted change.
+   */
+  private static boolean isCurrentByRecord(
+      Superblock disk, InSyncRecord record, Collection<Superblock> inSync) {
+    Set<UUID> recorded = record.members().disks().keySet();
+    return recorded.contains(disk.deviceUuid())
+        || inSync.stream()
+            .filter(other -> recorded.contains(other.deviceUuid()))
+            .anyMatch(other -> !AssemblyPlan.isRemoved(disk, other) && disk.keepsUpWith(other));
   }
 
   /** Returns whether a node's copy includes the most recent change of the in-sync members. */

@@ -101,6 +101,9 @@ public sealed interface StartVerdict {
   /** No majority of the nodes confirms the record. */
   record NoMajority(int confirmations, int voters) implements Cause {}
 
+  /** A majority knows no later state, but none of its nodes has known the record to be current. */
+  record NoConfirmation() implements Cause {}
+
   /** The record is complete, and does not list a disk whose superblock says that it is in sync. */
   record NotInRecord(String disk) implements Cause {}
 

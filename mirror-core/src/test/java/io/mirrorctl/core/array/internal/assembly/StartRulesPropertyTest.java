@@ -156,7 +156,12 @@ class StartRulesPropertyTest {
       for (int node = 0; node < voters; node++) {
         boolean isUp = random.nextInt(3) > 0;
         int known = node < informed ? latest : random.nextInt(latest + 1);
-        votes.add(new Vote(membersAfter(isUp ? known : stored), isUp));
+        int copy = isUp ? known : stored;
+        // A node that stores every record need not have run the array with the latest one.
+        votes.add(
+            random.nextBoolean()
+                ? new Vote(membersAfter(copy), isUp)
+                : new Vote(membersAfter(random.nextInt(copy + 1)), isUp, OptionalLong.of(copy)));
       }
       OptionalLong seal = OptionalLong.of(0);
       var record = new InSyncRecord(membersAfter(stored), Map.of(), stored, seal);

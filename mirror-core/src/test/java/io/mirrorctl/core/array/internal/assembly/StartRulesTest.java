@@ -5,6 +5,7 @@ import static java.util.stream.Collectors.toMap;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.catchThrowableOfType;
 
+import java.util.function.Function;
 import com.google.common.collect.ImmutableMap;
 import com.google.common.primitives.ImmutableIntArray;
 import io.mirrorctl.core.array.ArrayException;
@@ -254,6 +255,34 @@ class StartRulesTest {
     void aMajorityProvesTheRecordedDisksAndNoOthers() {
       assertThat(decide(SEAL, SEAL, B, YES, YES, YES)).isEqualTo(ALLOWED);
       assertThat(decide(SEAL, SEAL, A, YES, YES, YES))
+          .isEqualTo(refused(new StartVerdict.NotInRecord("a"), Remedy.USE_CURRENT_DISKS));
+    }
+
+    @Test
+    void anOlderVoteCountsOnlyIfItsNodeStoresEveryRecordAndAnotherVoteConfirms() {
+      var older = new Vote(only(A, 10), true, OptionalLong.of(20));
+      var bystander = new Vote(new InSyncMembers(20, ImmutableMap.of()), true, OptionalLong.of(20));
+      assertThat(decide(SEAL, SEAL, B, YES, older, bystander)).isEqualTo(ALLOWED);
+      assertThat(decide(SEAL, SEAL, B, older, older, older, bystander))
+          .isEqualTo(refused(new StartVerdict.NoConfirmation(), Remedy.RECONNECT));
+      assertThat(decide(SEAL, SEAL, B, YES, older, new Vote(only(A, 20), true, older.seen())))
+          .isEqualTo(refused(new StartVerdict.NoMajority(2, 4), Remedy.RECONNECT));
+      assertThat(
+              decide(SEAL, SEAL, B, YES, YES, YES, new Vote(only(B, 18), true, OptionalLong.of(21))))
+          .isEqualTo(refused(new StartVerdict.NewerVote(), Remedy.RECONNECT));
+    }
+
+    @Test
+    void aDiskWhoseRemovalWasInterruptedDoesNotPreventTheStart() {
+      var record = new InSyncRecord(only(B, 20), Map.of(), 18, SEAL);
+      Superblock stillListsA = disk(1, 20, 0, 1);
+      Function<Superblock, StartVerdict> beside =
+          a ->
+              StartRules.decide(
+                  new StartEvidence.Votes(
+                      Optional.of(record), SEAL, 1, List.of(YES), Map.of("a", a, "b", stillListsA)));
+      assertThat(beside.apply(disk(0, 19, 0, 1))).isEqualTo(ALLOWED);
+      assertThat(beside.apply(disk(0, 17, 0, 1)))
           .isEqualTo(refused(new StartVerdict.NotInRecord("a"), Remedy.USE_CURRENT_DISKS));
     }
 
