@@ -29,6 +29,16 @@ public record DiskFailure(DiskFailureCause cause, long before, long after) {
     return after <= other.before;
   }
 
+  /**
+   * Returns this report as the successor of an earlier entry. An operator's command on a disk that
+   * has already failed does not change when the disk was last in use.
+   */
+  DiskFailure following(DiskFailure earlier) {
+    return cause.isCommand() && earlier.cause != DiskFailureCause.NONE
+        ? new DiskFailure(cause, earlier.before, after)
+        : this;
+  }
+
   DiskFailure combinedWith(DiskFailure other) {
     return new DiskFailure(
         cause.combinedWith(other.cause),

@@ -40,6 +40,11 @@ public enum DiskFailureCause {
     };
   }
 
+  /** Returns whether this cause is an operator's command, which can also name a failed disk. */
+  public boolean isCommand() {
+    return this == OPERATOR || this == REMOVED;
+  }
+
   /** Returns whether a disk that failed for this cause is eligible for an automatic re-add. */
   public boolean isTransient() {
     return this == UNREACHABLE || this == SHUTDOWN || this == NO_SPACE;

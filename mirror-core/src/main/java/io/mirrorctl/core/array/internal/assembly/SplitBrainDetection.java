@@ -2,6 +2,10 @@ package io.mirrorctl.core.array.internal.assembly;
 
 import static java.util.stream.Collectors.toSet;
 
+import io.mirrorctl.core.readd.DiskFailureHistory;
+import io.mirrorctl.core.readd.DiskFailure;
+import io.mirrorctl.core.readd.DiskId;
+import io.mirrorctl.core.readd.DiskFailureRecord;
 import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.array.internal.assembly.StartEvidence.PlacedDisk;
 import io.mirrorctl.core.format.Superblock;
@@ -13,8 +17,8 @@ import java.util.Set;
 import java.util.stream.IntStream;
 
 /**
- * A detector for split brain, in which two groups of members each continued without the other. The
- * detector uses only the superblocks.
+ * A detector for split brain, in which two groups of members each continued without the other. At a
+ * start, the detector uses only the superblocks.
  */
 public final class SplitBrainDetection {
   private SplitBrainDetection() {}
@@ -109,6 +113,29 @@ public final class SplitBrainDetection {
     Set<Integer> others = otherMembers(own).map(own::roleOf).boxed().collect(toSet());
     return others.isEmpty()
         || (!inSyncRoles.contains(own.role()) && Collections.disjoint(others, inSyncRoles));
+  }
+
+  /**
+   * Returns whether the array's failure record proves that a disk is merely old, although {@link
+   * #mayHaveDiverged} is true. That happens when all members that the disk lists have left the
+   * array too. The disk must be unchanged since its own failure, and the array must have used one of
+   * those members at a later event count. That member then cannot have formed a separate array with
+   * the disk.
+   */
+  public static boolean isMerelyOld(Superblock own, DiskFailureRecord record) {
+    Optional<DiskFailure> failure =
+        record
+            .find(own.deviceUuid())
+            .or(() -> record.find(DiskId.unidentified(own.devNumber()).uuid()))
+            .map(DiskFailureHistory::failure)
+            .filter(recorded -> recorded.matchesEventCount(own.events()));
+    return failure.isPresent()
+        && record.disks().stream()
+            .filter(peer -> otherMembers(own).anyMatch(number -> number == peer.disk().number()))
+            .filter(peer -> peer.failure().before() > own.events())
+            // Earlier releases record an operator's command as if the disk had been in use until
+            // then.
+            .anyMatch(peer -> !peer.cause().isCommand() || own.events() <= failure.get().before());
   }
 
   private static boolean sameRoles(Superblock one, Superblock other) {
