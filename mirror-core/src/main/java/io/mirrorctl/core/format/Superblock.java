@@ -34,7 +34,8 @@ import java.util.stream.Stream;
  * @param bitmapOffset the signed distance in sectors from the superblock to the bitmap; valid only
  *     with {@link SuperblockFeature#BITMAP_OFFSET}
  * @param newLevel used only during a reshape
- * @param reshapePosition used only during a reshape; in array sectors
+ * @param reshapePosition the progress of a reshape in array sectors; otherwise this field, {@code
+ *     deltaDisks} and {@code newChunk} may hold a {@link RebuildResumePoint}
  * @param deltaDisks used only during a reshape
  * @param newLayout the new layout during a reshape; otherwise it may hold a {@link
  *     SuperblockExtension}

@@ -1,10 +1,10 @@
 package io.mirrorctl.dlm.cluster;
 
-import io.mirrorctl.dlm.log.Slf4jLoggerBridge;
 import com.google.common.util.concurrent.MoreExecutors;
 import io.mirrorctl.core.array.ClusterPort.InSyncMembers;
 import io.mirrorctl.core.array.ClusterPort.Work;
 import io.mirrorctl.core.env.Await;
+import io.mirrorctl.dlm.log.Slf4jLoggerBridge;
 import io.mirrorctl.dlm.record.ClusterTextRecordStore;
 import io.mirrorctl.dlm.store.SessionEvent;
 import io.mirrorctl.dlm.store.Store;

@@ -57,8 +57,8 @@ public final class WitnessVoter {
   private void vote(UUID array) throws IOException {
     long incarnation =
         entriesOf(store, NODE_VOTES, array).stream()
-            .flatMap(entry ->
-                ClusterTextRecordStore.textOf(entry).flatMap(InSyncVote::decode).stream())
+            .flatMap(
+                entry -> ClusterTextRecordStore.textOf(entry).flatMap(InSyncVote::decode).stream())
             .mapToLong(InSyncVote::incarnation)
             .reduce(0, Math::max);
     var data = Bytes.utf8(new InSyncVote(incarnation, copies.load(array).orElse("")).encode());

@@ -28,7 +28,7 @@ class PlantedDegradedStartBugsTest {
                 "proof-minority: a minority of nodes can confirm the in-sync record",
                 "core/array/internal/assembly/StartRules",
                 "2 * support + tieBreaker <= evidence.voters()",
-"support == 0"),
+                "support == 0"),
             "aMinorityCannotRuleOutARestoredBackup",
             "I5:"),
         Arguments.of(

@@ -23,6 +23,7 @@ import io.mirrorctl.core.format.BitmapHeader;
 import io.mirrorctl.core.format.BitmapHeaderReadResult;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.format.MdLocklessBitmapDetector;
+import io.mirrorctl.core.format.RebuildResumePoint;
 import io.mirrorctl.core.format.RollbackDetectionCounter;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.core.format.SuperblockExtension;
@@ -34,6 +35,7 @@ import java.util.Arrays;
 import java.util.List;
 import java.util.Locale;
 import java.util.function.IntPredicate;
+import java.util.function.Predicate;
 
 /**
  * The state that is read from the disks when an array is assembled: which disks are members, and
@@ -164,7 +166,7 @@ public final class AssembledArrayState {
         !plan.equals(superblockPlan),
         kind,
         sectorSize,
-        members(plan, watchdog),
+        members(plan, disk -> !options.force() && traces.isCoveredByBitmap(disk, plan), watchdog),
         header != null ? header : newHeader(plan, kind),
         isOwnedSlot,
         lost,
@@ -284,7 +286,15 @@ public final class AssembledArrayState {
         && superblock.dataOffset() == freshest.dataOffset();
   }
 
-  private static MemberSet members(AssemblyPlan plan, DiskWatchdog watchdog) throws ArrayException {
+  /**
+   * Returns the members of a plan.
+   *
+   * @param resumes whether a disk's interrupted rebuild keeps its progress. It must not if the disk
+   *     has been rolled back, or if a forced start may have accepted other data on it
+   */
+  private static MemberSet members(
+      AssemblyPlan plan, Predicate<CandidateDisk> resumes, DiskWatchdog watchdog)
+      throws ArrayException {
     Superblock freshest = plan.freshest();
     ImmutableList.Builder<MirrorLeg> legs = ImmutableList.builder();
     for (AssemblyPlan.Placement placement : plan.placements()) {
@@ -297,6 +307,9 @@ public final class AssembledArrayState {
                 .bblogSize(freshest.bblogSize())
                 .bblogOffset(freshest.bblogOffset())
                 .build());
+      }
+      if (placement.state() instanceof MemberState.Recovering && resumes.test(candidate)) {
+        member.resumeOffset(RebuildResumePoint.of(candidate.superblock()));
       }
       legs.add(new MirrorLeg(member, placement.role(), placement.state()));
     }

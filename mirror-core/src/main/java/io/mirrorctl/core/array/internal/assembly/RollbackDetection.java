@@ -159,6 +159,13 @@ public final class RollbackDetection {
     return older.superblock().events() >= current.eventsCleared();
   }
 
+  /** Returns whether the bitmaps of the plan's in-sync members cover the disk's missed writes. */
+  boolean isCoveredByBitmap(CandidateDisk older, AssemblyPlan plan) {
+    return plan.placements().stream()
+        .filter(AssemblyPlan.Placement::isInSync)
+        .allMatch(current -> isCoveredByBitmap(older, current.candidate()));
+  }
+
   /**
    * Returns whether a bitmap-based rebuild is enough for a disk that returns to a running array;
    * see {@link #isCoveredByBitmap}.

@@ -2,13 +2,13 @@ package io.mirrorctl.core.array.internal.assembly;
 
 import static java.util.stream.Collectors.toSet;
 
-import io.mirrorctl.core.readd.DiskFailureHistory;
-import io.mirrorctl.core.readd.DiskFailure;
-import io.mirrorctl.core.readd.DiskId;
-import io.mirrorctl.core.readd.DiskFailureRecord;
 import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.array.internal.assembly.StartEvidence.PlacedDisk;
 import io.mirrorctl.core.format.Superblock;
+import io.mirrorctl.core.readd.DiskFailure;
+import io.mirrorctl.core.readd.DiskFailureHistory;
+import io.mirrorctl.core.readd.DiskFailureRecord;
+import io.mirrorctl.core.readd.DiskId;
 import java.util.Collections;
 import java.util.HashSet;
 import java.util.List;
@@ -118,9 +118,9 @@ public final class SplitBrainDetection {
   /**
    * Returns whether the array's failure record proves that a disk is merely old, although {@link
    * #mayHaveDiverged} is true. That happens when all members that the disk lists have left the
-   * array too. The disk must be unchanged since its own failure, and the array must have used one of
-   * those members at a later event count. That member then cannot have formed a separate array with
-   * the disk.
+   * array too. The disk must be unchanged since its own failure, and the array must have used one
+   * of those members at a later event count. That member then cannot have formed a separate array
+   * with the disk.
    */
   public static boolean isMerelyOld(Superblock own, DiskFailureRecord record) {
     Optional<DiskFailure> failure =

@@ -1,6 +1,5 @@
 package io.mirrorctl.core.array.internal.assembly;
 
-import java.util.Collection;
 import io.mirrorctl.core.array.ClusterPort.AvailableDisks;
 import io.mirrorctl.core.array.ClusterPort.InSyncMembers;
 import io.mirrorctl.core.array.MemberState;
@@ -18,6 +17,7 @@ import io.mirrorctl.core.array.internal.assembly.StartVerdict.Refused;
 import io.mirrorctl.core.array.internal.assembly.StartVerdict.Remedy;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.core.format.SuperblockFeature;
+import java.util.Collection;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
@@ -221,10 +221,10 @@ public final class StartRules {
 
   /**
    * Allows the start only if the record provably has missed no change, and vouches for every
-   * in-sync disk. A superblock that matches the record is not enough, because a program that does not
-   * update the record may have failed that disk and written to a missing one. The seal rules out
-   * use after an operator's stop, the join count rules out earlier releases, and the votes rule out
-   * a ZooKeeper that was restored from a backup.
+   * in-sync disk. A superblock that matches the record is not enough, because a program that does
+   * not update the record may have failed that disk and written to a missing one. The seal rules
+   * out use after an operator's stop, the join count rules out earlier releases, and the votes rule
+   * out a ZooKeeper that was restored from a backup.
    */
   private static StartVerdict byVotes(StartEvidence.Votes evidence) {
     if (evidence.record().isEmpty() || evidence.record().get().seal().isEmpty()) {

@@ -35,6 +35,7 @@ import io.mirrorctl.core.format.BitmapHeader;
 import io.mirrorctl.core.format.BitmapHeaderReadResult;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.format.MemberMetadata;
+import io.mirrorctl.core.format.RebuildResumePoint;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.core.format.SuperblockFeature;
 import io.mirrorctl.core.format.SuperblockReadResult;
@@ -360,7 +361,8 @@ public final class NewMemberDiskInitializer {
 
   /** Returns the sector at which a returning disk can resume its interrupted full rebuild. */
   long resumeOffset(CandidateDisk candidate, RollbackDetection traces) throws IOException {
-    long checkpoint = rebuildCheckpoint(candidate.superblock());
+    Superblock superblock = candidate.superblock();
+    long checkpoint = Math.max(rebuildCheckpoint(superblock), RebuildResumePoint.of(superblock));
     return checkpoint > 0 && areMissedWritesKnown(candidate, traces) ? checkpoint : 0;
   }
 
@@ -407,8 +409,8 @@ public final class NewMemberDiskInitializer {
   static void markForFullRebuild(CandidateDisk candidate) throws IOException {
     Superblock.Builder own =
         candidate.superblock().toBuilder().without(SuperblockFeature.RECOVERY_BITMAP);
-    SuperblockWriter.store(
-        candidate.device(), own.with(SuperblockFeature.RECOVERY_OFFSET).recoveryOffset(0).build());
+    Superblock marked = own.with(SuperblockFeature.RECOVERY_OFFSET).recoveryOffset(0).build();
+    SuperblockWriter.store(candidate.device(), RebuildResumePoint.set(marked, 0));
   }
 
   /**

@@ -1,5 +1,6 @@
 package io.mirrorctl.core.array.internal.member;
 
+import com.google.common.primitives.ImmutableIntArray;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.format.BadBlockLog;
@@ -8,21 +9,24 @@ import io.mirrorctl.core.format.BitmapHeader;
 import io.mirrorctl.core.format.BitmapHeaderReadResult;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.format.MemberMetadata;
+import io.mirrorctl.core.format.RebuildResumePoint;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.core.format.SuperblockFeature;
 import io.mirrorctl.core.format.SuperblockReadResult;
 import io.mirrorctl.core.format.content.DiskReuseDetector;
 import io.mirrorctl.core.format.content.ForeignPartitionDataDetector;
 import java.io.IOException;
+import java.util.Arrays;
 import java.util.List;
 import java.util.Optional;
+import java.util.stream.IntStream;
 
 /**
  * A disk that may become a member of an array that is being assembled.
  *
  * @param device the open device
  * @param metadata the metadata read from the start of the disk
- * @param superblock the valid superblock in that metadata
+ * @param superblock the valid superblock in that metadata, as {@link #of} interprets it
  */
 public record CandidateDisk(BlockDevice device, MemberMetadata metadata, Superblock superblock) {
   private static final String FOREIGN_MBR_DESCRIPTION =
@@ -37,13 +41,17 @@ public record CandidateDisk(BlockDevice device, MemberMetadata metadata, Superbl
    * Creates a candidate from metadata that has already been read, and rejects a disk that cannot be
    * a member.
    *
+   * <p>An interrupted re-add leaves a superblock that gives the disk no role, but records that the
+   * bitmap covers its missed writes. Such a disk is a former member rather than a spare, so the
+   * candidate's superblock assigns it a vacant role.
+   *
    * @param metadata the metadata read from the start of the disk
    */
   public static CandidateDisk of(BlockDevice device, MemberMetadata metadata)
       throws ArrayException {
     return switch (metadata.superblock()) {
       case SuperblockReadResult.Valid valid ->
-          new CandidateDisk(device, metadata, valid.superblock());
+          new CandidateDisk(device, metadata, withRoleOfInterruptedReAdd(valid.superblock()));
       case SuperblockReadResult.Absent absent ->
           throw ArrayException.failed(
               "%s: not a member of an array: %s".formatted(device.name(), absent.reason()));
@@ -59,6 +67,22 @@ public record CandidateDisk(BlockDevice device, MemberMetadata metadata, Superbl
           throw ArrayException.failed(
               "%s: cannot be assembled: %s".formatted(device.name(), unsupported.reason()));
     };
+  }
+
+  private static Superblock withRoleOfInterruptedReAdd(Superblock own) {
+    boolean keepsProgress =
+        own.has(SuperblockFeature.RECOVERY_OFFSET)
+            && (own.has(SuperblockFeature.RECOVERY_BITMAP) || RebuildResumePoint.of(own) > 0);
+    if (own.isActive() || !keepsProgress) {
+      return own;
+    }
+    int[] roles = new int[Math.max(own.devRoles().length(), own.devNumber() + 1)];
+    Arrays.setAll(roles, own::roleOf);
+    IntStream.range(0, own.raidDisks())
+        .filter(role -> !own.devRoles().contains(role))
+        .findFirst()
+        .ifPresent(role -> roles[own.devNumber()] = role);
+    return own.toBuilder().devRoles(ImmutableIntArray.copyOf(roles)).build();
   }
 
   /**

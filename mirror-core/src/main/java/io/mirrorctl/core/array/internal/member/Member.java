@@ -129,8 +129,8 @@ public final class Member {
 
   /**
    * Returns the sector that an interrupted rebuild had reached before the member was re-added.
-   * Below the returned sector, only dirty chunks need copying. This position is not stored in the
-   * superblock, because Linux md would then skip the dirty chunks below it.
+   * Below the returned sector, only dirty chunks need copying. The superblock stores this position
+   * as a {@link io.mirrorctl.core.format.RebuildResumePoint}.
    */
   public long resumeOffset() {
     return resumeOffset;

@@ -18,6 +18,7 @@ import io.mirrorctl.core.format.BadBlockLog;
 import io.mirrorctl.core.format.BadBlockLogLayout;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.format.ChecksumArea;
+import io.mirrorctl.core.format.RebuildResumePoint;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.core.format.SuperblockCodec;
 import io.mirrorctl.core.format.SuperblockExtension;
@@ -186,6 +187,7 @@ public final class SuperblockWriter {
    *     start without a member that is only marked as leaving
    */
   public List<ParallelMemberIo.Failure> write(MemberSet before, MemberSet set, boolean twoPhase) {
+    keepCheckpoints(before, set);
     ImmutableIntArray roles = roles(before, set);
     ParallelMemberIo.LegOperation inSync =
         leg -> writeInSync(leg, buildSuperblock(leg, set, roles), twoPhase);
@@ -209,6 +211,23 @@ public final class SuperblockWriter {
         ? ParallelMemberIo.run(
             others, leg -> writeOne(leg, buildSuperblock(leg, set, roles)), env.io())
         : failures;
+  }
+
+  /**
+   * Keeps the progress of each full rebuild that restarts because its member has lost unflushed
+   * writes. The checkpoint was flushed, and the bitmap covers every later write below it.
+   */
+  private void keepCheckpoints(MemberSet before, MemberSet set) {
+    for (MirrorLeg leg : before.recovering()) {
+      Member member = leg.member();
+      if (kind != BitmapKind.NONE
+          && leg.state() instanceof MemberState.Recovering old
+          && !old.replacement()
+          && set.find(member).orElse(leg).state() instanceof MemberState.Recovering now
+          && now.recoveryOffset() < old.recoveryOffset()) {
+        member.resumeOffset(Math.max(member.resumeOffset(), old.recoveryOffset()));
+      }
+    }
   }
 
   /**
@@ -248,21 +267,30 @@ public final class SuperblockWriter {
   }
 
   /**
-   * Returns the interim superblock for a member that is to be rebuilt. This superblock states that
-   * the member holds no data. The interim superblock stays in place until the other members'
-   * superblocks list the member as active.
+   * Returns the interim superblock for a member that is to be rebuilt, which stays in place until
+   * the other members' superblocks list the member as active. It has their roles, so it usually
+   * gives the disk none, and its recovery offset is 0. No program can therefore mistake the disk
+   * for a complete member. It also records the extent of the rebuild, so that an interrupted re-add
+   * can be repeated; see {@link io.mirrorctl.core.array.internal.member.CandidateDisk#of}.
    */
   private static Superblock interimSuperblock(MirrorLeg leg, Superblock newest) {
+    Member member = leg.member();
+    var state = (MemberState.Recovering) leg.state();
     Superblock.Builder next =
-        leg.member().superblock().toBuilder()
+        member.superblock().toBuilder()
             .events(newest.events())
+            .raidDisks(newest.raidDisks())
             .devRoles(newest.settled().devRoles())
             .without(SuperblockFeature.RECOVERY_BITMAP)
             .without(SuperblockFeature.REPLACEMENT)
             .with(SuperblockFeature.RECOVERY_OFFSET)
             .recoveryOffset(0);
-    boolean replaces = leg.state() instanceof MemberState.Recovering r && r.replacement();
-    return replaces ? next.with(SuperblockFeature.REPLACEMENT).build() : next.build();
+    if (state.replacement()) {
+      next.with(SuperblockFeature.REPLACEMENT);
+    } else if (state.byBitmap()) {
+      next.with(SuperblockFeature.RECOVERY_BITMAP);
+    }
+    return RebuildResumePoint.set(next.build(), member.resumeOffset());
   }
 
   /**
@@ -405,7 +433,9 @@ public final class SuperblockWriter {
         next.with(SuperblockFeature.REPLACEMENT);
       }
     }
-    return next.build();
+    // A new bitmap does not record the chunks that the member has missed.
+    long resumeOffset = bitmapChange.isPresent() ? 0 : leg.member().resumeOffset();
+    return RebuildResumePoint.set(next.build(), resumeOffset);
   }
 
   /**

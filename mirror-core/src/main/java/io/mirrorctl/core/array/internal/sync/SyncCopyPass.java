@@ -285,12 +285,14 @@ public final class SyncCopyPass {
 
   /**
    * Returns whether the pass can continue. The result is false if the pass is paused, a membership
-   * change is pending, or the members have changed since the pass began.
+   * change is pending, or the members have changed since the pass began. A rebuild also ends when a
+   * node has died, because the next pass has to copy the dirty chunks again.
    */
   public boolean isCurrent() {
     return !syncCoordinator.isSuspended()
         && !members.hasPendingFailures()
-        && hasSameLegs(members.current());
+        && hasSameLegs(members.current())
+        && (action() == SyncWork.Action.RESYNC || cluster.deaths() == initialDeaths);
   }
 
   /**

@@ -5,7 +5,6 @@ import static java.util.stream.Collectors.toMap;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.catchThrowableOfType;
 
-import java.util.function.Function;
 import com.google.common.collect.ImmutableMap;
 import com.google.common.primitives.ImmutableIntArray;
 import io.mirrorctl.core.array.ArrayException;
@@ -32,6 +31,7 @@ import java.util.Optional;
 import java.util.OptionalLong;
 import java.util.Set;
 import java.util.UUID;
+import java.util.function.Function;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.Nested;
 import org.junit.jupiter.api.Test;
@@ -268,7 +268,8 @@ class StartRulesTest {
       assertThat(decide(SEAL, SEAL, B, YES, older, new Vote(only(A, 20), true, older.seen())))
           .isEqualTo(refused(new StartVerdict.NoMajority(2, 4), Remedy.RECONNECT));
       assertThat(
-              decide(SEAL, SEAL, B, YES, YES, YES, new Vote(only(B, 18), true, OptionalLong.of(21))))
+              decide(
+                  SEAL, SEAL, B, YES, YES, YES, new Vote(only(B, 18), true, OptionalLong.of(21))))
           .isEqualTo(refused(new StartVerdict.NewerVote(), Remedy.RECONNECT));
     }
 
@@ -280,7 +281,11 @@ class StartRulesTest {
           a ->
               StartRules.decide(
                   new StartEvidence.Votes(
-                      Optional.of(record), SEAL, 1, List.of(YES), Map.of("a", a, "b", stillListsA)));
+                      Optional.of(record),
+                      SEAL,
+                      1,
+                      List.of(YES),
+                      Map.of("a", a, "b", stillListsA)));
       assertThat(beside.apply(disk(0, 19, 0, 1))).isEqualTo(ALLOWED);
       assertThat(beside.apply(disk(0, 17, 0, 1)))
           .isEqualTo(refused(new StartVerdict.NotInRecord("a"), Remedy.USE_CURRENT_DISKS));
