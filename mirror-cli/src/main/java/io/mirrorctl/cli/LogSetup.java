@@ -8,6 +8,7 @@ import ch.qos.logback.classic.spi.ILoggingEvent;
 import ch.qos.logback.core.ConsoleAppender;
 import ch.qos.logback.core.encoder.LayoutWrappingEncoder;
 import ch.qos.logback.core.spi.ContextAwareBase;
+import io.mirrorctl.cli.command.server.ZooKeeperCommand;
 import io.mirrorctl.node.daemon.events.EventFeed;
 
 /**
@@ -68,6 +69,12 @@ public final class LogSetup extends ContextAwareBase implements Configurator {
       // once per second.
       context.getLogger("org.apache.zookeeper.ClientCnxnSocketNIO").setLevel(Level.OFF);
       context.getLogger("org.apache.zookeeper.client.StaticHostProvider").setLevel(Level.OFF);
+      if (Boolean.getBoolean(ZooKeeperCommand.SERVER_LOG_PROPERTY)) {
+        context.getLogger("org.apache.zookeeper.server").setLevel(Level.WARN);
+        // These loggers warn about each client that disconnects.
+        context.getLogger("org.apache.zookeeper.server.NIOServerCnxn").setLevel(Level.ERROR);
+        context.getLogger("org.apache.zookeeper.server.NettyServerCnxn").setLevel(Level.ERROR);
+      }
     }
     return ExecutionStatus.DO_NOT_INVOKE_NEXT_IF_ANY;
   }

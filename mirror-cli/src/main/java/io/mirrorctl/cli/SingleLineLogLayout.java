@@ -30,20 +30,30 @@ final class SingleLineLogLayout extends LayoutBase<ILoggingEvent> {
     text.append(TIME.format(event.getInstant()))
         .append(" %-5s ".formatted(event.getLevel()))
         .append(showSource ? logger.substring(logger.lastIndexOf('.') + 1) + ": " : "")
-        .append(TerminalTextEscaper.escape(event.getFormattedMessage()))
-        .append('\n');
-    if (event.getThrowableProxy() != null) {
-      append(text, "", event.getThrowableProxy());
+        .append(TerminalTextEscaper.escape(event.getFormattedMessage()));
+    IThrowableProxy thrown = event.getThrowableProxy();
+    if (thrown == null) {
+      text.append('\n');
+    } else if (event.getLevel() == Level.WARN
+        && logger.startsWith("org.apache.zookeeper.server.")) {
+      // A ZooKeeper server adds a stack trace to ordinary events, such as a refused connection.
+      appendSummary(text, ": ", thrown);
+    } else {
+      append(text.append('\n'), "", thrown);
     }
     return text.toString();
   }
 
-  private static void append(StringBuilder text, String relation, IThrowableProxy thrown) {
+  private static void appendSummary(StringBuilder text, String relation, IThrowableProxy thrown) {
     text.append(relation).append(thrown.getClassName());
     if (thrown.getMessage() != null) {
       text.append(": ").append(TerminalTextEscaper.escape(thrown.getMessage()));
     }
     text.append('\n');
+  }
+
+  private static void append(StringBuilder text, String relation, IThrowableProxy thrown) {
+    appendSummary(text, relation, thrown);
     if (thrown.isCyclic()) {
       return;
     }

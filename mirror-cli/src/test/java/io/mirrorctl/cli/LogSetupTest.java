@@ -6,6 +6,7 @@ import ch.qos.logback.classic.Level;
 import ch.qos.logback.classic.LoggerContext;
 import ch.qos.logback.classic.spi.LoggingEvent;
 import ch.qos.logback.core.ConsoleAppender;
+import io.mirrorctl.cli.command.server.ZooKeeperCommand;
 import java.io.IOException;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -53,6 +54,31 @@ class LogSetupTest {
         .as("the class of this logger")
         .isNotNull();
     assertThat(System.getLogger(logger).isLoggable(level)).isFalse();
+  }
+
+  @Test
+  void theZooKeeperCommandShowsTheWarningsOfItsServer() {
+    var context = new LoggerContext();
+    String before = System.setProperty(LogSetup.LEVEL_PROPERTY, "");
+    System.setProperty(ZooKeeperCommand.SERVER_LOG_PROPERTY, "true");
+    try {
+      var _ = new LogSetup().configure(context);
+    } finally {
+      System.clearProperty(ZooKeeperCommand.SERVER_LOG_PROPERTY);
+      if (before == null) {
+        System.clearProperty(LogSetup.LEVEL_PROPERTY);
+      } else {
+        System.setProperty(LogSetup.LEVEL_PROPERTY, before);
+      }
+    }
+
+    assertThat(
+            context
+                .getLogger("org.apache.zookeeper.server.persistence.FileSnap")
+                .getEffectiveLevel())
+        .isEqualTo(Level.WARN);
+    assertThat(context.getLogger("org.apache.zookeeper.ClientCnxn").getEffectiveLevel())
+        .isEqualTo(Level.ERROR);
   }
 
   /** A disk can have any name, and that name appears in messages and exceptions. */

@@ -8,6 +8,7 @@ import com.google.common.collect.ObjectArrays;
 import com.google.common.collect.Sets;
 import io.mirrorctl.cli.host.HostSystem;
 import io.mirrorctl.core.block.SizeLimitedFileIo;
+import io.mirrorctl.dlm.zookeeper.ServerDataDirectory;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import java.io.IOException;
@@ -32,6 +33,7 @@ import java.util.function.Consumer;
 final class HostConfigInstaller {
   private static final String ENABLED_UNITS = "/etc/systemd/system/multi-user.target.wants";
   private static final String START_TIMEOUT = "5m";
+  private static final String SERVER_ID_FILE = "/myid";
 
   /**
    * An installation step. In a dry run, the step is reported but not performed. A step with the
@@ -75,6 +77,11 @@ final class HostConfigInstaller {
       }
     }
     removeExcept(desired.units(), desired.files().keySet());
+    for (String file : writes.keySet()) {
+      if (file.endsWith(SERVER_ID_FILE)) {
+        markEarlierZooKeeperData(file.substring(0, file.lastIndexOf(SERVER_ID_FILE)));
+      }
+    }
     if (!dryRun) {
       write(
           writes,
@@ -103,8 +110,27 @@ final class HostConfigInstaller {
    */
   void uninstall() throws IOException {
     removeExcept(List.of(), Set.of());
+    if (!dryRun && host.runsSystemd()) {
+      // systemd stops this unit too once no other unit needs it, but asynchronously.
+      boolean _ = host.succeeds("systemctl", "stop", "mirrorctl-shutdown.service");
+    }
     if (!dryRun) {
       SizeLimitedFileIo.delete(host.path(HostSystem.SETUP_STATE));
+    }
+  }
+
+  /**
+   * Keeps a host that becomes a ZooKeeper server again from voting with the data of its earlier
+   * membership. That data lacks whatever another host has acknowledged under the same ID since
+   * then.
+   */
+  private void markEarlierZooKeeperData(String directory) throws IOException {
+    var data = new ServerDataDirectory(host.path(directory), host.path(directory));
+    if (data.hasJoined()) {
+      steps.accept(new Step("outdate", directory));
+      if (!dryRun) {
+        data.markOutdated();
+      }
     }
   }
 

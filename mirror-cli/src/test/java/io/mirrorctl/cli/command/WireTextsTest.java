@@ -58,6 +58,7 @@ class WireTextsTest {
               "ANNOUNCED_SHUTDOWN",
               "its disk server announced a shutdown"),
           new WireText("node.daemon.BlockedOperation", "COMMAND_PREFIX", "the command "),
+          new WireText("dlm.zookeeper.FaultReportingServer", "FAULT_PREFIX", "Storage fault: "),
           new WireText("node.daemon.SyncState", "BY", " by "),
           new WireText("core.block.DeviceException", "UNPLUGGED", " was removed from this host"),
           new WireText(

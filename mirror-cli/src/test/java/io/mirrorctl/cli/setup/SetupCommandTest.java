@@ -332,6 +332,32 @@ class SetupCommandTest {
   }
 
   @Test
+  void aRetiredHostThatRejoinsDoesNotTrustItsZooKeeperData() throws IOException {
+    Machine h1 = firstHost("");
+    Path cluster = Files.copy(h1.path(CLUSTER), directory.resolve("copy"));
+    Path id =
+        h1.system.files().keySet().stream()
+            .filter(file -> file.endsWith("myid"))
+            .findAny()
+            .orElseThrow();
+    Path data = Files.createDirectories(id.resolveSibling("version-2"));
+    Files.writeString(data.resolve("currentEpoch"), "0");
+    h1.setup(0, "--remove");
+    h1.setup(0, "--join " + cluster);
+    assertThat(data.resolve("outdated")).as("a server that never had data").doesNotExist();
+
+    Files.writeString(data.resolve("currentEpoch"), "3");
+    h1.setup(0, "--hosts h1,h2,h3,h4");
+    assertThat(data.resolve("outdated")).as("a server that has stayed").doesNotExist();
+
+    h1.setup(0, "--remove");
+    h1.setupWithoutChanges(0, "--dry-run --join " + cluster);
+    h1.setup(0, "--join " + cluster);
+    assertThat(data.resolve("outdated")).exists();
+    assertThat(data.resolve("currentEpoch")).hasContent("3");
+  }
+
+  @Test
   void withoutSystemdTheCommandsArePrinted() throws IOException {
     var h1 = new Machine(1);
     Files.delete(h1.path("/run/systemd/system"));

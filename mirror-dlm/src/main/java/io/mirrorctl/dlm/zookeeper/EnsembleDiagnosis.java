@@ -5,6 +5,8 @@ import static java.util.stream.Collectors.joining;
 import com.google.common.base.Throwables;
 import io.mirrorctl.dlm.store.StoreException;
 import io.mirrorctl.dlm.store.StoreException.Kind;
+import java.io.ByteArrayOutputStream;
+import java.io.DataInputStream;
 import java.io.EOFException;
 import java.io.IOException;
 import java.net.InetSocketAddress;
@@ -14,19 +16,24 @@ import java.net.UnknownHostException;
 import java.nio.charset.StandardCharsets;
 import java.security.GeneralSecurityException;
 import java.security.cert.CertPathBuilderException;
+import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.Optional;
+import java.util.concurrent.atomic.AtomicLong;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import java.util.stream.Stream;
 import javax.net.ssl.SSLException;
 import javax.net.ssl.SSLParameters;
 import javax.net.ssl.SSLSocket;
+import org.apache.jute.BinaryOutputArchive;
 import org.apache.zookeeper.KeeperException;
 import org.apache.zookeeper.client.ZKClientConfig;
 import org.apache.zookeeper.common.ClientX509Util;
 import org.apache.zookeeper.common.SSLContextAndOptions;
 import org.apache.zookeeper.common.X509Exception;
+import org.apache.zookeeper.proto.ConnectRequest;
 
 /**
  * A diagnostic that probes each ZooKeeper server directly to find out why no session can be
@@ -49,7 +56,12 @@ final class EnsembleDiagnosis {
   /** The oldest supported ZooKeeper version, which introduced persistent watches. */
   private static final String MIN_VERSION = "3.6";
 
-  private static final byte[] STATUS_COMMAND = "srvr".getBytes(StandardCharsets.US_ASCII);
+  private static final String STATUS_COMMAND = "srvr";
+  private static final String CONFIGURATION_COMMAND = "conf";
+  private static final Finding RESPONDED = new Finding(ServerState.UP, "up");
+
+  private static final int USUAL_SYNC_LIMIT = 5;
+  private static final int MIN_SESSION_TICKS = 2;
 
   private final ZooKeeperOptions options;
   private final ZKClientConfig config;
@@ -112,9 +124,54 @@ final class EnsembleDiagnosis {
     return probe(server).responds();
   }
 
-  /** Returns whether the server responds and does not report a lack of quorum. */
-  boolean isServing(String server) {
-    return probe(server).state == ServerState.UP;
+  /** Returns whether the server serves clients, and any fault that it reports. */
+  ServerStatus status(String server) {
+    Finding finding = probe(server);
+    return new ServerStatus(finding.state == ServerState.UP, finding.fault);
+  }
+
+  /**
+   * Returns how long the followers wait for a silent leader, or empty if the server does not
+   * respond. Most servers do not reveal their configuration. The result is then an estimate, which
+   * assumes ZooKeeper's usual ratios between the shortest session, the tick and {@code syncLimit}.
+   */
+  Optional<Duration> leaderTimeout(String server) {
+    var millis = new AtomicLong();
+    Finding _ =
+        probe(
+            server,
+            socket -> {
+              String settings = send(socket, CONFIGURATION_COMMAND);
+              millis.set(setting(settings, "tickTime") * setting(settings, "syncLimit"));
+              return RESPONDED;
+            });
+    if (millis.get() == 0) {
+      Finding _ =
+          probe(
+              server,
+              socket -> {
+                millis.set(shortestSessionMillis(socket) * USUAL_SYNC_LIMIT / MIN_SESSION_TICKS);
+                return RESPONDED;
+              });
+    }
+    return Optional.of(Duration.ofMillis(millis.get())).filter(Duration::isPositive);
+  }
+
+  private static long setting(String settings, String key) {
+    Matcher line = Pattern.compile("(?m)^" + key + "=(\\d{1,9})$").matcher(settings);
+    return line.find() ? Long.parseLong(line.group(1)) : 0;
+  }
+
+  /** Requests a session of 1 ms, and returns the timeout that is granted. The session expires. */
+  private static long shortestSessionMillis(Socket socket) throws IOException {
+    var request = new ByteArrayOutputStream();
+    new ConnectRequest(0, 0, 1, 0, new byte[16], false)
+        .serialize(BinaryOutputArchive.getArchive(request), "connect");
+    BinaryOutputArchive.getArchive(socket.getOutputStream())
+        .writeBuffer(request.toByteArray(), "packet");
+    var response = new DataInputStream(socket.getInputStream());
+    response.skipNBytes(2 * Integer.BYTES); // The length and the protocol version
+    return response.readInt();
   }
 
   private enum ServerState {
@@ -128,13 +185,26 @@ final class EnsembleDiagnosis {
   }
 
   /** The result of probing one server. */
-  private record Finding(ServerState state, String text) {
+  private record Finding(ServerState state, String text, Optional<StorageFault> fault) {
+    Finding(ServerState state, String text) {
+      this(state, text, Optional.empty());
+    }
+
     boolean responds() {
       return state == ServerState.UP || state == ServerState.NO_QUORUM;
     }
   }
 
+  /** An exchange with a server over an established connection. */
+  private interface Query {
+    Finding run(Socket socket) throws IOException;
+  }
+
   private Finding probe(String server) {
+    return probe(server, this::queryStatus);
+  }
+
+  private Finding probe(String server, Query query) {
     int colon = server.lastIndexOf(':');
     var address =
         new InetSocketAddress(
@@ -145,7 +215,7 @@ final class EnsembleDiagnosis {
       }
       socket.setSoTimeout(TIMEOUT_MILLIS);
       socket.connect(address, TIMEOUT_MILLIS);
-      return options.tls().isPresent() ? probeOverTls(socket, address) : queryStatus(socket);
+      return options.tls().isPresent() ? probeOverTls(socket, address, query) : query.run(socket);
     } catch (SocketTimeoutException _) {
       return new Finding(ServerState.UNREACHABLE, "no answer" + tlsHint());
     } catch (IOException e) {
@@ -200,7 +270,7 @@ final class EnsembleDiagnosis {
         : "requires a client certificate";
   }
 
-  private Finding probeOverTls(Socket socket, InetSocketAddress address)
+  private Finding probeOverTls(Socket socket, InetSocketAddress address, Query query)
       throws IOException, X509Exception {
     try (var util = new ClientX509Util()) {
       SSLContextAndOptions tls = util.createSSLContextAndOptions(config);
@@ -221,7 +291,7 @@ final class EnsembleDiagnosis {
         } catch (IOException e) {
           return diagnoseFailedHandshake(address, e);
         }
-        return queryAfterHandshake(secure);
+        return queryAfterHandshake(secure, query);
       }
     }
   }
@@ -230,10 +300,10 @@ final class EnsembleDiagnosis {
    * Queries a server after the handshake. With TLS 1.3, the server verifies the client certificate
    * only after the client has completed the handshake.
    */
-  private Finding queryAfterHandshake(SSLSocket socket) {
+  private Finding queryAfterHandshake(SSLSocket socket, Query query) {
     try {
       awaitTlsAlert(socket);
-      return queryStatus(socket);
+      return query.run(socket);
     } catch (SocketTimeoutException _) {
       return new Finding(ServerState.UNREACHABLE, "no answer");
     } catch (IOException e) {
@@ -272,13 +342,23 @@ final class EnsembleDiagnosis {
         : ServerState.UNREACHABLE;
   }
 
-  private Finding queryStatus(Socket socket) throws IOException {
-    socket.getOutputStream().write(STATUS_COMMAND);
+  private static String send(Socket socket, String command) throws IOException {
+    socket.getOutputStream().write(command.getBytes(StandardCharsets.US_ASCII));
     socket.getOutputStream().flush();
-    String response =
-        new String(socket.getInputStream().readNBytes(MAX_RESPONSE_BYTES), StandardCharsets.UTF_8);
+    return new String(
+        socket.getInputStream().readNBytes(MAX_RESPONSE_BYTES), StandardCharsets.UTF_8);
+  }
+
+  private Finding queryStatus(Socket socket) throws IOException {
+    String response = send(socket, STATUS_COMMAND);
     if (response.isEmpty()) {
       throw new EOFException("connection closed without an answer" + tlsHint());
+    }
+    for (StorageFault fault : StorageFault.values()) {
+      if (response.contains(FaultReportingServer.FAULT_PREFIX + fault + "\n")) {
+        return new Finding(
+            ServerState.NO_QUORUM, "up, but " + fault.description(), Optional.of(fault));
+      }
     }
     if (response.contains("not currently serving")) {
       return new Finding(ServerState.NO_QUORUM, "up, but not serving clients for lack of a quorum");

@@ -12,6 +12,7 @@ import io.mirrorctl.dlm.member.PastIncarnationIoTracker;
 import io.mirrorctl.dlm.store.StoreException;
 import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
 import io.mirrorctl.dlm.zookeeper.EnsembleProbe;
+import io.mirrorctl.dlm.zookeeper.ServerStatus;
 import io.mirrorctl.dlm.zookeeper.ZooKeeperOptions;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
@@ -306,11 +307,11 @@ public final class ClusterMembership implements Closeable {
   }
 
   /**
-   * Checks whether each ZooKeeper server is serving clients, and returns the results by {@code
-   * host:port}. This method blocks.
+   * Queries the status of each ZooKeeper server, and returns the results by {@code host:port}. This
+   * method blocks.
    */
-  public Map<String, Boolean> probeZooKeeper() throws IOException {
-    return EnsembleProbe.serving(servers);
+  public Map<String, ServerStatus> probeZooKeeper() throws IOException {
+    return EnsembleProbe.statuses(servers);
   }
 
   /**

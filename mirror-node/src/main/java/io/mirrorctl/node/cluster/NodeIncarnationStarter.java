@@ -7,6 +7,7 @@ import io.mirrorctl.dlm.cluster.ClusterNode;
 import io.mirrorctl.dlm.member.Diagnostics;
 import io.mirrorctl.dlm.store.SessionLostException;
 import io.mirrorctl.dlm.store.Store;
+import io.mirrorctl.dlm.zookeeper.EnsembleProbe;
 import io.mirrorctl.dlm.zookeeper.ZooKeeperOptions;
 import io.mirrorctl.node.answer.CommandException;
 import java.io.IOException;
@@ -42,6 +43,7 @@ final class NodeIncarnationStarter {
   record Joined(ClusterNode node, MembershipEventForwarder forwarder) {}
 
   private final ClusterConfig config;
+  private final ZooKeeperOptions servers;
   private final Env env;
   private final Consumer<ClusterEvent> events;
   private final Executor eventExecutor;
@@ -68,6 +70,7 @@ final class NodeIncarnationStarter {
       Consumer<ClusterEvent> events,
       Executor eventExecutor) {
     this.config = config;
+    this.servers = servers;
     this.env = env;
     this.events = events;
     this.eventExecutor = eventExecutor;
@@ -243,6 +246,7 @@ final class NodeIncarnationStarter {
    */
   private void logClusterSettings(Diagnostics joined) {
     logTimeout(joined.sessionTimeout());
+    env.ioWhenPossible(() -> warnAboutSlowFailover(joined.sessionTimeout()));
     logFencing(FencingPolicyStatus.of(joined, names::nameOf));
     QuorumReport.of(joined, names::nameOf)
         .warning()
@@ -268,6 +272,24 @@ final class NodeIncarnationStarter {
           config.node(),
           Long.toString(grantedMillis),
           Long.toString(requested.get().toMillis()));
+    }
+  }
+
+  private void warnAboutSlowFailover(Duration session) {
+    try {
+      EnsembleProbe.failoverExceeding(session, servers)
+          .ifPresent(failover ->
+              LOG.log(
+                  Level.WARNING,
+                  "node {0}: ZooKeeper seems to need about {1,number,#} ms to replace a silent"
+                      + " leader, but the session timeout is {2,number,#} ms, so the loss of the"
+                      + " leader''s host can halt all nodes; lower tickTime or syncLimit on the"
+                      + " ZooKeeper servers, or raise session-timeout on all nodes",
+                  config.node(),
+                  failover.toMillis(),
+                  session.toMillis()));
+    } catch (IOException e) {
+      LOG.log(Level.DEBUG, "cannot query the settings of the ZooKeeper servers", e);
     }
   }
 

@@ -23,11 +23,19 @@ import picocli.CommandLine.Parameters;
     description = {
       "Run one server of a ZooKeeper ensemble, until SIGTERM.",
       "setup configures this server as the service mirrorctl-zookeeper. A server with an empty"
-          + " data directory does not vote in an existing ensemble until it has synchronized.",
+          + " data directory does not vote in an existing ensemble until it has synchronized."
+          + " A server with damaged data sets it aside and copies the data of the other servers,"
+          + " once they have committed a write without it.",
       "When it has joined a majority, or after 10 seconds, it prints one line: ready"
           + " serving=true or ready serving=false."
     })
 public final class ZooKeeperCommand extends Subcommand {
+  /**
+   * The system property that enables the warnings of ZooKeeper's server classes. It is read when
+   * the first logger is created.
+   */
+  public static final String SERVER_LOG_PROPERTY = "mirrorctl.log.zookeeper-server";
+
   /**
    * The maximum time to wait for the ZooKeeper server to join a quorum. After this time, the
    * command reports readiness even without a quorum. Because each server waits for the quorum, a
@@ -45,6 +53,7 @@ public final class ZooKeeperCommand extends Subcommand {
   protected ExitCode run(Console console) throws IOException, InterruptedException {
     // This property avoids a deprecation warning from the JVM.
     System.setProperty("io.netty.noUnsafe", "true");
+    System.setProperty(SERVER_LOG_PROPERTY, "true");
     EnsembleMember member;
     try {
       member = EnsembleMember.start(file);
@@ -59,9 +68,7 @@ public final class ZooKeeperCommand extends Subcommand {
           console.printFailure(
               new CommandFailure(
                   ExitCode.FAILED,
-                  (failure == null ? "ZooKeeper has stopped" : failure.getCause().getMessage())
-                      + "; check the addresses and directories in "
-                      + file));
+                  failure == null ? "ZooKeeper has stopped" : failure.getCause().getMessage()));
           ServerLifecycle.halt(ExitCode.FAILED.code());
         });
     Env env = Env.system();

@@ -1,10 +1,12 @@
 package io.mirrorctl.node.daemon.commands;
 
+import com.google.common.collect.Maps;
 import io.mirrorctl.core.array.ArrayStatus.MemberStatus;
 import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.Timeouts;
+import io.mirrorctl.dlm.zookeeper.ServerStatus;
 import io.mirrorctl.node.cluster.ClusterMembers;
 import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.daemon.ArraySummary;
@@ -18,6 +20,7 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
+import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
 
@@ -93,15 +96,27 @@ final class OkToStopCheck {
         text -> new Reason("cluster", Optional.empty(), text + "; run mirrorctl why"));
   }
 
-  private static Optional<Reason> checkZooKeeper(Map<String, Boolean> servers) {
-    if (HostShutdownImpactAnalysis.OF_THIS_HOST.leavesMajority(servers)) {
+  private static Optional<Reason> checkZooKeeper(Map<String, ServerStatus> servers) {
+    if (HostShutdownImpactAnalysis.OF_THIS_HOST.leavesMajority(
+        Maps.transformValues(servers, ServerStatus::serving))) {
       return Optional.empty();
     }
-    List<String> down = servers.keySet().stream().filter(server -> !servers.get(server)).toList();
+    List<String> remedies = new ArrayList<>();
+    Set<String> down = Maps.filterValues(servers, ServerStatus.DOWN::equals).keySet();
+    if (!down.isEmpty()) {
+      remedies.add("start ZooKeeper at " + String.join(", ", down));
+    }
+    servers.forEach((server, status) ->
+        status
+            .fault()
+            .ifPresent(fault ->
+                remedies.add(
+                    "repair the server %s, which cannot store data because %s"
+                        .formatted(server, fault.description()))));
     String advice =
-        down.isEmpty()
+        remedies.isEmpty()
             ? "run ZooKeeper on three hosts, and list all of them in the zookeeper setting"
-            : "start ZooKeeper at " + String.join(", ", down);
+            : String.join("; ", remedies);
     return Optional.of(
         new Reason("zookeeper", Optional.empty(), "ZooKeeper could lose its majority; " + advice));
   }

@@ -2,14 +2,17 @@ package io.mirrorctl.node.daemon.health;
 
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.dlm.zookeeper.ServerStatus;
+import io.mirrorctl.dlm.zookeeper.StorageFault;
 import io.mirrorctl.node.daemon.ProblemCode;
 import java.io.IOException;
 import java.util.List;
 import java.util.Map;
 
 /**
- * A check that finds ZooKeeper servers that are not serving clients. The ZooKeeper client uses one
- * server at a time, so it would not notice that the ensemble has lost its redundancy.
+ * A check that finds ZooKeeper servers that are not serving clients or cannot store data. The
+ * ZooKeeper client uses one server at a time, so it would not notice that the ensemble has lost its
+ * redundancy.
  *
  * <p>Threading: used by one thread at a time. The {@link #findProblems} method blocks.
  */
@@ -18,18 +21,18 @@ final class ZooKeeperHealthCheck {
    * The interval between probes when all ZooKeeper servers are up. The interval is long because the
    * servers log each connection.
    */
-  private static final long HEALTHY_INTERVAL_MILLIS = 60_000;
+  private static final long HEALTHY_INTERVAL_MILLIS = 30_000;
 
-  private final Await.Task<Map<String, Boolean>> serverProbe;
+  private final Await.Task<Map<String, ServerStatus>> serverProbe;
   private final Env env;
   private long lastAllUpMillis;
 
   /**
    * Creates the check.
    *
-   * @param serverProbe queries whether each server is serving
+   * @param serverProbe queries the status of each server
    */
-  ZooKeeperHealthCheck(Await.Task<Map<String, Boolean>> serverProbe, Env env) {
+  ZooKeeperHealthCheck(Await.Task<Map<String, ServerStatus>> serverProbe, Env env) {
     this.serverProbe = serverProbe;
     this.env = env;
     this.lastAllUpMillis = env.millis();
@@ -41,13 +44,26 @@ final class ZooKeeperHealthCheck {
     }
     List<HealthFinding> found =
         serverProbe.run().entrySet().stream()
-            .filter(server -> !server.getValue())
-            .map(server -> down(server.getKey()))
+            .filter(server -> !server.getValue().serving())
+            .map(server -> finding(server.getKey(), server.getValue()))
             .toList();
     if (found.isEmpty()) {
       lastAllUpMillis = env.millis();
     }
     return found;
+  }
+
+  private static HealthFinding finding(String server, ServerStatus status) {
+    return status.fault().map(fault -> notStoring(server, fault)).orElseGet(() -> down(server));
+  }
+
+  private static HealthFinding notStoring(String server, StorageFault fault) {
+    return new HealthFinding(
+        ProblemCode.ZOOKEEPER_SERVER_NOT_STORING,
+        "",
+        server,
+        "The ZooKeeper server %s cannot store data, because %s"
+            .formatted(server, fault.description()));
   }
 
   /**

@@ -7,6 +7,8 @@ import ch.qos.logback.classic.spi.ILoggingEvent;
 import com.google.common.base.Ticker;
 import com.google.errorprone.annotations.CanIgnoreReturnValue;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.dlm.zookeeper.ServerStatus;
+import io.mirrorctl.dlm.zookeeper.StorageFault;
 import io.mirrorctl.node.daemon.Problem;
 import io.mirrorctl.node.daemon.ProblemCode;
 import io.mirrorctl.node.daemon.Severity;
@@ -18,6 +20,7 @@ import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Optional;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.atomic.AtomicLong;
 import org.junit.jupiter.api.Test;
@@ -114,8 +117,21 @@ class HealthProblemTrackerTest {
   }
 
   @Test
+  void aZooKeeperServerThatCannotStoreDataIsAWarningWithoutAGracePeriod() throws IOException {
+    var hung = new ServerStatus(false, Optional.of(StorageFault.HUNG));
+    var check =
+        new ZooKeeperHealthCheck(() -> Map.of("a:2181", ServerStatus.SERVING, "b:2181", hung), env);
+    nanos.addAndGet(Duration.ofMinutes(1).toNanos());
+
+    assertThat(after(Duration.ZERO, check.findProblems().toArray(HealthFinding[]::new)))
+        .extracting(Problem::code, Problem::subject, Problem::severity)
+        .containsExactly(tuple("zookeeper-server-not-storing", "b:2181", Severity.WARNING));
+  }
+
+  @Test
   void aZooKeeperServerThatStopsServingBecomesAWarningAndIsSeenToReturn() throws IOException {
-    Map<String, Boolean> serving = new HashMap<>(Map.of("a:2181", true, "b:2181", false));
+    Map<String, ServerStatus> serving =
+        new HashMap<>(Map.of("a:2181", ServerStatus.SERVING, "b:2181", ServerStatus.DOWN));
     var check = new ZooKeeperHealthCheck(() -> serving, env);
     nanos.addAndGet(Duration.ofMinutes(1).toNanos());
 
@@ -128,7 +144,7 @@ class HealthProblemTrackerTest {
                 check.findProblems().toArray(HealthFinding[]::new)))
         .extracting(Problem::severity)
         .containsExactly(Severity.WARNING);
-    serving.put("b:2181", true);
+    serving.put("b:2181", ServerStatus.SERVING);
     assertThat(check.findProblems()).isEmpty();
   }
 }
