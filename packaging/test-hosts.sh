@@ -120,8 +120,17 @@ on() {
 
 # Shuts the hosts down concurrently.
 shut_down() {
+  begin_shutdown "$@"
+  await_shutdown "$@"
+}
+
+begin_shutdown() {
   local host
   for host; do kill "${supervisors[$host]}"; done
+}
+
+await_shutdown() {
+  local host
   for host; do
     await "$host to shut down" test ! -e "/proc/${supervisors[$host]}"
     unset "supervisors[$host]"

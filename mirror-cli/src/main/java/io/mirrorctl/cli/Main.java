@@ -54,7 +54,7 @@ public final class Main {
 
   private static boolean outlivesUpgrades(List<String> args) {
     return switch (subcommand(args)) {
-      case "zookeeper", "soak", "bench", AttachWorkerMain.COMMAND -> true;
+      case "zookeeper", "order-shutdown", "soak", "bench", AttachWorkerMain.COMMAND -> true;
       default -> servesWriteback(args) || args.contains("monitor");
     };
   }

@@ -32,6 +32,7 @@ import io.mirrorctl.cli.command.watch.MonitorCommand;
 import io.mirrorctl.cli.command.watch.WhyCommand;
 import io.mirrorctl.cli.demo.DemoCommand;
 import io.mirrorctl.cli.setup.SetupCommand;
+import io.mirrorctl.cli.shutdown.OrderShutdownCommand;
 import io.mirrorctl.cli.simulate.SimulateCommand;
 import io.mirrorctl.cli.soak.SoakCommand;
 import java.util.Arrays;
@@ -76,6 +77,7 @@ public enum CommandGroup {
       ConfigCommand.class,
       ServeDiskCommand.class,
       ProtectDisksCommand.class,
+      OrderShutdownCommand.class,
       ZooKeeperCommand.class,
       TargetCommand.class,
       HaCommand.class),

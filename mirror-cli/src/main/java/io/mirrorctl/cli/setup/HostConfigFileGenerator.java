@@ -23,7 +23,7 @@ import java.util.stream.Stream;
 final class HostConfigFileGenerator {
   static final String NODE_UNIT = "mirrorctl@node.service";
 
-  private static final String CA = "/etc/mirrorctl/cluster-ca.pem";
+  static final String CA = "/etc/mirrorctl/cluster-ca.pem";
   static final String IDENTITY = "/etc/mirrorctl/host.pem";
   private static final String ZOOKEEPER_USER = "/etc/mirrorctl/zookeeper-user";
   private static final String HEADER =

@@ -11,7 +11,8 @@ import java.util.Map;
 import java.util.Optional;
 
 /**
- * The record of the last run of {@code setup}. No service reads this record.
+ * The record of the last run of {@code setup}. The only service that reads it is the shutdown
+ * service of a witness; see {@link WitnessZooKeeper}.
  *
  * @param files the generated text of each file, which is used to detect later edits
  * @param units the enabled units, in the order in which they start

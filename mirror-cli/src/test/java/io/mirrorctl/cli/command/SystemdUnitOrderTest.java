@@ -12,6 +12,7 @@ import java.io.IOException;
 import java.nio.file.DirectoryStream;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.nio.file.StandardOpenOption;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Set;
@@ -28,6 +29,11 @@ class SystemdUnitOrderTest {
   private static final String NODE = "mirrorctl@n1.service";
   private static final String DISK = "mirrorctl-disk@d1.service";
   private static final String ATTACHMENT = "mirrorctl-attach@vol.service";
+  private static final String ZOOKEEPER = "mirrorctl-zookeeper.service";
+  private static final String SHUTDOWN = "mirrorctl-shutdown.service";
+  private static final String ANNOUNCE = "mirrorctl-shutdown-announce.service";
+  private static final String BEFORE_NODES = "mirrorctl-shutdown-nodes.service";
+  private static final String BEFORE_SERVERS = "mirrorctl-shutdown-servers.service";
   private static final Pattern ENTRY =
       Pattern.compile("(?m)^\\s*(?:\\S+ Unit (\\S+):|After: (\\S+))");
 
@@ -48,6 +54,23 @@ class SystemdUnitOrderTest {
     assertThat(startedBefore(DISK)).contains("disks.mount", "open-iscsi.service");
     assertThat(after.successors(NODE)).contains("remote-fs.target", "remote-fs-pre.target");
     assertThat(startedBefore("shutdown.target")).contains(NODE, DISK, ATTACHMENT);
+  }
+
+  /** The dependencies are direct, because an inactive unit does not pass an order on. */
+  @Test
+  void eachStageOfAShutdownStopsBehindItsWait() throws Exception {
+    load("");
+
+    assertThat(after.successors(ANNOUNCE)).contains("multi-user.target", SHUTDOWN);
+    assertThat(after.successors(ATTACHMENT)).contains(BEFORE_NODES);
+    assertThat(after.successors(BEFORE_NODES)).contains(NODE, BEFORE_SERVERS, SHUTDOWN);
+    assertThat(after.successors(NODE)).contains(BEFORE_SERVERS);
+    assertThat(after.successors(BEFORE_SERVERS))
+        .contains(DISK, ZOOKEEPER, "zookeeper.service", SHUTDOWN);
+    assertThat(after.successors(SHUTDOWN)).contains("network-online.target");
+    assertThat(after.successors("shutdown.target"))
+        .contains(ANNOUNCE, BEFORE_NODES, BEFORE_SERVERS, SHUTDOWN);
+    assertThat(Graphs.hasCycle(after)).isFalse();
   }
 
   @Test
@@ -92,8 +115,13 @@ class SystemdUnitOrderTest {
         units.resolve("open-iscsi.service"), service.formatted("Before=remote-fs-pre.target"));
     Files.writeString(
         units.resolve("multi-user.target"),
-        "[Unit]\nWants=%s %s %s remote-fs.target open-iscsi.service\n"
-            .formatted(NODE, DISK, ATTACHMENT));
+        "[Unit]\nWants=%s %s %s %s remote-fs.target open-iscsi.service\n"
+            .formatted(NODE, DISK, ATTACHMENT, ZOOKEEPER));
+    // Nothing wants the announcement, so this makes systemd load it without starting it.
+    Files.writeString(
+        units.resolve("open-iscsi.service"),
+        "[Unit]\nPropagatesReloadTo=%s\n".formatted(ANNOUNCE),
+        StandardOpenOption.APPEND);
     Files.writeString(
         directory.resolve("fstab"), "server:/disks /disks nfs defaults\n" + fstabEntry);
     for (String generator :

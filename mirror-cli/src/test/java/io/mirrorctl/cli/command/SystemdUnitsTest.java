@@ -49,7 +49,11 @@ class SystemdUnitsTest {
         "mirrorctl-attach@",
         "mirrorctl-check",
         "mirrorctl-check@",
-        "mirrorctl-monitor"
+        "mirrorctl-monitor",
+        "mirrorctl-shutdown",
+        "mirrorctl-shutdown-announce",
+        "mirrorctl-shutdown-nodes",
+        "mirrorctl-shutdown-servers"
       })
   void systemdFindsNothingWrong(String unit) throws IOException, InterruptedException {
     String text =
