@@ -67,6 +67,18 @@ final class HostClusters {
         .collect(Collectors.toUnmodifiableSet());
   }
 
+  /**
+   * Returns whether {@code setup} has made this host a witness, and no node has been added manually
+   * since. The result reflects the last {@link #read}.
+   */
+  boolean isWitness() {
+    return sources.entrySet().stream()
+        .filter(source -> source.getValue().cluster().isPresent())
+        .map(Map.Entry::getKey)
+        .toList()
+        .equals(List.of(host.path(HostSystem.SETUP_STATE)));
+  }
+
   private List<Path> files() throws IOException {
     List<Path> files = new ArrayList<>();
     if (Files.isDirectory(host.path(DIRECTORY))) {

@@ -5,6 +5,7 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.Loop;
 import io.mirrorctl.dlm.shutdown.ShutdownSequencer;
 import io.mirrorctl.dlm.shutdown.ShutdownStage;
+import io.mirrorctl.dlm.store.Store;
 import io.mirrorctl.dlm.zookeeper.ZooKeeperOptions;
 import io.mirrorctl.dlm.zookeeper.ZooKeeperStore;
 import java.time.Duration;
@@ -13,6 +14,7 @@ import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Future;
+import java.util.function.Consumer;
 import java.util.function.Function;
 
 /**
@@ -45,8 +47,12 @@ final class HostShutdownCoordinator {
     this.env = env;
   }
 
-  /** Connects to exactly the given clusters. */
-  synchronized void setClusters(Set<ZooKeeperOptions> wanted) {
+  /**
+   * Connects to exactly the given clusters.
+   *
+   * @param onSession receives each session with a cluster that this call adds
+   */
+  synchronized void setClusters(Set<ZooKeeperOptions> wanted, Consumer<Store> onSession) {
     clusters.forEach((options, sequencer) -> {
       if (!wanted.contains(options)) {
         sequencer.close();
@@ -55,9 +61,15 @@ final class HostShutdownCoordinator {
     clusters.keySet().retainAll(wanted);
     for (ZooKeeperOptions options : wanted) {
       clusters.computeIfAbsent(
-          options,
-          _ -> new ShutdownSequencer(host, () -> ZooKeeperStore.connect(options, loop), loop, env));
+          options, _ -> new ShutdownSequencer(host, () -> connect(options, onSession), loop, env));
     }
+  }
+
+  private CompletableFuture<ZooKeeperStore> connect(
+      ZooKeeperOptions options, Consumer<Store> onSession) {
+    CompletableFuture<ZooKeeperStore> session = ZooKeeperStore.connect(options, loop);
+    BackgroundTasks.onSuccess(session, onSession);
+    return session;
   }
 
   synchronized boolean isAnnounced() {

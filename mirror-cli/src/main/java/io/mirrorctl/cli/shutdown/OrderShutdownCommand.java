@@ -9,10 +9,13 @@ import io.mirrorctl.core.env.BackgroundTasks;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.HostName;
 import io.mirrorctl.core.env.Loop;
+import io.mirrorctl.dlm.cluster.WitnessVoter;
+import io.mirrorctl.dlm.store.Store;
 import io.mirrorctl.dlm.zookeeper.ZooKeeperOptions;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.CommandFailure;
 import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.daemon.disks.FileInSyncRecordStore;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -20,9 +23,11 @@ import java.nio.file.StandardWatchEventKinds;
 import java.nio.file.WatchKey;
 import java.nio.file.WatchService;
 import java.util.HashSet;
+import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeUnit;
+import java.util.function.Consumer;
 import java.util.function.Supplier;
 import picocli.CommandLine.Command;
 import picocli.CommandLine.Parameters;
@@ -40,7 +45,9 @@ import picocli.CommandLine.Parameters;
       "The service mirrorctl-shutdown runs this command automatically. When the host shuts down,"
           + " the command announces that to each cluster that is configured in /etc/mirrorctl."
           + " Among the announcing hosts, attachments then stop first, then nodes, and then disk"
-          + " servers and ZooKeeper. On a host without a cluster, the command exits immediately."
+          + " servers and ZooKeeper. On a host without a cluster, the command exits immediately.",
+      "On a witness, the command also records which disks are in sync, so that one of two nodes"
+          + " can start an array without the other."
     })
 public final class OrderShutdownCommand extends Subcommand {
   private static final long RECHECK_SECONDS = 2;
@@ -77,6 +84,14 @@ public final class OrderShutdownCommand extends Subcommand {
   private void serve(HostShutdownCoordinator coordinator, Console console)
       throws IOException, InterruptedException {
     var clusters = new HostClusters(host, root());
+    Env env = Env.system();
+    var copies =
+        new FileInSyncRecordStore(
+            Optional.of(host.path(HostSystem.STATE_DIRECTORY).resolve("witness")), env);
+    Consumer<Store> report = _ -> console.note("connected to ZooKeeper");
+    Consumer<Store> vote =
+        report.andThen(store -> WitnessVoter.start(store, HostName.local(), copies, env.io()));
+    boolean witness = false;
     try (WatchService requests = directory.getFileSystem().newWatchService()) {
       directory.register(requests, StandardWatchEventKinds.ENTRY_CREATE);
       while (true) {
@@ -85,7 +100,11 @@ public final class OrderShutdownCommand extends Subcommand {
           if (current.isEmpty()) {
             return;
           }
-          coordinator.setClusters(current);
+          if (witness != clusters.isWitness()) {
+            witness = clusters.isWitness();
+            coordinator.setClusters(Set.of(), vote); // A voter runs as long as its session.
+          }
+          coordinator.setClusters(current, witness ? vote : report);
         }
         accept("announce", coordinator::announce, console);
         accept("nodes", coordinator::beforeNodesStop, console);

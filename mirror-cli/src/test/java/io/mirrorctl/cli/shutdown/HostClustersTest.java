@@ -54,6 +54,7 @@ class HostClustersTest {
         .containsExactlyInAnyOrder(
             ZooKeeperOptions.of("127.0.0.1:1", "/mirrorctl/a"),
             ZooKeeperOptions.of("127.0.0.1:2", "/x/b").withUser(Path.of("/etc/user")));
+    assertThat(clusters.isWitness()).isFalse();
   }
 
   @Test

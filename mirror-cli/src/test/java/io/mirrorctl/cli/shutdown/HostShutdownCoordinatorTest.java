@@ -36,8 +36,8 @@ class HostShutdownCoordinatorTest {
       var mounting = new HostShutdownCoordinator("h1", detached::join, loop, env);
       var witness = new HostShutdownCoordinator("hôte 2", () -> {}, loop, env);
       try (ZooKeeperStore store = ZooKeeperStore.connect(options, loop).join()) {
-        mounting.setClusters(Set.of(options));
-        witness.setClusters(Set.of(options));
+        mounting.setClusters(Set.of(options), _ -> {});
+        witness.setClusters(Set.of(options), _ -> {});
         mounting.announce().join();
         witness.announce().join();
         awaitEntries(store, 4);
@@ -63,8 +63,8 @@ class HostShutdownCoordinatorTest {
         awaitEntries(store, 0);
       } finally {
         detached.complete(null);
-        mounting.setClusters(Set.of());
-        witness.setClusters(Set.of());
+        mounting.setClusters(Set.of(), _ -> {});
+        witness.setClusters(Set.of(), _ -> {});
       }
     }
   }
