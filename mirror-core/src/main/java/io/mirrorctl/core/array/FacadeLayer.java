@@ -3,6 +3,7 @@ package io.mirrorctl.core.array;
 import io.mirrorctl.core.array.internal.integrity.IntegrityLayer;
 import io.mirrorctl.core.array.internal.io.IoLayer;
 import io.mirrorctl.core.array.internal.management.AutomaticReAdd;
+import io.mirrorctl.core.array.internal.management.DamageCheck;
 import io.mirrorctl.core.array.internal.management.ManagementLayer;
 import io.mirrorctl.core.array.internal.member.DiskWatchdog;
 import io.mirrorctl.core.array.internal.member.MemberLayer;
@@ -76,6 +77,7 @@ record FacadeLayer(SyncWork sync, Scrubbing scrubbing, Members disks, AutomaticR
             members,
             disks.reAddCommands(),
             management.recordUpdater(),
+            new DamageCheck(metadata.bitmap(), integrity.checksums().damage()),
             context.cluster(),
             () -> watchdog.isClosing() || gate.isClosed(),
             context.env());

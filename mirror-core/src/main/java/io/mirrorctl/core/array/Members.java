@@ -346,7 +346,10 @@ public final class Members {
         disk,
         force,
         retryPolicy,
-        (set, member) -> set.plus(new MirrorLeg(member, -1, new MemberState.Spare())));
+        (set, member) -> {
+          members.spareAssigner().exempt(member);
+          return set.plus(new MirrorLeg(member, -1, new MemberState.Spare()));
+        });
   }
 
   /**
@@ -748,8 +751,31 @@ public final class Members {
       }
 
       @Override
+      public void makeSpare(String disk, ReAddPreconditionCheck precondition) throws IOException {
+        commandLock.run(() -> {
+          Member member = findFaulty(disk).member();
+          CandidateDisk candidate = MemberIdentityCheck.read(member, members.current());
+          var _ = members.change(reAddEligibility.prepareSpare(candidate, member, precondition));
+        });
+      }
+
+      @Override
+      public void makeSpare(BlockDevice device, ReAddPreconditionCheck precondition)
+          throws IOException {
+        BlockDevice disk = watchdog.wrap(device);
+        commandLock.run(() -> {
+          checkNotInArray(disk);
+          change(disk, reAddEligibility.prepareSpare(CandidateDisk.read(disk), null, precondition));
+        });
+      }
+
+      @Override
       public void detach(MirrorLeg leg) throws IOException {
-        Members.this.detach(leg);
+        commandLock.run(() -> {
+          if (members.current().find(leg.member()).isPresent()) {
+            Members.this.detach(leg);
+          }
+        });
       }
     };
   }

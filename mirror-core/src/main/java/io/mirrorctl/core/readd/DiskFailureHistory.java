@@ -6,6 +6,7 @@ import com.google.common.collect.ImmutableList;
 import com.google.common.collect.ImmutableSortedSet;
 import java.time.Duration;
 import java.time.Instant;
+import java.util.Optional;
 import java.util.Set;
 import java.util.stream.Stream;
 
@@ -19,6 +20,9 @@ import java.util.stream.Stream;
  * @param refused whether the last re-add was refused to protect data on the disk, so that an
  *     operator must decide
  * @param returned whether the disk is in use again after a transient failure
+ * @param spare whether the disk was a spare when it was last in use
+ * @param baseline present if the disk's failure was transient, and a spare has taken its role or is
+ *     about to. Only then can a former member become a spare automatically
  */
 public record DiskFailureHistory(
     DiskId disk,
@@ -27,21 +31,47 @@ public record DiskFailureHistory(
     ImmutableSortedSet<Long> readyNodes,
     String lastError,
     boolean refused,
-    boolean returned) {
+    boolean returned,
+    boolean spare,
+    Optional<BitmapBaseline> baseline) {
   private static final int MAX_RE_ADDS = 5;
   private static final Duration FLAPPING_WINDOW = Duration.ofMinutes(10);
   private static final Duration MIN_STABLE_TIME = Duration.ofSeconds(2);
 
   public DiskFailureHistory {
     lastError = DiskFailureRecord.singleLine(lastError);
+    if (!failure.cause().isTransient() && failure.cause() != DiskFailureCause.REPLACED) {
+      baseline = Optional.empty();
+    }
   }
 
   DiskFailureHistory(DiskId disk, DiskFailure failure, ImmutableList<Long> failureTimes) {
-    this(disk, failure, failureTimes, ImmutableSortedSet.of(), "", false, false);
+    this(
+        disk,
+        failure,
+        failureTimes,
+        ImmutableSortedSet.of(),
+        "",
+        false,
+        false,
+        false,
+        Optional.empty());
   }
 
   public DiskFailureCause cause() {
     return failure.cause();
+  }
+
+  /** Returns whether the disk becomes a spare automatically if it returns. */
+  public boolean mayBecomeSpare() {
+    return spare
+        ? cause() == DiskFailureCause.NONE || cause().isTransient()
+        : cause() == DiskFailureCause.REPLACED && baseline.isPresent();
+  }
+
+  /** Returns whether the disk is a spare that an operator has failed or removed. */
+  public boolean isDismissedSpare() {
+    return spare && (cause() == DiskFailureCause.OPERATOR || cause() == DiskFailureCause.REMOVED);
   }
 
   /**
@@ -64,7 +94,7 @@ public record DiskFailureHistory(
             : timesIncluding(now.getEpochSecond());
     DiskFailureHistory next =
         cause() == DiskFailureCause.NONE || failure.precedes(report)
-            ? new DiskFailureHistory(reported, report, times)
+            ? new DiskFailureHistory(reported, report.following(failure), times).withSpare(spare)
             : with(failure.combinedWith(report));
     return next.isFlapping() ? next.withCause(DiskFailureCause.FLAPPING) : next;
   }
@@ -111,7 +141,9 @@ public record DiskFailureHistory(
             ImmutableSortedSet.of(),
             "",
             false,
-            cause().isTransient());
+            cause().isTransient(),
+            false,
+            Optional.empty());
   }
 
   /** Adds a cause to the current failure. */
@@ -130,12 +162,20 @@ public record DiskFailureHistory(
 
   private DiskFailureHistory with(DiskFailure next) {
     return new DiskFailureHistory(
-        disk, next, failureTimes, readyNodes, lastError, refused, returned);
+        disk, next, failureTimes, readyNodes, lastError, refused, returned, spare, baseline);
   }
 
   DiskFailureHistory withDisk(DiskId identified) {
     return new DiskFailureHistory(
-        identified, failure, failureTimes, readyNodes, lastError, refused, returned);
+        identified,
+        failure,
+        failureTimes,
+        readyNodes,
+        lastError,
+        refused,
+        returned,
+        spare,
+        baseline);
   }
 
   public DiskFailureHistory withReadyNodes(Set<Long> nodes) {
@@ -146,11 +186,23 @@ public record DiskFailureHistory(
         ImmutableSortedSet.copyOf(nodes),
         lastError,
         refused,
-        returned);
+        returned,
+        spare,
+        baseline);
+  }
+
+  public DiskFailureHistory withSpare(boolean isSpare) {
+    return new DiskFailureHistory(
+        disk, failure, failureTimes, readyNodes, lastError, refused, returned, isSpare, baseline);
+  }
+
+  public DiskFailureHistory withBaseline(Optional<BitmapBaseline> next) {
+    return new DiskFailureHistory(
+        disk, failure, failureTimes, readyNodes, lastError, refused, returned, spare, next);
   }
 
   public DiskFailureHistory withLastError(String error, boolean protectsData) {
     return new DiskFailureHistory(
-        disk, failure, failureTimes, readyNodes, error, protectsData, returned);
+        disk, failure, failureTimes, readyNodes, error, protectsData, returned, spare, baseline);
   }
 }

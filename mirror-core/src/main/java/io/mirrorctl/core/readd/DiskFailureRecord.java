@@ -3,6 +3,7 @@ package io.mirrorctl.core.readd;
 import static com.google.common.collect.ImmutableList.toImmutableList;
 
 import com.google.common.base.CharMatcher;
+import com.google.common.base.Splitter;
 import com.google.common.collect.ImmutableList;
 import com.google.common.collect.ImmutableSortedSet;
 import io.mirrorctl.core.env.TextRecordReader;
@@ -16,6 +17,8 @@ import java.util.Optional;
 import java.util.UUID;
 import java.util.function.Predicate;
 import java.util.function.UnaryOperator;
+import java.util.regex.Matcher;
+import java.util.regex.Pattern;
 
 /**
  * The persistent record of the causes of disk failures in one array. The record is needed because a
@@ -40,6 +43,13 @@ public record DiskFailureRecord(
   // Together, these limits keep the record within the size that ZooKeeper records may have.
   private static final int MAX_DISKS = 20;
   private static final int MAX_TEXT_LENGTH = 500;
+
+  /**
+   * The suffix of the error line that marks a spare or holds a baseline. Earlier releases discard a
+   * record with an unknown line, but preserve this text.
+   */
+  private static final Pattern SUFFIX =
+      Pattern.compile("(.*?)( \\[spare])?(?: \\[baseline ([0-9 ]+)])?", Pattern.DOTALL);
 
   /** Returns the entry of the disk with this device UUID. */
   public Optional<DiskFailureHistory> find(UUID device) {
@@ -69,6 +79,14 @@ public record DiskFailureRecord(
    */
   public DiskFailureRecord withDiskInUse(DiskId disk, long events) {
     return with(entryOf(disk, events).withDiskInUse(disk, events));
+  }
+
+  /** Records whether a disk that is in use is a spare. */
+  public DiskFailureRecord withSpare(DiskId disk, boolean spare) {
+    return find(disk.uuid())
+        .filter(entry -> entry.cause() == DiskFailureCause.NONE)
+        .map(entry -> with(entry.withSpare(spare)))
+        .orElse(this);
   }
 
   private DiskFailureHistory entryOf(DiskId disk, long events) {
@@ -147,14 +165,33 @@ public record DiskFailureRecord(
       text.line("failure", entry.cause(), entry.failure().before(), entry.failure().after());
       entry.failureTimes().forEach(time -> text.line("failed-at", time));
       entry.readyNodes().forEach(node -> text.line("ready", node));
-      if (!entry.lastError().isEmpty()) {
-        text.line(entry.refused() ? "refused" : "error", entry.lastError());
+      String error = entry.lastError() + suffix(entry);
+      if (!error.isEmpty()) {
+        text.line(entry.refused() ? "refused" : "error", error);
       }
       if (entry.returned()) {
         text.line("returned", "yes");
       }
     }
     return text.toString();
+  }
+
+  private static String suffix(DiskFailureHistory entry) {
+    var text = new StringBuilder(entry.spare() ? " [spare]" : "");
+    entry
+        .baseline()
+        .ifPresent(baseline -> {
+          text.append(" [baseline ").append(baseline.events());
+          baseline.traces().forEach(trace -> text.append(' ').append(trace));
+          text.append(']');
+        });
+    return text.toString();
+  }
+
+  private static BitmapBaseline parseBaseline(String text) {
+    List<Long> numbers = Splitter.on(' ').splitToStream(text).map(Long::parseLong).toList();
+    return new BitmapBaseline(
+        numbers.getFirst(), ImmutableList.copyOf(numbers.subList(1, numbers.size())));
   }
 
   /**
@@ -189,12 +226,22 @@ public record DiskFailureRecord(
       var ready = ImmutableSortedSet.copyOf(numbers(lines, "ready"));
       boolean refused = lines.nextKeyIs("refused");
       String key = refused ? "refused" : "error";
-      String error = lines.nextKeyIs(key) ? lines.value(key) : "";
+      Matcher error = SUFFIX.matcher(lines.nextKeyIs(key) ? lines.value(key) : "");
+      boolean _ = error.matches(); // Every text matches.
       boolean returned =
           lines.nextKeyIs("returned") && lines.parseFlag(lines.value("returned"), "yes", "no");
       record =
           record.with(
-              new DiskFailureHistory(disk, failure, times, ready, error, refused, returned));
+              new DiskFailureHistory(
+                  disk,
+                  failure,
+                  times,
+                  ready,
+                  error.group(1),
+                  refused,
+                  returned,
+                  error.group(2) != null,
+                  Optional.ofNullable(error.group(3)).map(DiskFailureRecord::parseBaseline)));
     }
     return record;
   }

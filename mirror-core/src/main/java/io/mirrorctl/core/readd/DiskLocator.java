@@ -2,6 +2,7 @@ package io.mirrorctl.core.readd;
 
 import io.mirrorctl.core.block.BlockDevice;
 import java.io.IOException;
+import java.util.List;
 import java.util.Optional;
 
 /**
@@ -25,6 +26,19 @@ public interface DiskLocator {
    */
   default Optional<DiskId> findExcluded(DiskId disk) {
     return Optional.empty();
+  }
+
+  /** Returns whether an operator listed the disks of the array without this one. Does not block. */
+  default boolean isOmitted(String name) {
+    return false;
+  }
+
+  /**
+   * Reads the listed disks that the array started without, and returns the spares among them. A
+   * disk that has responded once is not read again.
+   */
+  default List<DiskId> findListedSpares() {
+    return List.of();
   }
 
   /**

@@ -2,6 +2,7 @@ package io.mirrorctl.core.readd;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
+import com.google.common.collect.ImmutableList;
 import java.time.Instant;
 import java.util.List;
 import java.util.UUID;
@@ -41,6 +42,29 @@ class DiskFailureRecordTest {
   void theStoredFormIsStable() {
     assertThat(DiskFailureRecord.decode(STORED).encode()).isEqualTo(STORED);
     assertThat(cause(DiskFailureRecord.decode(STORED))).isEqualTo(DiskFailureCause.NO_SPACE);
+  }
+
+  @Test
+  void sparesAndBaselinesAreStoredInTheErrorLine() {
+    String stored =
+        STORED
+            .replace("still full", "still full [baseline 9 40 0]")
+            .replace("returned yes", "error  [spare]\nreturned yes");
+    DiskFailureRecord record = DiskFailureRecord.decode(stored);
+
+    assertThat(record.encode()).isEqualTo(stored);
+    assertThat(record.disks())
+        .map(DiskFailureHistory::lastError)
+        .containsExactly("it is still full", "");
+    assertThat(record.disks()).map(DiskFailureHistory::spare).containsExactly(false, true);
+    assertThat(record.disks().getFirst().baseline())
+        .contains(new BitmapBaseline(9, ImmutableList.of(40L, 0L)));
+    assertThat(
+            fail(record, DiskFailureCause.DISK_ERROR, 10, 0)
+                .find(DISK.uuid())
+                .orElseThrow()
+                .baseline())
+        .isEmpty();
   }
 
   @Test

@@ -105,12 +105,9 @@ final class AutomaticStarter<A extends StartedArray> {
     }
 
     private DesiredArray desired() {
-      if (!(state instanceof Offline<A> offline)) {
-        return row.declaration.orElseThrow();
-      }
-      return hasElapsed(timing.spareWait(), offline.sinceMillis())
-          ? offline.restart().withoutSpares()
-          : offline.restart();
+      return state instanceof Offline<A> offline
+          ? offline.restart()
+          : row.declaration.orElseThrow();
     }
 
     private Optional<StartFailure> tryToStart(DesiredArray array) throws InterruptedException {

@@ -13,16 +13,9 @@ import java.util.UUID;
  * @param uuid the UUID of the array, unless only its disks identify it
  * @param disks the listed disks. For a remembered array, these are the paths, patterns and URLs at
  *     which its members were last seen
- * @param spares the listed disks for which a start waits although the superblocks do not require
- *     them
  */
 public record DesiredArray(
-    String name,
-    Source source,
-    Optional<UUID> uuid,
-    List<String> disks,
-    List<String> spares,
-    Settings settings) {
+    String name, Source source, Optional<UUID> uuid, List<String> disks, Settings settings) {
 
   /** The origin of a desired array. Of two declarations of one name, the earlier constant wins. */
   public enum Source {
@@ -65,16 +58,5 @@ public record DesiredArray(
 
   public DesiredArray {
     disks = List.copyOf(disks);
-    spares = List.copyOf(spares);
-  }
-
-  /** Creates an array that waits for no spares. */
-  public DesiredArray(
-      String name, Source source, Optional<UUID> uuid, List<String> disks, Settings settings) {
-    this(name, source, uuid, disks, List.of(), settings);
-  }
-
-  DesiredArray withoutSpares() {
-    return new DesiredArray(name, source, uuid, disks, settings);
   }
 }

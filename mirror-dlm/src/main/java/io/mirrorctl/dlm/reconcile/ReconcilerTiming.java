@@ -13,8 +13,6 @@ import java.time.Duration;
  * @param offlineBackoff the delays between the attempts to restart an offline array
  * @param backoffReset how long a restarted array must run before its next restart begins with the
  *     shortest delay again
- * @param spareWait how long a restart waits for spares, which may come up later than the node. A
- *     spare that returns later can be added again
  * @param blockedAfter the time without progress after which a starting, halting or rejoining node
  *     stops waiting for an attempt that holds up its other arrays. The attempt continues
  */
@@ -24,7 +22,6 @@ public record ReconcilerTiming(
     Backoff waitingBackoff,
     Backoff offlineBackoff,
     Duration backoffReset,
-    Duration spareWait,
     Duration blockedAfter) {
 
   /** The timing of a node. The grace period matches that of mdadm. */
@@ -35,6 +32,5 @@ public record ReconcilerTiming(
           new Backoff(Duration.ofSeconds(1), Duration.ofSeconds(10)),
           new Backoff(Duration.ofSeconds(1), Duration.ofSeconds(30)),
           Duration.ofSeconds(60),
-          Duration.ofSeconds(120),
           Duration.ofSeconds(5));
 }

@@ -140,16 +140,13 @@ class AutomaticStartTest extends ReconcilerFixture {
   }
 
   @Test
-  void aRestartBacksOffToThirtySecondsAndWaitsTwoMinutesForSpares() {
+  void aRestartBacksOffToThirtySeconds() {
     boot(REMEMBERED);
     var _ = host.fail(Step.FIND, VOL);
     losePath(VOL);
     pass(125);
     assertThat(host.seconds(Step.FIND, VOL))
         .containsExactly(0L, 1L, 3L, 7L, 15L, 31L, 61L, 91L, 121L);
-    assertThat(host.arguments(Step.FIND, VOL))
-        .map(array -> ((DesiredArray) array).spares().size())
-        .endsWith(1, 1, 0);
   }
 
   @Test

@@ -51,7 +51,6 @@ final class ScriptedArrayHost implements ArrayHost<ScriptedArrayHost.Instance> {
           Source.RESTART,
           Optional.of(uuid()),
           desired.disks(),
-          List.of("spare"),
           new DesiredArray.Settings(desired.settings().readOnly(), desired.settings().coherent()));
     }
   }

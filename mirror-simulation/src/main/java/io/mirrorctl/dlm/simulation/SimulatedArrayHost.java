@@ -45,7 +45,6 @@ final class SimulatedArrayHost implements ArrayHost<SimulatedArrayHost.Started> 
           BACKOFF,
           BACKOFF,
           ReconcilerTiming.DEFAULT.backoffReset(),
-          ReconcilerTiming.DEFAULT.spareWait(),
           Duration.ofMillis(100));
 
   /** The array as one incarnation has assembled it. */

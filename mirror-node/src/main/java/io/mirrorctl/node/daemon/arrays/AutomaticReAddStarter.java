@@ -1,22 +1,27 @@
 package io.mirrorctl.node.daemon.arrays;
 
 import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.DeviceAccess;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.readd.DiskFailureRecordStore;
 import io.mirrorctl.core.readd.DiskId;
 import io.mirrorctl.core.readd.DiskLocator;
 import io.mirrorctl.dlm.cluster.ClusterArray;
+import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.disks.DiskOpener;
+import io.mirrorctl.node.daemon.disks.DiskSearchPatterns;
 import io.mirrorctl.node.daemon.disks.MemberDiskScanner;
 import io.mirrorctl.node.daemon.disks.OpenDiskSet;
 import java.io.IOException;
 import java.io.InterruptedIOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
+import java.util.Set;
 import java.util.UUID;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.stream.Stream;
@@ -77,8 +82,37 @@ public final class AutomaticReAddStarter {
     private final RunningArray array;
     private final Map<UUID, Long> searchedAt = new ConcurrentHashMap<>();
 
+    /** The listed disks that the array started without, and that have not responded since. */
+    private final Set<String> unread = ConcurrentHashMap.newKeySet();
+
     Locator(RunningArray array) {
       this.array = array;
+      Stream.concat(array.request().disks().stream(), config.scan().disks().stream())
+          .filter(name -> NbdUri.hasNbdScheme(name) || !DiskSearchPatterns.hasWildcard(name))
+          .filter(name -> !array.hasDisk(name) && !array.isOmitted(name))
+          .forEach(unread::add);
+    }
+
+    @Override
+    public boolean isOmitted(String name) {
+      return array.isOmitted(name);
+    }
+
+    @Override
+    public List<DiskId> findListedSpares() {
+      List<DiskId> spares = new ArrayList<>();
+      for (String name : List.copyOf(unread)) {
+        try (BlockDevice device = disks.open(name, new DeviceAccess.ReadOnly())) {
+          DiskOpener.readSuperblock(device)
+              .filter(own -> own.setUuid().equals(array.uuid()) && !own.isActive())
+              .filter(own -> !own.devRoles().isEmpty())
+              .ifPresent(own -> spares.add(DiskId.of(own, name)));
+          unread.remove(name);
+        } catch (IOException stillAbsent) {
+          // The next call tries again.
+        }
+      }
+      return spares;
     }
 
     @Override

@@ -3,6 +3,7 @@ package io.mirrorctl.node.daemon.arrays;
 import static com.google.common.collect.ImmutableList.toImmutableList;
 import static com.google.common.collect.ImmutableSet.toImmutableSet;
 
+import com.google.common.base.Stopwatch;
 import com.google.common.base.Ticker;
 import com.google.common.collect.ImmutableList;
 import com.google.common.collect.ImmutableSet;
@@ -24,6 +25,7 @@ import io.mirrorctl.node.daemon.disks.DiskSearchPatterns;
 import io.mirrorctl.node.daemon.disks.MemberDiskScanner;
 import io.mirrorctl.node.daemon.meter.MeteredDevice;
 import java.io.IOException;
+import java.time.Duration;
 import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Optional;
@@ -49,6 +51,7 @@ public final class RunningArray implements StartedArray {
   private final ImmutableList<AssemblyNotice> notices;
   private final boolean wasDegraded;
   private final AtRiskMemberMonitor risks;
+  private final Stopwatch uptime;
 
   /**
    * The lock that a thread holds to change {@link #stopped}, or to open a disk and add it to the
@@ -87,6 +90,7 @@ public final class RunningArray implements StartedArray {
     this.uuid = mirror.array().status().uuid();
     this.clientDevice = new MeteredDevice(mirror.device(), ticker);
     this.risks = new AtRiskMemberMonitor(request.array(), mirror.array());
+    this.uptime = Stopwatch.createStarted(ticker);
     this.initialDisks = disks();
     this.notices = ImmutableList.copyOf(notices);
     this.wasDegraded = status().degraded();
@@ -135,6 +139,11 @@ public final class RunningArray implements StartedArray {
         || (foundByUuid && scanner.covers(disk));
   }
 
+  /** Returns whether an operator listed the array's disks, and the list lacks this disk. */
+  boolean isOmitted(String disk) {
+    return !foundByUuid && !DiskSearchPatterns.isAmong(disk, request.disks());
+  }
+
   /** Returns whether the array's name on this node matches the name in the superblocks. */
   boolean hasSameNameOnDisk() {
     String full = status().setName();
@@ -181,6 +190,11 @@ public final class RunningArray implements StartedArray {
                 .map(AssemblyNotice::text),
             mirror.array().notices().stream())
         .toList();
+  }
+
+  /** Returns the time since this node started the array. */
+  public Duration uptime() {
+    return uptime.elapsed();
   }
 
   /** Returns the monitor that detects members that would not survive a restart. */
@@ -270,10 +284,6 @@ public final class RunningArray implements StartedArray {
         DesiredArray.Source.RESTART,
         Optional.of(uuid),
         List.copyOf(disks),
-        status.members().stream()
-            .filter(member -> member.state() instanceof MemberState.Spare)
-            .map(ArrayStatus.MemberStatus::disk)
-            .toList(),
         new DesiredArray.Settings(request.readOnly(), request.coherent()));
   }
 

@@ -10,6 +10,7 @@ import io.mirrorctl.core.array.internal.assembly.StartVerdict;
 import io.mirrorctl.core.block.ShellQuoter;
 import io.mirrorctl.core.format.MdUuid;
 import io.mirrorctl.dlm.reconcile.DesiredArray;
+import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.disks.MemberDiskScanner.FoundMember;
 import io.mirrorctl.node.daemon.disks.MemberDiskScanner.ProbeResult;
@@ -363,7 +364,7 @@ public final class AssemblyDiskSelector {
       verdict.orThrow(); // The advice about unusable disks would suggest --run, which cannot help.
     }
     boolean areReplaced = members.isComplete() && rejected.size() <= additional.list().size();
-    if (!request.run() && !areReplaced) {
+    if (!request.run() && !areReplaced && !lacksOnlySpares(array)) {
       refuseMissing(rejected, members, isOutdated);
     }
     verdict.orThrow();
@@ -375,6 +376,24 @@ public final class AssemblyDiskSelector {
           .forEach(notices::add);
     }
     disks = members.names();
+  }
+
+  /**
+   * Returns whether the array needs none of the rejected disks, and each of them is merely absent.
+   * A path that the array has never used is more likely a mistake.
+   */
+  private boolean lacksOnlySpares(UUID array) {
+    List<String> recorded = survey.recordedDisks(array);
+    return members.hasAllRoles()
+        && rejected.stream()
+            .allMatch(probe -> {
+              int index = survey.named().indexOf(probe);
+              if (index < 0 || !(probe instanceof ProbeResult.Excluded)) {
+                return false;
+              }
+              String disk = request.disks().get(index);
+              return NbdUri.hasNbdScheme(disk) || recorded.contains(disk);
+            });
   }
 
   /**

@@ -45,7 +45,7 @@ public record DesiredArrayDiskFinder(DiskCatalog catalog) {
 
   /**
    * Returns the listed disks that are readable and still belong to the array. An unreadable disk is
-   * omitted unless it is a spare or the superblocks of the other disks require it.
+   * omitted unless the superblocks of the other disks require it.
    */
   private List<String> readableMembers(DesiredArray array, UUID uuid) throws IOException {
     MemberDiskScanner scanner = catalog.scanner();
@@ -54,9 +54,6 @@ public record DesiredArrayDiskFinder(DiskCatalog catalog) {
     Iterator<MemberDiskScanner.ProbeResult> probes = scanner.probeNamed(array.disks()).iterator();
     for (String disk : array.disks()) {
       switch (probes.next()) {
-        case MemberDiskScanner.ProbeResult.Excluded(String why)
-            when array.spares().contains(disk) ->
-            throw new IOException(why);
         case MemberDiskScanner.ProbeResult.Excluded(String why) -> unreadable.add(why);
         case MemberDiskScanner.ProbeResult.Member(var found, boolean hasCorruptLog)
             when found.array().equals(uuid) && !hasCorruptLog ->

@@ -3,6 +3,7 @@ package io.mirrorctl.node.daemon.disks;
 import static com.google.common.collect.ImmutableList.toImmutableList;
 
 import com.google.common.collect.ImmutableList;
+import com.google.common.collect.Streams;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceAccess;
 import io.mirrorctl.core.env.BackgroundTasks;
@@ -17,6 +18,7 @@ import io.mirrorctl.core.format.RollbackDetectionCounter;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.core.format.SuperblockReadResult;
 import io.mirrorctl.core.format.content.DiskReuseDetector;
+import io.mirrorctl.nbd.NbdUri;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.time.Duration;
@@ -29,6 +31,7 @@ import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.TimeUnit;
+import java.util.function.Predicate;
 import java.util.stream.IntStream;
 import java.util.stream.Stream;
 
@@ -260,24 +263,15 @@ public final class MemberDiskScanner {
    * been probed, the other disks get only {@link #UNRELATED_DISK_TIMEOUT} to respond. A hung disk
    * of another array therefore does not hold up this array.
    *
-   * @param expected the disks that the array is known to have used, which may include spares
+   * @param expected the disks that the array is known to have used, which a degraded array waits
+   *     for
    */
   Result probeFor(UUID array, List<String> names, List<String> expected) {
     List<CompletableFuture<ProbeResult>> probes = names.stream().map(this::sharedProbe).toList();
-    var complete = new CompletableFuture<Void>();
-    for (CompletableFuture<ProbeResult> probe : probes) {
-      BackgroundTasks.onSuccess(
-          probe,
-          _ -> {
-            if (ScannedDiskSet.fromProbes(finished(probes)).ofArray(array).isComplete()) {
-              complete.complete(null);
-            }
-          });
-    }
-    CompletableFuture<Void> all = CompletableFuture.allOf(probes.toArray(CompletableFuture[]::new));
-    CompletableFuture.anyOf(all, complete).join();
-    all.completeOnTimeout(null, UNRELATED_DISK_TIMEOUT.toMillis(), TimeUnit.MILLISECONDS).join();
-    for (int i = 0; i < names.size(); i++) {
+    awaitProbes(probes, found -> found.ofArray(array).isComplete());
+    // The remaining disks of a fully redundant array are spares, which are added when they respond.
+    boolean isRedundant = isRedundant(ScannedDiskSet.fromProbes(finished(probes)).ofArray(array));
+    for (int i = 0; i < names.size() && !isRedundant; i++) {
       if (!probes.get(i).isDone() && DiskSearchPatterns.isAmong(names.get(i), expected)) {
         probes.get(i).join();
       }
@@ -288,6 +282,37 @@ public final class MemberDiskScanner {
         ScannedDiskSet.fromProbes(results).ofArray(array).isComplete()
             ? results
             : probes.stream().map(CompletableFuture::join).toList());
+  }
+
+  /**
+   * Waits for all probes, but only for {@link #UNRELATED_DISK_TIMEOUT} once the members that have
+   * been found are sufficient.
+   */
+  private static void awaitProbes(
+      List<CompletableFuture<ProbeResult>> probes, Predicate<ScannedDiskSet> isSufficient) {
+    var sufficient = new CompletableFuture<Void>();
+    for (CompletableFuture<ProbeResult> probe : probes) {
+      BackgroundTasks.onSuccess(
+          probe,
+          _ -> {
+            if (isSufficient.test(ScannedDiskSet.fromProbes(finished(probes)))) {
+              sufficient.complete(null);
+            }
+          });
+    }
+    CompletableFuture<Void> all = CompletableFuture.allOf(probes.toArray(CompletableFuture[]::new));
+    CompletableFuture.anyOf(all, sufficient).join();
+    all.completeOnTimeout(null, UNRELATED_DISK_TIMEOUT.toMillis(), TimeUnit.MILLISECONDS).join();
+  }
+
+  /**
+   * Returns whether the disks belong to one array and fill all its roles, of which there are at
+   * least two. No other disk can then hold newer data.
+   */
+  static boolean isRedundant(ScannedDiskSet disks) {
+    return disks.arrays().size() == 1
+        && disks.hasAllRoles()
+        && disks.stream().allMatch(disk -> disk.superblock().raidDisks() > 1);
   }
 
   private static List<ProbeResult> finished(List<CompletableFuture<ProbeResult>> probes) {
@@ -343,17 +368,24 @@ public final class MemberDiskScanner {
     return !patterns.isEmpty() || !remembered.isEmpty();
   }
 
-  /** Probes the given disks, whether or not the scan configuration includes them. */
-  ImmutableList<ProbeResult> probe(List<String> names) {
-    return probe(names, true);
-  }
-
   /**
    * Probes disks that were explicitly named as members. Unlike a scan, this method does not exclude
-   * a disk that appears to have been reused for other data.
+   * a disk that appears to have been reused for other data. If the disks that have responded are
+   * {@linkplain #isRedundant redundant}, a silent disk server is not awaited.
    */
   ImmutableList<ProbeResult> probeNamed(List<String> names) {
-    return probe(names, false);
+    List<CompletableFuture<ProbeResult>> probes =
+        names.stream().map(disk -> startProbe(disk, false)).toList();
+    awaitProbes(probes, MemberDiskScanner::isRedundant);
+    boolean isRedundant = isRedundant(ScannedDiskSet.fromProbes(finished(probes)));
+    return Streams.zip(
+            names.stream(),
+            probes.stream(),
+            (disk, probe) ->
+                isRedundant && NbdUri.hasNbdScheme(disk)
+                    ? probe.getNow(silent(disk))
+                    : probe.join())
+        .collect(toImmutableList());
   }
 
   /** Opens disks for reading. */
@@ -361,15 +393,10 @@ public final class MemberDiskScanner {
     return OpenDiskSet.open(names, opener);
   }
 
-  /**
-   * Probes the given disks concurrently.
-   *
-   * @param checkForReuse whether to check for other content on the disks, in addition to their
-   *     superblocks
-   */
-  private ImmutableList<ProbeResult> probe(List<String> names, boolean checkForReuse) {
+  /** Probes the given disks concurrently, whether or not the scan configuration includes them. */
+  ImmutableList<ProbeResult> probe(List<String> names) {
     List<CompletableFuture<ProbeResult>> probes =
-        names.stream().map(disk -> startProbe(disk, checkForReuse)).toList();
+        names.stream().map(disk -> startProbe(disk, true)).toList();
     return probes.stream().map(CompletableFuture::join).collect(toImmutableList());
   }
 
@@ -377,7 +404,7 @@ public final class MemberDiskScanner {
    * Starts probing a disk. An unresponsive disk must delay neither the other disks nor the node.
    */
   private CompletableFuture<ProbeResult> startProbe(String disk, boolean checkForReuse) {
-    var timedOut = new ProbeResult.Excluded(disk + ": it does not answer");
+    ProbeResult timedOut = silent(disk);
     if (unresponsive.contains(disk)) {
       return CompletableFuture.completedFuture(timedOut);
     }
@@ -392,6 +419,10 @@ public final class MemberDiskScanner {
             BackgroundTasks.onCompletion(probe, (_, _) -> unresponsive.remove(disk));
           }
         });
+  }
+
+  private static ProbeResult silent(String disk) {
+    return new ProbeResult.Excluded(disk + ": it does not answer");
   }
 
   private ProbeResult probeDisk(String disk, boolean checkForReuse) {

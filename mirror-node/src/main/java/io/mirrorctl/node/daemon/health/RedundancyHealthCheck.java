@@ -3,6 +3,7 @@ package io.mirrorctl.node.daemon.health;
 import io.mirrorctl.core.array.ArrayStatus;
 import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.readd.DiskFailureCause;
+import io.mirrorctl.core.readd.DiskId;
 import io.mirrorctl.core.readd.DiskRemedy;
 import io.mirrorctl.core.readd.ReAddStatus;
 import io.mirrorctl.core.readd.UnusedDisk;
@@ -10,6 +11,7 @@ import io.mirrorctl.node.answer.ReportedState.OfMember;
 import io.mirrorctl.node.daemon.ProblemCode;
 import io.mirrorctl.node.daemon.Severity;
 import io.mirrorctl.node.daemon.arrays.RunningArray;
+import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Comparator;
 import java.util.List;
@@ -21,6 +23,9 @@ import java.util.function.Consumer;
  * If copies are missing, the check explains why.
  */
 final class RedundancyHealthCheck {
+  /** The time that a spare gets to appear after the node has started the array. */
+  private static final Duration SPARE_START_TIME = Duration.ofSeconds(20);
+
   private RedundancyHealthCheck() {}
 
   static void findProblems(RunningArray array, ArrayStatus status, Consumer<HealthFinding> out) {
@@ -31,6 +36,7 @@ final class RedundancyHealthCheck {
               ProblemCode.ARRAY_FAILED, name, name, name + " has failed: no member is in sync"));
       return;
     }
+    array.mirror().reAdd().missingSpares().forEach(spare -> out.accept(missingSpare(array, spare)));
     if (status.degraded()) {
       out.accept(degraded(array, status));
       return;
@@ -55,6 +61,22 @@ final class RedundancyHealthCheck {
     }
   }
 
+  private static HealthFinding missingSpare(RunningArray array, DiskId spare) {
+    String name = array.name();
+    var finding =
+        new HealthFinding(
+                ProblemCode.SPARE_UNAVAILABLE,
+                name,
+                spare.name(),
+                "Spare %s of %s is missing".formatted(spare.name(), name))
+            .advice(
+                "Restore the spare or its server, and it is added automatically. If it will not return, run:")
+            .command("mirrorctl remove %s %s", name, spare.name());
+    return array.uptime().compareTo(SPARE_START_TIME) < 0
+        ? finding.severity(Severity.INFO)
+        : finding;
+  }
+
   private static HealthFinding unneeded(
       RunningArray array, ArrayStatus status, ArrayStatus.MemberStatus member) {
     String name = array.name();
@@ -74,6 +96,17 @@ final class RedundancyHealthCheck {
           "The array has bad sectors, so this disk may hold the only readable copy of some data; "
               + DiskRemedy.KEEP.advice()
               + ".");
+    }
+    Optional<UnusedDisk> unused = lookUp(member, array.mirror().reAdd().unusedDisks());
+    if (unused.filter(disk -> disk.remedy() == DiskRemedy.KEEP).isPresent()) {
+      return finding.remedy(unused.get());
+    }
+    if (unused.filter(disk -> disk.state() == ReAddStatus.State.WAITING).isPresent()) {
+      // A host that a spare has replaced has exceeded the time for a planned reboot.
+      return finding
+          .severity(Severity.WARNING)
+          .advice("It becomes a spare automatically when it returns. If it will not return, run:")
+          .command("mirrorctl remove %s %s", name, member.disk());
     }
     return finding
         .advice("To remove the disk from the array, run:")

@@ -88,6 +88,15 @@ class ScanForOneArrayTest {
   }
 
   @Test
+  void aRedundantArrayDoesNotWaitForASilentSpare() throws Exception {
+    UUID array = create("a", "b");
+    Files.createFile(directory.resolve("hung"));
+
+    assertThat(find(finder(), array, path("a"), path("b"), path("hung")).get())
+        .containsExactly(path("a"), path("b"));
+  }
+
+  @Test
   void aCompleteArrayStillWaitsForADiskAtWhichItWasLastSeen() throws Exception {
     UUID array = create("a");
     Files.copy(directory.resolve("a"), directory.resolve("hung"));

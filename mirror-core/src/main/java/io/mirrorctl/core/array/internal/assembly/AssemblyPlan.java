@@ -223,8 +223,9 @@ public record AssemblyPlan(
    * the other superblocks record its device number as faulty. However, Linux erases this entry from
    * the superblocks and can reuse the device number for another disk. If the number is no longer
    * recorded as faulty, the event counts determine the disk's state. Linux does not keep the event
-   * counts of spares up to date. In a non-clustered array, a disk without a role therefore remains
-   * a spare even if its event count is old.
+   * counts of spares up to date, and no change waits for an absent spare. A disk without a role
+   * therefore remains a spare even if its event count is old, unless it has missed the creation of
+   * a clustered bitmap.
    */
   private static Placement placeWithoutRole(CandidateDisk candidate, Superblock freshest) {
     Superblock superblock = candidate.superblock();
@@ -236,8 +237,11 @@ public record AssemblyPlan(
       return faulty(candidate, "it was a spare, and failed or was removed; add it again");
     }
     boolean hasRole = role < freshest.raidDisks();
-    if (superblock.events() + 1 < freshest.events()
-        && (hasRole || freshest.has(SuperblockFeature.CLUSTERED))) {
+    boolean missedBitmap =
+        freshest.has(SuperblockFeature.CLUSTERED)
+            && (!superblock.has(SuperblockFeature.CLUSTERED)
+                || superblock.bitmapOffset() != freshest.bitmapOffset());
+    if (superblock.events() + 1 < freshest.events() && (hasRole || missedBitmap)) {
       return faulty(
           candidate,
           "stale: it is a spare with event count %d, but the array continued without it and reached %d; add it again"

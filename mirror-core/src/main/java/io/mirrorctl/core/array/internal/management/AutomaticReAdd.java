@@ -41,7 +41,8 @@ import java.util.stream.Stream;
  * The reconciliation loop that restores an array's redundancy when a failed or missing disk
  * returns. Once a second, the loop compares the members with the {@link DiskFailureRecord} and
  * probes the disks whose failure was transient. The loop does no I/O while the array has all its
- * members and is unchanged.
+ * members and spares and is unchanged. {@link SpareRestorer} handles the disks that return as
+ * spares.
  *
  * <p>The loop runs on every node of a shared array, and re-adds a disk only when the nodes agree
  * ({@link DiskReAddConsensus}).
@@ -63,7 +64,8 @@ public final class AutomaticReAdd {
     }
   }
 
-  private record Outcome(State state, String explanation, DiskRemedy remedy) {}
+  /** The progress of one disk. */
+  record Outcome(State state, String explanation, DiskRemedy remedy) {}
 
   private final String array;
   private final MemberSetManager members;
@@ -72,6 +74,7 @@ public final class AutomaticReAdd {
   private final DiskFailureRecordUpdater recordUpdater;
   private final ClusterPort cluster;
   private final DiskReAddConsensus consensus;
+  private final SpareRestorer spares;
   private final BooleanSupplier isClosing;
   private final Env env;
   private final Map<FailureKey, FailedDiskMonitor> monitors = new HashMap<>();
@@ -86,6 +89,7 @@ public final class AutomaticReAdd {
       MemberSetManager members,
       ReAddCommands commands,
       DiskFailureRecordUpdater recordUpdater,
+      DamageCheck damage,
       ClusterPort cluster,
       BooleanSupplier isClosing,
       Env env) {
@@ -96,6 +100,7 @@ public final class AutomaticReAdd {
     this.recordUpdater = recordUpdater;
     this.cluster = cluster;
     this.consensus = members.reAddConsensus();
+    this.spares = new SpareRestorer(array, members, commands, damage, cluster, isClosing, env);
     this.isClosing = isClosing;
     this.env = env;
   }
@@ -109,7 +114,14 @@ public final class AutomaticReAdd {
   public void start(DiskFailureRecordStore store, DiskLocator locator, boolean enabled) {
     this.enabled = enabled;
     recorder.open(store);
+    members
+        .spareAssigner()
+        .setPolicy(
+            enabled
+                ? Optional.of(new SpareHoldPolicy(array, recordUpdater, env))
+                : Optional.empty());
     env.ioWhenPossible(() -> run(locator));
+    env.ioWhenPossible(() -> spares.searchUnrecorded(locator));
   }
 
   /**
@@ -133,6 +145,11 @@ public final class AutomaticReAdd {
     List<String> inUse =
         members.current().notFaulty().stream().map(leg -> leg.member().disk()).toList();
     return status.stream().filter(disk -> !inUse.contains(disk.disk())).collect(toImmutableList());
+  }
+
+  /** Returns the spares that were absent when this node started the array. Does not block. */
+  public ImmutableList<DiskId> missingSpares() {
+    return spares.missing();
   }
 
   /** Returns whether a member is in use again after a transient failure. This method may block. */
@@ -188,15 +205,24 @@ public final class AutomaticReAdd {
     if (enabled) {
       consensus.register();
     }
+    spares.refreshSuperblocks();
     MemberSet set = members.current();
     recordUpdater.sampleReadErrors(set);
     // The remedy for an unused disk depends on the bad blocks, which can change without an event.
     boolean mayLackData = recordUpdater.mayLackData(set);
-    if (set.isComplete() && set.events() == reconciledEvents && mayLackData == lackedData) {
+    if (set.isComplete()
+        && set.events() == reconciledEvents
+        && mayLackData == lackedData
+        && !spares.isBusy()) {
       return;
     }
     DiskFailureRecord record = recordUpdater.update(set, locator);
     monitors.keySet().retainAll(record.disks().stream().map(FailureKey::of).toList());
+    // Earlier releases show a baseline as an error, so a cluster stores one only if it is needed.
+    if (enabled && !set.isComplete() && (!cluster.isShared() || !set.hasVacantRole())) {
+      record = recordUpdater.recordBaselines(set);
+    }
+    Map<UUID, Outcome> futureSpares = spares.reconcile(set, record, locator, enabled);
     var next = ImmutableList.<UnusedDisk>builder();
     for (DiskId disk : findUnused(set, record)) {
       Optional<DiskFailureHistory> history = record.find(disk.uuid());
@@ -206,7 +232,9 @@ public final class AutomaticReAdd {
               .orElse(DiskFailureCause.NONE)
               .combinedWith(DiskFailureCause.UNKNOWN);
       Outcome outcome;
-      if (!set.hasVacantRole()) {
+      if (futureSpares.containsKey(disk.uuid())) {
+        outcome = futureSpares.get(disk.uuid());
+      } else if (!set.hasVacantRole()) {
         outcome = withoutRole(set, cause);
       } else if (mayHoldOnlyCopy(set, cause)) {
         outcome = manual(DiskFailureCause.SOURCE_ERRORS.description(), DiskRemedy.KEEP_AND_ADD_NEW);
@@ -235,11 +263,14 @@ public final class AutomaticReAdd {
   }
 
   private Outcome withoutRole(MemberSet set, DiskFailureCause cause) {
-    return cause == DiskFailureCause.SOURCE_ERRORS || recordUpdater.mayLackData(set)
-        ? new Outcome(
-            State.MANUAL,
-            "an in-sync disk had read errors or has bad blocks, so this one may hold the only readable copy of some data",
-            DiskRemedy.KEEP)
+    if (cause == DiskFailureCause.SOURCE_ERRORS || recordUpdater.mayLackData(set)) {
+      return new Outcome(
+          State.MANUAL,
+          "an in-sync disk had read errors or has bad blocks, so this one may hold the only readable copy of some data",
+          DiskRemedy.KEEP);
+    }
+    return enabled && cause.isTransient()
+        ? SpareRestorer.waiting("all copies are in sync")
         : new Outcome(State.MANUAL, "the array has no vacant role for it", DiskRemedy.REMOVE);
   }
 
@@ -265,7 +296,9 @@ public final class AutomaticReAdd {
     Stream<DiskId> missing =
         record.disks().stream()
             .filter(entry ->
-                entry.cause() != DiskFailureCause.NONE && entry.cause() != DiskFailureCause.REMOVED)
+                entry.cause() != DiskFailureCause.NONE
+                    && entry.cause() != DiskFailureCause.REMOVED
+                    && !entry.spare())
             .map(DiskFailureHistory::disk)
             .filter(disk -> set.hasVacantRole() && !set.has(disk.uuid()));
     return Stream.concat(
@@ -354,7 +387,7 @@ public final class AutomaticReAdd {
         : waiting("this error clears: " + history.lastError());
   }
 
-  private static boolean isIdleAndConnected(AbandonableDevice device) {
+  static boolean isIdleAndConnected(AbandonableDevice device) {
     return device.isConnected()
         && device.pendingWritesError().isEmpty()
         && device.trouble().isEmpty();

@@ -2,11 +2,15 @@ package io.mirrorctl.core.array.internal.management;
 
 import static com.google.common.collect.ImmutableMap.toImmutableMap;
 
+import com.google.common.collect.ImmutableList;
+import io.mirrorctl.core.array.internal.member.CandidateDisk;
 import io.mirrorctl.core.array.internal.member.Member;
 import io.mirrorctl.core.array.internal.member.MirrorLeg;
 import io.mirrorctl.core.array.internal.membership.DiskFailureRecorder;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
 import io.mirrorctl.core.array.internal.membership.MemberSetManager;
+import io.mirrorctl.core.format.RollbackDetectionCounter;
+import io.mirrorctl.core.readd.BitmapBaseline;
 import io.mirrorctl.core.readd.DiskFailure;
 import io.mirrorctl.core.readd.DiskFailureCause;
 import io.mirrorctl.core.readd.DiskFailureHistory;
@@ -14,17 +18,20 @@ import io.mirrorctl.core.readd.DiskFailureRecord;
 import io.mirrorctl.core.readd.DiskId;
 import io.mirrorctl.core.readd.DiskLocator;
 import java.io.IOException;
+import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
 import java.util.UUID;
+import java.util.function.ToLongFunction;
 
 /**
  * Keeps the {@link DiskFailureRecord} consistent with the state of the array. This class records
  * the disk events that cause no I/O error: the absence of a member at startup, its return, and its
  * replacement. It also records read errors on the last in-sync member.
  *
- * <p>Threading: one thread at a time, except that any thread may query the errors.
+ * <p>Threading: one thread at a time, except that any thread may query the errors and record
+ * baselines.
  */
 public final class DiskFailureRecordUpdater {
   private final MemberSetManager members;
@@ -40,7 +47,7 @@ public final class DiskFailureRecordUpdater {
    */
   private volatile Map<UUID, Integer> correctedErrors = Map.of();
 
-  private boolean startRecorded;
+  private volatile boolean startRecorded;
 
   /**
    * Creates the updater for an array that has just started.
@@ -69,6 +76,65 @@ public final class DiskFailureRecordUpdater {
     return recorder.update(record -> reconciled(record, set));
   }
 
+  /** Returns whether the record does not show yet why members were missing at the start. */
+  boolean isRecordingStart() {
+    return firstNode && !startRecorded && !missingAtStart.isEmpty();
+  }
+
+  /**
+   * Stores the {@link BitmapBaseline} for each member that has failed for a transient cause, and
+   * returns the record. This must happen before the array is complete again and clears bits.
+   */
+  DiskFailureRecord recordBaselines(MemberSet set) throws IOException {
+    DiskFailureRecord record = recorder.read();
+    List<DiskFailureHistory> lacking =
+        record.disks().stream()
+            .filter(entry ->
+                entry.cause().isTransient() && !entry.spare() && entry.baseline().isEmpty())
+            .toList();
+    if (lacking.isEmpty() || set.isComplete()) {
+      return record;
+    }
+    Optional<BitmapBaseline> baseline = readBaseline();
+    if (baseline.isEmpty() || members.current().events() != set.events()) {
+      return record;
+    }
+    return recorder.update(stored -> {
+      DiskFailureRecord next = stored;
+      for (DiskFailureHistory entry : lacking) {
+        next =
+            next.update(entry, old -> old.baseline().isEmpty() ? old.withBaseline(baseline) : old);
+      }
+      return next;
+    });
+  }
+
+  private Optional<BitmapBaseline> readBaseline() {
+    for (MirrorLeg leg : members.readable()) {
+      try {
+        if (leg.member().device().isResponsive()) {
+          CandidateDisk current = CandidateDisk.read(leg.member().device());
+          return Optional.of(
+              new BitmapBaseline(
+                  current.eventsCleared(), traces(current, RollbackDetectionCounter::cleared)));
+        }
+      } catch (IOException e) {
+        // The array handles the errors of its members, and the next member may be readable.
+      }
+    }
+    return Optional.empty();
+  }
+
+  /** Returns one field of the trace of each bitmap slot. */
+  static ImmutableList<Long> traces(
+      CandidateDisk disk, ToLongFunction<RollbackDetectionCounter> field) throws IOException {
+    var values = ImmutableList.<Long>builder();
+    for (int slot = 0; slot < disk.metadata().bitmapHeaders().size(); slot++) {
+      values.add(field.applyAsLong(disk.metadata().readTrace(disk.device(), slot)));
+    }
+    return values.build();
+  }
+
   private void recordStart(DiskLocator locator) throws IOException {
     // The event count decreases when an array is forced to start or is restored from a backup.
     DiskFailureRecord record =
@@ -90,25 +156,43 @@ public final class DiskFailureRecordUpdater {
     DiskFailureRecord record = stored;
     for (MirrorLeg leg : set.legs()) {
       record = record.withIdentity(leg.member().id());
-      if (!leg.isFaulty()) {
-        record = record.withDiskInUse(leg.member().id(), set.events());
+      DiskId disk = leg.member().id();
+      boolean isDismissed =
+          leg.isSpare()
+              && record.find(disk.uuid()).filter(DiskFailureHistory::isDismissedSpare).isPresent();
+      if (!leg.isFaulty() && !isDismissed) {
+        record = record.withDiskInUse(disk, set.events()).withSpare(disk, leg.isSpare());
       }
     }
     for (DiskFailureHistory entry : record.disks()) {
+      if (entry.spare() && (entry.mayBecomeSpare() || entry.isDismissedSpare())) {
+        continue; // The members do not affect what becomes of a spare.
+      }
       boolean hasLeftArray =
           entry.cause() != DiskFailureCause.NONE && entry.failure().after() <= set.events();
       if (hasLeftArray && set.isComplete()) {
+        boolean mayReturn = entry.baseline().isPresent() && entry.disk().isIdentified();
         record =
-            set.has(entry.disk().uuid())
-                ? record.update(entry, old -> old.withCause(DiskFailureCause.REPLACED))
+            set.has(entry.disk().uuid()) || mayReturn
+                ? record.update(entry, DiskFailureRecordUpdater::replaced)
                 : record.without(entry::equals);
       } else if (entry.cause() != DiskFailureCause.NONE && hasUncorrectedErrors(set)) {
         // The record informs the other nodes, and outlasts a restart. It keeps a cause that takes
         // precedence.
-        record = record.update(entry, old -> old.withCause(DiskFailureCause.SOURCE_ERRORS));
+        record =
+            record.update(
+                entry,
+                old ->
+                    old.withCause(DiskFailureCause.SOURCE_ERRORS).withBaseline(Optional.empty()));
       }
     }
     return record;
+  }
+
+  /** A node that was ready to re-add the disk has not yet agreed to make it a spare. */
+  private static DiskFailureHistory replaced(DiskFailureHistory entry) {
+    return (entry.cause().isTransient() ? entry.withReadyNodes(Set.of()) : entry)
+        .withCause(DiskFailureCause.REPLACED);
   }
 
   /**

@@ -78,7 +78,7 @@ final class ReAddAttempt implements ReAddPreconditionCheck {
     }
   }
 
-  private void checkSpace(CandidateDisk disk) throws IOException {
+  void checkSpace(CandidateDisk disk) throws IOException {
     cluster.exclusively(() -> {
       confirm();
       SpaceAllocationProbe.run(disk.device(), disk.superblock());

@@ -14,6 +14,12 @@ public interface ReAddCommands {
   void reAdd(BlockDevice device, SearchTime retryPolicy, ReAddPreconditionCheck precondition)
       throws IOException;
 
+  /** Turns a faulty member that is still attached into a spare. */
+  void makeSpare(String disk, ReAddPreconditionCheck precondition) throws IOException;
+
+  /** Adds a former member or spare that has been opened again as a spare. */
+  void makeSpare(BlockDevice device, ReAddPreconditionCheck precondition) throws IOException;
+
   /** Removes an unused member from the set and closes it. */
   void detach(MirrorLeg leg) throws IOException;
 }

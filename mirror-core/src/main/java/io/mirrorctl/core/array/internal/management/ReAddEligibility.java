@@ -20,6 +20,7 @@ import java.util.List;
 import java.util.Optional;
 import java.util.Set;
 import java.util.UUID;
+import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicReference;
 
 /** Decides whether and how a former member of the array can be re-added. */
@@ -68,14 +69,8 @@ public final class ReAddEligibility {
         throw ArrayException.failed("role " + role + " was taken meanwhile");
       }
       MemberSet without = now.minus(attached);
-      if (without.findByNumber(member.devNumber()).isPresent()) {
-        throw ArrayException.failed(
-            "another disk was assigned device number %d while this disk was being added; try again"
-                .formatted(member.devNumber()));
-      }
-      if (cluster.isShared() && !isSuperblockUnchanged(candidate)) {
-        throw ArrayException.failed(candidate.disk() + " was changed by another node meanwhile");
-      }
+      checkNumberFree(without, member);
+      checkUnchanged(candidate);
       if (bitmapCovers.get() == null) {
         precondition.confirm();
         bitmapCovers.set(diskInitializer.canRebuildFromBitmap(candidate, traces));
@@ -93,10 +88,77 @@ public final class ReAddEligibility {
   }
 
   /**
+   * Returns the membership change that makes a former member or spare a spare. The disk's
+   * superblock is the last one that the change writes, so after a crash the disk is either still a
+   * stale member or a spare that all members list.
+   *
+   * @param attached the faulty member that corresponds to the disk, or null if there is none
+   */
+  public MemberSetManager.Step prepareSpare(
+      CandidateDisk candidate, Member attached, ReAddPreconditionCheck precondition)
+      throws IOException {
+    if (!candidate.superblock().setUuid().equals(uuid)) {
+      throw ArrayException.refused(candidate.disk() + " belongs to another array");
+    }
+    boolean holdsData = candidate.superblock().isActive();
+    checkNoForeignData(candidate, attached);
+    if (holdsData) {
+      checkNotDiverged(candidate, attached);
+    }
+    precondition.inspect(candidate, false);
+    Member member = diskInitializer.prepareReturningDisk(candidate, attached, false);
+    var confirmed = new AtomicBoolean();
+    return now -> {
+      if (holdsData && !now.isComplete()) {
+        throw ArrayException.failed("a member has failed meanwhile");
+      }
+      MemberSet without = now.minus(attached);
+      if (without.has(member.uuid())) {
+        throw ArrayException.failed(candidate.disk() + " was added by another node meanwhile");
+      }
+      checkNumberFree(without, member);
+      if (!confirmed.get()) {
+        checkUnchanged(candidate);
+        precondition.confirm();
+        confirmed.set(true);
+      }
+      return without.plus(new MirrorLeg(member, -1, new MemberState.Spare()));
+    };
+  }
+
+  private static void checkNumberFree(MemberSet set, Member member) throws ArrayException {
+    if (set.findByNumber(member.devNumber()).isPresent()) {
+      throw ArrayException.failed(
+          "another disk was assigned device number %d while this disk was being added; try again"
+              .formatted(member.devNumber()));
+    }
+  }
+
+  private void checkUnchanged(CandidateDisk candidate) throws IOException {
+    if (cluster.isShared() && !isSuperblockUnchanged(candidate)) {
+      throw ArrayException.failed(candidate.disk() + " was changed by another node meanwhile");
+    }
+  }
+
+  /**
    * Returns the role that the disk would have after a re-add. Rejects the disk if it cannot be
    * re-added.
    */
   public int checkReAdd(CandidateDisk candidate, Member attached) throws IOException {
+    checkNoForeignData(candidate, attached);
+    checkNotDiverged(candidate, attached);
+    int role = vacantRole(members.current(), candidate.superblock().role());
+    if (role < 0) {
+      throw ArrayException.failed(
+          candidate.disk()
+              + ": no role is vacant; make room for it with grow --members, or run"
+              + " zero-superblock on it and add it as a spare, in which case its old contents"
+              + " are lost");
+    }
+    return role;
+  }
+
+  private void checkNoForeignData(CandidateDisk candidate, Member attached) throws IOException {
     Optional<String> foreignData =
         candidate.findForeignData(
             attached != null // A disk that is still attached has never left the array's control.
@@ -112,28 +174,23 @@ public final class ReAddEligibility {
                       attached == null ? "" : "remove the disk, then "))
           .offering(ArrayException.Option.FORCE);
     }
+  }
+
+  private void checkNotDiverged(CandidateDisk candidate, Member attached) throws IOException {
     Superblock superblock = candidate.superblock();
     MemberSet set = members.current();
     Set<Integer> roles = set.inSync().stream().map(MirrorLeg::role).collect(toSet());
     boolean leftByThisArray = attached != null && attached.isOwnSuperblock(superblock);
     if (!leftByThisArray
         && (superblock.events() > set.events()
-            || SplitBrainDetection.mayHaveDiverged(superblock, roles))) {
+            || (SplitBrainDetection.mayHaveDiverged(superblock, roles)
+                && !SplitBrainDetection.isMerelyOld(superblock, members.failureLog().read())))) {
       throw ArrayException.refused(
           candidate.disk()
               + " was used without this array's members and may hold newer data; to save that"
               + " data, stop the array, assemble the disk alone with --readonly --run, and copy"
               + " the data. If you run zero-superblock on the disk and add it, that data is lost");
     }
-    int role = vacantRole(set, superblock.role());
-    if (role < 0) {
-      throw ArrayException.failed(
-          candidate.disk()
-              + ": no role is vacant; make room for it with grow --members, or run"
-              + " zero-superblock on it and add it as a spare, in which case its old contents"
-              + " are lost");
-    }
-    return role;
   }
 
   private static boolean isSuperblockUnchanged(CandidateDisk candidate) throws IOException {

@@ -20,6 +20,10 @@ public record MirrorLeg(Member member, int role, MemberState state) {
     return state instanceof MemberState.Recovering;
   }
 
+  public boolean isSpare() {
+    return state instanceof MemberState.Spare;
+  }
+
   public boolean isFaulty() {
     return state instanceof MemberState.Faulty;
   }

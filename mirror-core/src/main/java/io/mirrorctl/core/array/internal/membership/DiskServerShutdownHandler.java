@@ -123,12 +123,11 @@ public final class DiskServerShutdownHandler {
 
   /**
    * Returns whether the member's role would remain vacant if the member were marked as failed. A
-   * failed member can return only if no spare or replacement has taken over its role.
+   * replacement would take over the role, whereas a spare waits for the member to return.
    */
   private static boolean keepsRole(MemberSet set, MirrorLeg leg) {
-    return set.notFaulty().stream()
-        .filter(other -> other.member() != leg.member())
-        .allMatch(other -> other.receivesWrites() && other.role() != leg.role());
+    return set.writable().stream()
+        .noneMatch(other -> other.member() != leg.member() && other.role() == leg.role());
   }
 
   private static Optional<Member> findHealthyCopy(MemberSet set, Member except) {

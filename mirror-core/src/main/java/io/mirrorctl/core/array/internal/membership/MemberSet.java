@@ -5,7 +5,6 @@ import static com.google.common.collect.ImmutableMap.toImmutableMap;
 
 import com.google.common.collect.ImmutableList;
 import io.mirrorctl.core.array.ClusterPort;
-import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.array.internal.member.Member;
 import io.mirrorctl.core.array.internal.member.MirrorLeg;
 import io.mirrorctl.core.block.SectorRange;
@@ -116,11 +115,18 @@ public final class MemberSet {
         .toList();
   }
 
-  /** Returns the members that are new, or newly writable, compared with {@code before}. */
+  /**
+   * Returns the members that are new, newly writable or new spares compared with {@code before}.
+   */
   List<Member> incoming(MemberSet before) {
     List<MirrorLeg> activated = newlyWritable(before);
     return legs.stream()
-        .filter(leg -> !before.has(leg.member().uuid()) || activated.contains(leg))
+        .filter(leg ->
+            activated.contains(leg)
+                || before
+                    .find(leg.member().uuid())
+                    .map(old -> old.isFaulty() && leg.isSpare())
+                    .orElse(true))
         .map(MirrorLeg::member)
         .toList();
   }
@@ -133,6 +139,10 @@ public final class MemberSet {
   /** Returns the members that are being rebuilt. */
   public ImmutableList<MirrorLeg> recovering() {
     return filter(MirrorLeg::isRecovering);
+  }
+
+  public ImmutableList<MirrorLeg> spares() {
+    return filter(MirrorLeg::isSpare);
   }
 
   /**
@@ -158,6 +168,14 @@ public final class MemberSet {
   /** Returns whether some role has neither an in-sync member nor a member that is being rebuilt. */
   public boolean hasVacantRole() {
     return writable.stream().map(MirrorLeg::role).distinct().count() < raidDisks;
+  }
+
+  /** Returns the {@linkplain #hasVacantRole vacant roles} in ascending order. */
+  public List<Integer> vacantRoles() {
+    return IntStream.range(0, raidDisks)
+        .filter(role -> writable.stream().noneMatch(leg -> leg.role() == role))
+        .boxed()
+        .toList();
   }
 
   public boolean isDegraded() {
@@ -233,26 +251,6 @@ public final class MemberSet {
         legs.stream()
             .map(leg -> leg.member() == member ? change.apply(leg) : leg)
             .collect(toImmutableList()));
-  }
-
-  /** Returns this set with a spare assigned to each vacant role. */
-  MemberSet withSparesAssigned() {
-    MemberSet filled = this;
-    for (int role = 0; role < raidDisks; role++) {
-      int vacant = role;
-      boolean taken = filled.writable.stream().anyMatch(leg -> leg.role() == vacant);
-      Optional<MirrorLeg> spare =
-          filled.legs.stream().filter(leg -> leg.state() instanceof MemberState.Spare).findFirst();
-      if (!taken && spare.isPresent()) {
-        filled =
-            filled.with(
-                spare.get().member(),
-                leg ->
-                    new MirrorLeg(
-                        leg.member(), vacant, new MemberState.Recovering(0, false, false)));
-      }
-    }
-    return filled;
   }
 
   public MemberSet plus(MirrorLeg leg) {

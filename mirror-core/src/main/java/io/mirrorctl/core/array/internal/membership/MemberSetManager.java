@@ -78,6 +78,7 @@ public final class MemberSetManager {
   private final ClusterPort cluster;
   private final MemberSetCommitter committer;
   private final SpareAssigner spareAssigner;
+  private final IdleDiskWaitLimiter idleDisks;
   private final SuperblockFailureRecorder recorder;
   private final Executor changeExecutor;
   private final ReentrantLock lock = new ReentrantLock();
@@ -125,8 +126,8 @@ public final class MemberSetManager {
     this.cluster = cluster;
     this.committer = new MemberSetCommitter(this, gate, cluster);
     this.changeExecutor = MoreExecutors.newSequentialExecutor(env.io());
-    this.spareAssigner =
-        new SpareAssigner(this, changeExecutor, activatesSpares, cluster.isShared());
+    this.spareAssigner = new SpareAssigner(this, gate, activatesSpares, cluster.isShared(), env);
+    this.idleDisks = new IdleDiskWaitLimiter(this, gate, env);
     this.recorder =
         new SuperblockFailureRecorder(
             lock,
@@ -453,6 +454,11 @@ public final class MemberSetManager {
   /** Returns the component that assigns spares to vacant roles. */
   public SpareAssigner spareAssigner() {
     return spareAssigner;
+  }
+
+  /** Returns the component that keeps a change from waiting for disks without a role. */
+  public IdleDiskWaitLimiter idleDisks() {
+    return idleDisks;
   }
 
   /** Returns the component that writes the member set and adopts the changes of other nodes. */

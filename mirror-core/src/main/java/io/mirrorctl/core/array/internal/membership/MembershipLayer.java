@@ -20,6 +20,9 @@ public record MembershipLayer(
     Env env = context.env();
     var gate = new MemberIoQuiesceGate(env.ticker());
     var members = new MemberSetManager(initial, gate, cluster, !context.options().readOnly(), env);
+    if (cluster.isShared() || context.options().claimedBy().isPresent()) {
+      members.spareAssigner().expectPolicy(); // A node runs the array.
+    }
     return new MembershipLayer(
         members,
         gate,

@@ -115,7 +115,16 @@ public final class MemberSetChangeApplier implements MemberSetCommitter.ChangeAp
 
   @Override
   public List<ParallelMemberIo.Failure> writeSuperblocks(MemberSet before, MemberSet next) {
-    return access.isReadOnly() ? List.of() : superblocks.write(before, next, cluster.isShared());
+    if (access.isReadOnly()) {
+      return List.of();
+    }
+    List<MirrorLeg> idle = next.spares().stream().filter(before.spares()::contains).toList();
+    try (var _ = members.idleDisks().limit(idle)) {
+      return superblocks.write(before, next, cluster.isShared()).stream()
+          .filter(failure ->
+              !(idle.contains(failure.leg()) && failure.leg().member().device().isAbandoned()))
+          .toList();
+    }
   }
 
   @Override
@@ -192,7 +201,7 @@ public final class MemberSetChangeApplier implements MemberSetCommitter.ChangeAp
     members.failureLog().reportFailures(before, after);
     for (MirrorLeg leg : after.legs()) {
       MemberState previous = before.find(leg.member()).map(MirrorLeg::state).orElse(null);
-      if (previous == null) {
+      if (previous == null || (previous instanceof MemberState.Faulty && leg.isSpare())) {
         events.accept(new ArrayEvent.MemberAdded(leg.member().disk()));
       }
       boolean sameKind = previous != null && leg.state().getClass() == previous.getClass();

@@ -9,8 +9,10 @@ import io.mirrorctl.core.array.internal.member.CandidateDisk;
 import io.mirrorctl.core.array.internal.member.Member;
 import io.mirrorctl.core.array.internal.member.MirrorLeg;
 import io.mirrorctl.core.array.internal.member.ParallelMemberIo;
+import io.mirrorctl.core.array.internal.membership.IdleDiskWaitLimiter;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
 import io.mirrorctl.core.format.BadBlockLog;
+import io.mirrorctl.core.format.RebuildResumePoint;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.core.readd.DiskFailureCause;
 import java.io.IOException;
@@ -77,16 +79,26 @@ final class MemberChangeOutcome {
    *     hang
    */
   static MemberChangeOutcome read(
-      MemberSet set, PendingMemberChange proposed, OptionalLong committedEvents)
+      MemberSet set,
+      PendingMemberChange proposed,
+      OptionalLong committedEvents,
+      IdleDiskWaitLimiter idleDisks)
       throws ArrayException {
     Map<Member, DiskMetadata> found = new LinkedHashMap<>();
     List<String> readErrors = new ArrayList<>();
     List<ParallelMemberIo.Failure> cacheLosses = new ArrayList<>();
-    List<MirrorLeg> abandoned =
-        set.legs().stream().filter(leg -> leg.member().device().isAbandoned()).toList();
-    for (MirrorLeg leg : set.legs()) {
-      if (!abandoned.contains(leg)) {
+    List<MirrorLeg> abandoned = new ArrayList<>();
+    try (var _ =
+        idleDisks.limit(set.legs().stream().filter(leg -> !leg.receivesWrites()).toList())) {
+      for (MirrorLeg leg : set.legs()) {
+        if (leg.member().device().isAbandoned()) {
+          abandoned.add(leg);
+          continue;
+        }
         read(leg, found, readErrors).ifPresent(cacheLosses::add);
+        if (!leg.receivesWrites() && leg.member().device().isAbandoned()) {
+          abandoned.add(leg);
+        }
       }
     }
     Optional<Superblock> newest =
@@ -247,7 +259,7 @@ final class MemberChangeOutcome {
     boolean upToDate =
         own != null && own.events() == freshest.events() && own.devNumber() == member.devNumber();
     if (role >= freshest.raidDisks()) {
-      return upToDate && role == Superblock.ROLE_SPARE
+      return isListedSpare(member) && upToDate
           ? Optional.of(new MirrorLeg(member, -1, new MemberState.Spare()))
           : Optional.empty();
     }
@@ -264,6 +276,18 @@ final class MemberChangeOutcome {
   }
 
   /**
+   * Returns whether the change has recorded the disk as a spare. A disk that claims a role has the
+   * interim superblock of a re-add that was rolled back.
+   */
+  private boolean isListedSpare(Member member) {
+    Superblock own = superblockOf(member);
+    return own != null
+        && own.events() == freshest.events()
+        && !own.isActive()
+        && freshest.roleOf(member.devNumber()) == Superblock.ROLE_SPARE;
+  }
+
+  /**
    * Returns whether a member has been removed from the array. A member has not been removed if it
    * still has a role, or if its superblock has the new event count. An active member that has
    * merely been marked as faulty has not been removed either.
@@ -275,7 +299,9 @@ final class MemberChangeOutcome {
     boolean wasSpare = !leg.member().superblock().isActive();
     return proposed.isLeaving(number)
         && (role == Superblock.ROLE_SPARE || (role == Superblock.ROLE_FAULTY && wasSpare))
-        && (own == null ? leg.isFaulty() : own.events() < freshest.events());
+        && (own == null
+            ? leg.isFaulty() || role == Superblock.ROLE_FAULTY
+            : own.events() < freshest.events());
   }
 
   /**
@@ -300,6 +326,7 @@ final class MemberChangeOutcome {
       Superblock own = read.superblock();
       if (before.find(member).isPresent() || own.events() == freshest.events()) {
         member.superblock(own);
+        member.resumeOffset(Math.max(member.resumeOffset(), RebuildResumePoint.of(own)));
         member.badBlocks().adoptPeerLog(read.badBlocks());
       }
     });
@@ -325,9 +352,7 @@ final class MemberChangeOutcome {
       return new MirrorLeg(leg.member(), role, leg.state())
           .with(resolveActiveState(leg, role, interrupted));
     }
-    Superblock own = superblockOf(leg.member());
-    boolean upToDate = own != null && own.events() == freshest.events();
-    if (leg.isFaulty() && !(upToDate && role == Superblock.ROLE_SPARE)) {
+    if (leg.isFaulty() && !isListedSpare(leg.member())) {
       return leg;
     }
     if (role != Superblock.ROLE_SPARE && isReplaced(leg)) {
@@ -366,7 +391,7 @@ final class MemberChangeOutcome {
       throw ArrayException.failed(
           leg.member() + " is in use on other nodes and cannot be read here");
     }
-    if (own == null && leg.receivesWrites()) {
+    if (own == null && !leg.isFaulty()) {
       leg.member().recordFailureCause(DiskFailureCause.UNREACHABLE);
     }
     return new MemberState.Faulty(

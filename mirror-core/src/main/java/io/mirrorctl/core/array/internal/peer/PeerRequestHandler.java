@@ -139,8 +139,11 @@ public final class PeerRequestHandler implements ArrayControl {
           "%s is member %d on this node, not member %d"
               .formatted(member, member.devNumber(), number));
     }
+    if (leg.get().isSpare() && !member.device().isConnected()) {
+      throw new DeviceException(IoFailure.GONE, member + ": there is no connection");
+    }
     member.device().reinstate();
-    if (leg.get().isFaulty()) {
+    if (!leg.get().receivesWrites()) {
       member.device().acknowledgeLoss();
     }
     setResumeOffset(member, read(member));
@@ -387,8 +390,9 @@ public final class PeerRequestHandler implements ArrayControl {
   private MemberChangeOutcome readOutcome(OptionalLong committedEvents) throws IOException {
     return members
         .committer()
-        .runUrgentRead(
-            () -> MemberChangeOutcome.read(members.current(), pendingChange, committedEvents));
+        .runUrgentRead(() ->
+            MemberChangeOutcome.read(
+                members.current(), pendingChange, committedEvents, members.idleDisks()));
   }
 
   /**
