@@ -8,7 +8,10 @@ import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapKind;
+import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
+import io.mirrorctl.node.cluster.ClusterConfig;
 import io.mirrorctl.node.daemon.NodeConfig;
+import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.ProblemCode;
 import io.mirrorctl.node.daemon.process.NodeDaemon;
 import java.io.IOException;
@@ -44,5 +47,31 @@ class AlarmEndsTest {
 
       await().atMost(TestTimeout.AFTER).until(() -> rig.find(ProblemCode.IO_ERRORS).isEmpty());
     }
+  }
+
+  @Test
+  void aNodeThatHasLeftForgetsTheProblemsOfTheOthers() throws Exception {
+    try (var zookeeper =
+            EmbeddedZooKeeper.start(EmbeddedZooKeeper.Options.in(directory.resolve("zk")));
+        NodeDaemon one = join("n1", zookeeper);
+        NodeDaemon two = join("n2", zookeeper)) {
+      Path disk = CommandRig.disks(directory, BitmapKind.INTERNAL, "a", "b").getFirst();
+      new HealthRig(one, directory).succeed("assemble", "m", disk, "--run");
+      var rig = new HealthRig(two, directory);
+      await()
+          .atMost(TestTimeout.AFTER)
+          .until(() -> rig.find(ProblemCode.ARRAY_DEGRADED).isPresent());
+
+      var _ = two.execute(new NodeRequest.Leave(false));
+
+      await().atMost(TestTimeout.AFTER).until(() -> rig.find(ProblemCode.ARRAY_DEGRADED).isEmpty());
+    }
+  }
+
+  private NodeDaemon join(String name, EmbeddedZooKeeper zookeeper) throws Exception {
+    return NodeDaemon.start(
+        NodeConfig.of(ClusterConfig.of("c", name, zookeeper.connectString()))
+            .withSocket(directory.resolve(name)),
+        Env.system());
   }
 }

@@ -162,7 +162,7 @@ public final class NodeHealthMonitor implements AutoCloseable {
             ClusterHealthExchange.PeerReports.NONE,
             Duration.ZERO,
             () ->
-                exchange.isPresent()
+                exchange.isPresent() && !hasLeftCluster()
                     ? exchange.get().exchange(ownReport())
                     : ClusterHealthExchange.PeerReports.NONE,
             env);
@@ -206,6 +206,11 @@ public final class NodeHealthMonitor implements AutoCloseable {
                 .advice(problem.advice())
                 .age(env.wallClock().millis() - problem.since().toEpochMilli()))
         .toList();
+  }
+
+  /** Returns whether the node will get no more reports, so that the last ones would never end. */
+  private boolean hasLeftCluster() {
+    return cluster().flatMap(ClusterSnapshot::out).filter(out -> !out.rejoining()).isPresent();
   }
 
   private boolean runCheckCycle() {
