@@ -102,6 +102,12 @@ public interface ArrayControl {
   Optional<DiskServerSessionRecovery> sessions(int number);
 
   /**
+   * Returns whether requests have waited so long without any response from the member that a probe
+   * would reveal nothing new. May be called from any thread.
+   */
+  boolean isSilent(int number);
+
+  /**
    * Returns whether requests are waiting for the member and the member is not responding. May be
    * called from any thread.
    */

@@ -30,6 +30,12 @@ public final class Timeouts {
   public static final Duration SLOW_DISK = Duration.ofSeconds(20);
 
   /**
+   * The time after which a probe of a disk that completes no request would reveal nothing new. This
+   * time never causes a disk to be failed; it only saves the probes once a failure is suspected.
+   */
+  public static final Duration SILENT_DISK = SLOW_DISK.dividedBy(2);
+
+  /**
    * The time allowed for marking a disk as failed, which involves writing superblocks and
    * exchanging messages.
    */

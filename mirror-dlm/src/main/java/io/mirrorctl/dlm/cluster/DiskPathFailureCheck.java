@@ -43,6 +43,8 @@ final class DiskPathFailureCheck {
    */
   static final String REACHABLE_REASON = "reached";
 
+  private static final String NO_ANSWER = "it does not answer";
+
   private static final System.Logger LOG = Slf4jLoggerBridge.of(DiskPathFailureCheck.class);
 
   /**
@@ -106,7 +108,15 @@ final class DiskPathFailureCheck {
     if (array.isEmpty() || suspects.isEmpty()) {
       return;
     }
-    probeMembers(array.get(), suspects)
+    var unknown = new TreeSet<Integer>();
+    for (int number : suspects) {
+      if (array.get().isSilent(number)) {
+        unreachable.put(number, NO_ANSWER);
+      } else {
+        unknown.add(number);
+      }
+    }
+    probeMembers(array.get(), unknown)
         .forEach((number, reach) -> cause(reach, true).ifPresent(c -> unreachable.put(number, c)));
   }
 
@@ -154,8 +164,9 @@ final class DiskPathFailureCheck {
       return false;
     }
     try {
-      return Await.uninterruptibly(prober.probe(array, number), "reaching member " + number)
-          instanceof Reachability.Reached;
+      return !array.isSilent(number)
+          && Await.uninterruptibly(prober.probe(array, number), "reaching member " + number)
+              instanceof Reachability.Reached;
     } catch (IOException e) {
       throw new IllegalStateException(e); // A probe always produces a result.
     }
@@ -287,8 +298,7 @@ final class DiskPathFailureCheck {
     return switch (reach) {
       case Reachability.Reached _ -> Optional.empty();
       case Reachability.Failed(var cause) -> Optional.of(cause);
-      case Reachability.TimedOut _ ->
-          suspect ? Optional.of("it does not answer") : Optional.empty();
+      case Reachability.TimedOut _ -> suspect ? Optional.of(NO_ANSWER) : Optional.empty();
     };
   }
 

@@ -52,6 +52,7 @@ class LostConnectionHandlerTest {
                       case "receiving" -> Set.of(0, 1);
                       case "sessions" -> Optional.of(sessions(args[0].equals(0)));
                       case "canDoWithout" -> !((Set<?>) args[0]).containsAll(inSync);
+                      case "isSilent" -> false;
                       case "probe" -> null;
                       default -> throw new AssertionError(method);
                     });

@@ -18,6 +18,7 @@ import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.LeasedDevice;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.env.Timeouts;
 import java.io.IOException;
 import java.io.InterruptedIOException;
 import java.lang.System.Logger.Level;
@@ -503,6 +504,11 @@ public final class AbandonableDevice extends DelegatingBlockDevice {
   /** Returns whether the disk is in use, connected and responsive. */
   public boolean isResponsive() {
     return !isAbandoned() && !isStalled() && isConnected();
+  }
+
+  /** Returns whether the disk has completed no request for {@link Timeouts#SILENT_DISK}. */
+  public boolean isSilent() {
+    return detector.isSilentFor(Timeouts.SILENT_DISK.toNanos());
   }
 
   /** Returns whether a caller is waiting for the disk and the disk is not responding. */

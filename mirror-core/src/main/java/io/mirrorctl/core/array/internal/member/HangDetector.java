@@ -70,6 +70,9 @@ final class HangDetector {
    */
   private final AtomicLongArray nanosSinceCompletion = new AtomicLongArray(2);
 
+  /** The time since the disk last completed any request, which {@link #restart} does not reset. */
+  private final AtomicLong silentNanos = new AtomicLong(NOT_STARTED);
+
   private final AtomicInteger[] awaited = {new AtomicInteger(), new AtomicInteger()};
 
   private static int kind(TrackedRequest request) {
@@ -112,6 +115,9 @@ final class HangDetector {
     boolean wasAwaited = markAbandoned(request);
     inFlight.remove(request);
     nanosSinceCompletion.set(kind(request), NOT_STARTED);
+    if (silentNanos.get() != NOT_STARTED) {
+      silentNanos.set(NOT_STARTED);
+    }
     return wasAwaited;
   }
 
@@ -125,6 +131,9 @@ final class HangDetector {
       // If the compare-and-set fails, the disk has just responded.
       boolean _ = nanosSinceCompletion.compareAndSet(kind, before, next);
     }
+    long silent = silentNanos.get();
+    boolean _ =
+        silentNanos.compareAndSet(silent, hasWaiters() ? advanceTimer(silent, nanos) : NOT_STARTED);
     inFlight.forEach(request -> request.ageNanos = advanceTimer(request.ageNanos, nanos));
   }
 
@@ -146,6 +155,11 @@ final class HangDetector {
         || inFlight.stream()
             .anyMatch(request ->
                 request.awaited.get() && request.ageNanos / OVERTAKEN_TIMEOUT_FACTOR >= nanos);
+  }
+
+  /** Returns whether a caller is waiting and the disk has completed nothing for the given time. */
+  boolean isSilentFor(long nanos) {
+    return hasWaiters() && silentNanos.get() >= nanos;
   }
 
   /**

@@ -266,6 +266,11 @@ public final class PeerRequestHandler implements ArrayControl {
   }
 
   @Override
+  public boolean isSilent(int number) {
+    return device(number).filter(AbandonableDevice::isSilent).isPresent();
+  }
+
+  @Override
   public Optional<DiskServerSessionRecovery> sessions(int number) {
     return device(number).flatMap(AbandonableDevice::sessionRecovery);
   }
