@@ -33,7 +33,7 @@ public final class ServerDataDirectory {
 
   private static final String DATA = "version-2";
   private static final int PROBE_BYTES = 4096;
-  private static final long MIN_FREE_BYTES = 1 << 20;
+  private static final int MIN_FREE_BYTES = 1 << 20;
 
   private final Path snapshots;
   private final Path logs;
@@ -125,13 +125,25 @@ public final class ServerDataDirectory {
     SizeLimitedFileIo.delete(snapshots.resolve(COPYING));
   }
 
-  /** Writes and flushes a block in each directory. This method blocks while the disk hangs. */
+  /**
+   * Writes and flushes a file in each directory. This method blocks while the disk hangs.
+   *
+   * <p>The file reuses its own space, so a small write would succeed on a full file system. When
+   * space is short, only a large write shows whether this process can use the reserved blocks.
+   */
   synchronized void probe() throws IOException {
+    boolean large = isShortOfSpace();
     for (Path directory : directories()) {
       directory.getFileSystem().provider().checkAccess(directory, AccessMode.WRITE);
       try (var out = new FileOutputStream(directory.resolve(PROBE).toFile())) {
-        out.write(new byte[PROBE_BYTES]);
-        out.getFD().sync();
+        try {
+          out.write(new byte[large ? MIN_FREE_BYTES : PROBE_BYTES]);
+          out.getFD().sync();
+        } finally {
+          if (large) {
+            out.getChannel().truncate(0);
+          }
+        }
       }
     }
     Path watermark = snapshots.resolve(LogWatermark.FILE);
@@ -140,11 +152,11 @@ public final class ServerDataDirectory {
     }
   }
 
-  /** Returns whether a file system has too little space left for the server to work. */
-  boolean isFull() {
+  /** Returns whether a file system is almost full, apart from any blocks reserved for root. */
+  boolean isShortOfSpace() {
     return directories().stream()
         .map(directory -> directory.toAbsolutePath().getParent().toFile())
-        .anyMatch(parent -> parent.getTotalSpace() > 0 && parent.getFreeSpace() < MIN_FREE_BYTES);
+        .anyMatch(parent -> parent.getTotalSpace() > 0 && parent.getUsableSpace() < MIN_FREE_BYTES);
   }
 
   static List<Path> filesIn(Path directory) throws IOException {

@@ -82,8 +82,7 @@ final class StorageMonitor {
         data.prepare();
       }
       data.probe();
-      // The probe reuses its own block, so it can succeed on a full file system.
-      return new Outcome(data.isFull() ? Optional.of(StorageFault.FULL) : Optional.empty(), null);
+      return new Outcome(Optional.empty(), null);
     } catch (IOException e) {
       return failure(e);
     }
@@ -91,7 +90,7 @@ final class StorageMonitor {
 
   private Outcome failure(IOException cause) {
     return new Outcome(
-        Optional.of(data.isFull() ? StorageFault.FULL : StorageFault.UNWRITABLE), cause);
+        Optional.of(data.isShortOfSpace() ? StorageFault.FULL : StorageFault.UNWRITABLE), cause);
   }
 
   private void update(Outcome outcome) {
