@@ -55,10 +55,14 @@ class PathLossIT {
   }
 
   private Background startDiskServer(String node) throws IOException {
+    return startDiskServer(node, disks.get(1));
+  }
+
+  private Background startDiskServer(String node, Path disk) throws IOException {
     Files.deleteIfExists(socket(node));
     Background server =
         Background.start(
-            List.of("nbdkit", "-f", "-U", socket(node).toString(), "file", disks.get(1).toString()),
+            List.of("nbdkit", "-f", "-U", socket(node).toString(), "file", disk.toString()),
             directory.resolve(node + ".nbdkit"));
     diskServers.add(server);
     server.await("socket", () -> Files.exists(socket(node)));
@@ -123,6 +127,35 @@ class PathLossIT {
     awaitInSync(first);
     stopCleanly();
     MemberFiles.assertEqualAndClean(disks);
+  }
+
+  @Tag("slow")
+  @Test
+  void theNodeWithTheClientKeepsTheArrayIfEachNodeReachesOnlyItsOwnDisk() throws Exception {
+    Background toSecondDisk = startDiskServer("n1");
+    Background toFirstDisk = startDiskServer("n2", disks.get(0));
+    var _ = node("n1");
+    NodeProcess second =
+        nodes.start(
+            "n2",
+            "--assemble",
+            "m=nbd+unix:///?socket=%s,%s".formatted(socket("n2"), disks.get(1)));
+    try (SequenceNumberWriter writer = SequenceNumberWriter.start(connect(second), 0)) {
+      eventually("it writes", () -> writer.count() > MIN_WRITES);
+
+      toSecondDisk.kill();
+      toFirstDisk.kill();
+
+      eventually("a disk is failed", () -> states(second).contains("faulty"));
+      eventually("the other node leaves", () -> slots(second).equals(List.of("n2 active")));
+      long before = writer.count();
+      eventually("writes continue", () -> writer.count() > before + MIN_WRITES);
+      assertThat(writer.stop()).isEmpty();
+      try (NbdDevice reader = connect(second)) {
+        writer.check(reader);
+      }
+    }
+    assertThat(second.log()).doesNotContain("path-lost");
   }
 
   @Tag("slow")

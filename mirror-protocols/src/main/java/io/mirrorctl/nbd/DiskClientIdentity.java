@@ -1,5 +1,7 @@
 package io.mirrorctl.nbd;
 
+import java.util.List;
+import java.util.Optional;
 import java.util.UUID;
 
 /** The identity that a client reports to a disk server. */
@@ -52,11 +54,21 @@ public sealed interface DiskClientIdentity {
    * @param reconnecting whether the host has written data through earlier connections and relies on
    *     that data
    * @param name a human-readable name
+   * @param otherNodes the addresses to which the host can fail over, if it has reported them
    */
-  record Attached(UUID id, boolean reconnecting, String name) implements DiskClientIdentity {
+  record Attached(UUID id, boolean reconnecting, String name, Optional<List<String>> otherNodes)
+      implements DiskClientIdentity {
+    public Attached(UUID id, boolean reconnecting, String name) {
+      this(id, reconnecting, name, Optional.empty());
+    }
+
+    public Attached withOtherNodes(List<String> addresses) {
+      return new Attached(id, reconnecting, name, Optional.of(List.copyOf(addresses)));
+    }
+
     @Override
     public Attached asReconnecting() {
-      return new Attached(id, true, name);
+      return new Attached(id, true, name, otherNodes);
     }
 
     @Override
@@ -77,7 +89,7 @@ public sealed interface DiskClientIdentity {
   default boolean isSameAs(DiskClientIdentity other) {
     return switch (this) {
       case Standalone(UUID id, _, _, _) -> other instanceof Standalone that && id.equals(that.id());
-      case Attached(UUID id, _, _) -> other instanceof Attached that && id.equals(that.id());
+      case Attached(UUID id, _, _, _) -> other instanceof Attached that && id.equals(that.id());
       case Unknown _, Member _ -> equals(other);
     };
   }

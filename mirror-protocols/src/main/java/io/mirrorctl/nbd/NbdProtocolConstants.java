@@ -198,6 +198,23 @@ public final class NbdProtocolConstants {
    */
   public static final int OPT_NEVER_WRITTEN = 0x4d52_0011;
 
+  /**
+   * A private option that tests whether large packets pass in both directions. The data is padding.
+   * The server sends {@link #PATH_TEST_BYTES} of padding in {@link #REP_PADDING} replies, and then
+   * an acknowledgement.
+   */
+  public static final int OPT_TEST_PATH = 0x4d52_0020;
+
+  /** The padding of {@link #OPT_TEST_PATH} in each direction, which exceeds a jumbo frame. */
+  public static final int PATH_TEST_BYTES = 3 * MAX_STRING;
+
+  /**
+   * A private option that lists the other nodes to which an attached client can fail over. The data
+   * is their number, followed by the length and the text of each address. Valid only after {@link
+   * #OPT_ATTACH}.
+   */
+  public static final int OPT_OTHER_NODES = 0x4d52_0021;
+
   // ---- option replies ----------------------------------------------------------------------
 
   public static final int REP_ACK = 1;
@@ -219,6 +236,9 @@ public final class NbdProtocolConstants {
 
   /** A private reply to {@link #OPT_NEVER_WRITTEN}, without data. */
   public static final int REP_NEVER_WRITTEN = 0x4d52_0011;
+
+  /** A private reply to {@link #OPT_TEST_PATH}, whose data has no meaning. */
+  public static final int REP_PADDING = 0x4d52_0020;
 
   /** The bit that is set in the type of every error reply to an option. */
   public static final int REP_FLAG_ERROR = 1 << 31;

@@ -129,6 +129,11 @@ public final class PeerSocket implements ByteChannel, GatheringByteChannel {
     }
   }
 
+  /** Returns whether the peer runs on this host, whichever of the host's addresses it uses. */
+  public boolean isOnThisHost() {
+    return local || socket.socket().getInetAddress().equals(socket.socket().getLocalAddress());
+  }
+
   private static boolean isLocal(SocketAddress peer) {
     return !(peer instanceof InetSocketAddress inet) || inet.getAddress().isLoopbackAddress();
   }

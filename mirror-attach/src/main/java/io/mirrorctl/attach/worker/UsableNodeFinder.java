@@ -130,8 +130,10 @@ public final class UsableNodeFinder {
   }
 
   private NonBlockingNbdConnection connect(int node, long deviceBytes) throws IOException {
+    NbdUri uri = config.nodes().get(node);
+    List<NbdUri> others = config.nodes().stream().filter(other -> !other.equals(uri)).toList();
     NonBlockingNbdConnection connection =
-        NonBlockingNbdConnection.reattach(config.nodes().get(node), client, config.client(), env);
+        NonBlockingNbdConnection.reattach(uri, others, client, config.client(), env);
     try {
       uuidVerifier.check(connection.description());
     } catch (DeviceException e) {

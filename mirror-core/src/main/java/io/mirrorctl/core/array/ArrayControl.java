@@ -113,6 +113,14 @@ public interface ArrayControl {
    */
   boolean isUnresponsive(int number);
 
+  /**
+   * Fails the given members as unreachable, without asking whether other nodes can reach them. The
+   * requests to them are abandoned, and one membership change records the failures. The last
+   * in-sync member is never failed. This method returns immediately, and may be called from any
+   * thread.
+   */
+  void exclude(Set<Integer> numbers, String cause);
+
   /** Returns whether there is an in-sync member other than the given ones. */
   boolean canDoWithout(Set<Integer> numbers);
 

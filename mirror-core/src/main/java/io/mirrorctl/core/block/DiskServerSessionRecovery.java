@@ -21,6 +21,14 @@ public interface DiskServerSessionRecovery {
   Optional<LostSession> lostSession();
 
   /**
+   * Closes the device's session, if it has one, and returns the {@linkplain #lostSession lost
+   * session}. The device keeps its requests and tries to reconnect. Blocks for at most a second.
+   */
+  default Optional<LostSession> disconnect() {
+    return lostSession();
+  }
+
+  /**
    * Makes the server terminate another node's session. All earlier sessions of the same client
    * device are terminated too. After this method returns, no request of the terminated sessions
    * reaches the disk. Later sessions are not affected. Blocks for at most a few seconds.
@@ -40,4 +48,12 @@ public interface DiskServerSessionRecovery {
    *     device has had a later session; in these cases nothing is changed
    */
   boolean abandon(LostSession terminated);
+
+  /**
+   * Works like {@link #abandon}, for a node that leaves the array whether or not the server is
+   * responding again. Nothing is changed if the device has had a later session.
+   */
+  default void abandonWithoutProbing(LostSession terminated) {
+    boolean _ = abandon(terminated);
+  }
 }

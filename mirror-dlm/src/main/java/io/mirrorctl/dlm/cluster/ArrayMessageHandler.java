@@ -223,7 +223,10 @@ final class ArrayMessageHandler implements MessageListener {
           ClusterMessage.BitmapNeedsSync _,
           ClusterMessage.ChangeCapacity _ -> {}
       case ClusterMessage.Application message -> {
-        return ChecksumMessages.answer(message, array::checksums);
+        return pathCheck
+            .partitions()
+            .flatMap(partitions -> partitions.answer(message, envelope.sender(), array))
+            .orElseGet(() -> ChecksumMessages.answer(message, array::checksums));
       }
       case ClusterMessage.DiskName part -> diskName.add(part);
       case ClusterMessage.NewDisk(UUID device, int number) -> {

@@ -68,6 +68,7 @@ public final class ClusterArray implements Mirror {
       ArrayTokenLock token,
       MemberChangeCoordinator changes,
       DiskPathFailureDiagnoser diagnoser,
+      PartitionResolver partitions,
       ClusterResyncPermitIssuer permits,
       DeadNodeTakeover takeover,
       ArrayMessageHandler messageHandler,
@@ -156,6 +157,11 @@ public final class ClusterArray implements Mirror {
   /** Returns the lockspace of the nodes that use the array. */
   public Lockspace lockspace() {
     return components.channel().lockspace();
+  }
+
+  /** Sets the source of information about this node's clients, which decide a partition. */
+  public void setClients(ArrayClients clients) {
+    components.partitions().setClients(clients);
   }
 
   /** Returns whether another node is also using the array, as far as this node knows. */
@@ -422,8 +428,8 @@ public final class ClusterArray implements Mirror {
   /**
    * Abandons the array on this node and begins to stop it. All I/O of the array has ended when this
    * method returns. Call this method only while holding the array's {@code token} lock, or while
-   * another node has suspended this node's I/O. If it is called at any other time, the other nodes
-   * might not notice that this node has left, or might keep waiting for it.
+   * the holder of that lock waits for this node's reply. At any other time, the other nodes might
+   * not notice that this node has left, or might keep waiting for it.
    */
   void abandon(DiskPathFailureCheck.PathLoss loss) {
     Optional<String> disk =

@@ -339,6 +339,9 @@ final class ClusteredArrayJoiner {
     var slots = new BitmapSlotLocks(lockspace);
     slots.acquireOwn();
     var token = new ArrayTokenLock(channel.channel(), slots);
+    var partitions =
+        new PartitionResolver(node.lockspaceContext(), uuid, lockspace, slots, pathCheck);
+    pathCheck.setPartitions(partitions);
     var inSyncStore = new InSyncDiskRecordStore(node.lockspaceContext(), uuid, startOptions);
     var changes =
         new MemberChangeCoordinator(
@@ -408,6 +411,7 @@ final class ClusteredArrayJoiner {
                   token,
                   changes,
                   diagnoser,
+                  partitions,
                   permits,
                   takeover,
                   messageHandler,

@@ -2,6 +2,7 @@ package io.mirrorctl.dlm.cluster;
 
 import static com.google.common.collect.ImmutableSet.toImmutableSet;
 
+import com.google.common.collect.ImmutableSortedSet;
 import com.google.errorprone.annotations.CanIgnoreReturnValue;
 import io.mirrorctl.core.array.ArrayControl;
 import io.mirrorctl.core.block.DeviceException;
@@ -28,7 +29,8 @@ import java.util.concurrent.ConcurrentMap;
  * A check that distinguishes a failed disk from a failure of this node's path to the disk. If only
  * the path has failed, this node stops using the array, and the other nodes keep using the member
  * (docs/protocols/array.md, A lost path). If no other node uses the array, the two kinds of failure
- * cannot be distinguished, and this node keeps using the array.
+ * cannot be distinguished, and this node keeps using the array. It also keeps the array if it wins
+ * a partition; see {@link PartitionResolver}.
  *
  * <p>A path failure goes undetected if it occurs after the check, while this node is writing the
  * superblocks. In that case, the member is marked as failed on all nodes.
@@ -49,7 +51,7 @@ final class DiskPathFailureCheck {
 
   /**
    * A listener that is notified when this node must stop using the array. When the listener is
-   * called, this node holds the array's {@code token} lock or has suspended its I/O.
+   * called, this node holds the array's {@code token} lock, or its holder waits for this node.
    */
   interface Listener {
     void onPathLost(PathLoss loss);
@@ -73,6 +75,8 @@ final class DiskPathFailureCheck {
    */
   private final ConcurrentMap<Integer, String> unreachable = new ConcurrentHashMap<>();
 
+  private volatile Optional<PartitionResolver> partitions = Optional.empty();
+
   private final Object lock = new Object();
   private Optional<Listener> listener = Optional.empty();
   private Optional<PathLoss> loss = Optional.empty();
@@ -88,6 +92,16 @@ final class DiskPathFailureCheck {
    */
   boolean isEnabled() {
     return policy.leaves();
+  }
+
+  /** Sets the resolver of partitions, which is used only if the policy picks a side. */
+  void setPartitions(PartitionResolver resolver) {
+    partitions = Optional.of(resolver).filter(_ -> policy.picksSide());
+  }
+
+  /** Returns the resolver of partitions, or empty if this node picks no side. */
+  Optional<PartitionResolver> partitions() {
+    return partitions;
   }
 
   /** Sets the listener, which is notified immediately if a path has already been lost. */
@@ -160,7 +174,7 @@ final class DiskPathFailureCheck {
 
   /** Returns whether this node can reach a member, in response to another node's query. */
   boolean isReachable(ArrayControl array, int number) {
-    if (unreachable.containsKey(number) || isWaitingForConnection(array, number)) {
+    if (isKnownUnreachable(array, number)) {
       return false;
     }
     try {
@@ -170,6 +184,18 @@ final class DiskPathFailureCheck {
     } catch (IOException e) {
       throw new IllegalStateException(e); // A probe always produces a result.
     }
+  }
+
+  /** Returns the members that receive writes and that this node can reach. */
+  ImmutableSortedSet<Integer> reachableMembers(ArrayControl array) throws IOException {
+    var candidates = new TreeSet<>(array.receiving());
+    candidates.removeIf(number -> isKnownUnreachable(array, number));
+    candidates.removeAll(unreachableMembers(probeMembers(array, candidates)));
+    return ImmutableSortedSet.copyOf(candidates);
+  }
+
+  private boolean isKnownUnreachable(ArrayControl array, int number) {
+    return unreachable.containsKey(number) || isWaitingForConnection(array, number);
   }
 
   /**
@@ -238,6 +264,9 @@ final class DiskPathFailureCheck {
   private boolean askOtherNodes(
       ArrayTokenLock.Handle held, ArrayControl array, int number, String cause, boolean suspect)
       throws IOException {
+    if (partitions.isPresent() && !array.receiving().contains(number)) {
+      return false; // The member may have been excluded although a node of this side reaches it.
+    }
     LOG.log(
         Level.WARNING,
         "member {0} is unreachable from this node; checking whether the other nodes can reach it: {1}",
@@ -265,6 +294,9 @@ final class DiskPathFailureCheck {
                 + " to member {0}",
             number);
         return true;
+      }
+      if (partitions.isPresent() && partitions.get().keepArrayOrPrepareToLeave(held, array)) {
+        return array.receiving().contains(number);
       }
       abandonArray(new PathLoss(Optional.of(number), Optional.of(refused.get().slot()), cause));
       throw new DeviceException(

@@ -38,7 +38,8 @@ import java.util.concurrent.atomic.AtomicBoolean;
  * request takes effect after it has been reported as failed.
  *
  * <p>If no node can reach the server, {@link #confirmUnreachable} allows the disk to be marked as
- * failed.
+ * failed. If the nodes reach different servers, the {@link PartitionResolver} may keep the array on
+ * this node instead.
  *
  * <p>Another node cannot request the termination if this node does not know the server's name, or
  * if the server or one of the nodes runs an earlier release. The same is true if the node that
@@ -115,6 +116,16 @@ final class LostConnectionHandler {
         : new Answer.Accepted();
   }
 
+  /** Tries to terminate another node's session from this node, and returns whether it has ended. */
+  static boolean terminate(Cut cut, ArrayControl array, DiskPathFailureCheck pathCheck) {
+    return answer(cut, array, pathCheck) instanceof Answer.Refused;
+  }
+
+  /** Asks the other nodes to terminate a session, and returns whether one has done so. */
+  static boolean isTerminatedByPeer(ArrayTokenLock.Handle held, Cut cut) throws IOException {
+    return held.propose(cut).filter(one -> one.reason().equals(TERMINATED_REPLY)).isPresent();
+  }
+
   private static Set<Integer> disconnectedMembers(ArrayControl array) {
     return array.receiving().stream()
         .filter(number ->
@@ -127,8 +138,9 @@ final class LostConnectionHandler {
   }
 
   /**
-   * Runs the given action unless another node can reach the member. If path checking is disabled,
-   * the other nodes are not asked. This method does not block.
+   * Runs the given action unless another node can reach the member. If one can, this node may win a
+   * partition and fail the member nevertheless. If path checking is disabled, the other nodes are
+   * not asked. This method does not block.
    */
   void confirmUnreachable(int number, Runnable onConfirmed) {
     if (pathCheck.isAbandoned()) {
@@ -144,10 +156,15 @@ final class LostConnectionHandler {
   private void probe(int number, Runnable onConfirmed) {
     try (ArrayTokenLock.Handle held = token.acquireForMemberChange()) {
       pathCheck.checkNotAbandoned();
-      boolean inUse =
-          messageHandler.control().filter(array -> array.receiving().contains(number)).isPresent();
-      if (inUse && held.propose(new ClusterMessage.Probe(number)).isEmpty()) {
+      Optional<ArrayControl> array =
+          messageHandler.control().filter(one -> one.receiving().contains(number));
+      if (array.isEmpty()) {
+        return;
+      }
+      if (held.propose(new ClusterMessage.Probe(number)).isEmpty()) {
         onConfirmed.run();
+      } else if (pathCheck.partitions().isPresent()) {
+        pathCheck.partitions().get().tryToKeepArray(held, array.get());
       }
     } catch (IOException e) {
       LOG.log(
@@ -185,10 +202,22 @@ final class LostConnectionHandler {
       Optional<ArrayControl> array = messageHandler.control();
       if (array.isPresent()
           && array.get().withAbandonedWrites().isEmpty()
-          && allPeersSupportCut()) {
-        abandon(terminateLostSessions(held, array.get()));
+          && allPeersSupportCut(slots, store)) {
+        List<TerminatedSession> terminated = terminateLostSessions(held, array.get());
+        if (!terminated.isEmpty() && !isPartitioned(held, array.get())) {
+          abandon(terminated);
+        }
       }
     }
+  }
+
+  /**
+   * Returns whether a side of a partition has to be picked. All nodes then wait until {@link
+   * #confirmUnreachable} is called, so that a brief partition changes nothing.
+   */
+  private boolean isPartitioned(ArrayTokenLock.Handle held, ArrayControl array) throws IOException {
+    Optional<PartitionResolver> partitions = pathCheck.partitions();
+    return partitions.isPresent() && partitions.get().isPartitioned(held, array);
   }
 
   /**
@@ -197,7 +226,7 @@ final class LostConnectionHandler {
    * to redeliver it if the sender dies. A node halts if it cannot decode a message that it must
    * redeliver.
    */
-  private boolean allPeersSupportCut() throws IOException {
+  static boolean allPeersSupportCut(BitmapSlotLocks slots, Store store) throws IOException {
     for (Incarnation other : slots.peerNodes()) {
       if (!Await.uninterruptibly(
           ClusterRoster.supportsCut(store, other), "reading the entry of " + other)) {

@@ -13,10 +13,19 @@ import java.time.Duration;
  *     can reach the member, this node stops using the array instead of failing the member for all
  *     nodes
  * @param limit how long a node tries to reach a member before reporting the member as unreachable
+ * @param picksSide whether the nodes pick one side of a network partition if no node that the
+ *     clients can use reaches every copy. The other side then stops using the array, and its disks
+ *     are failed. A side is picked only if all nodes of the array have this setting
  */
-public record PathPolicy(boolean leaves, Duration limit) {
+public record PathPolicy(boolean leaves, Duration limit, boolean picksSide) {
 
   private static final Duration MAX_LIMIT = Duration.ofSeconds(10);
+
+  /**
+   * The policy of a node without {@code --on-path-loss}. It works like {@link #LEAVE}, but picks
+   * the side of a network partition that serves the most clients.
+   */
+  public static final PathPolicy DEFAULT = new PathPolicy(true, Timeouts.PATH_PROBE, true);
 
   /**
    * The policy under which a node stops using the array if it cannot reach a disk that another node
@@ -39,5 +48,11 @@ public record PathPolicy(boolean leaves, Duration limit) {
         limit.isPositive() && limit.compareTo(MAX_LIMIT) <= 0,
         "invalid time limit of %s for reaching a member",
         limit);
+    checkArgument(leaves || !picksSide, "a policy that picks a side must let nodes leave");
+  }
+
+  /** Creates a policy that picks no side of a network partition. */
+  public PathPolicy(boolean leaves, Duration limit) {
+    this(leaves, limit, false);
   }
 }

@@ -24,7 +24,9 @@ public final class ArrayMessageHandlers implements MessageListener {
    */
   public ArrayMessageHandlers(ArrayControl array, Executor io) {
     var env = new Env(Ticker.systemTicker(), InstantSource.system(), new Random(1), io, null);
-    handler = new ArrayMessageHandler(null, null, env, _ -> {});
+    handler =
+        new ArrayMessageHandler(
+            new DiskPathFailureCheck(PathPolicy.DEFAULT, env), null, env, _ -> {});
     handler.open(array);
   }
 

@@ -80,7 +80,7 @@ public record ClusterConfig(
         Optional.empty(),
         false,
         Optional.empty(),
-        PathPolicy.LEAVE);
+        PathPolicy.DEFAULT);
   }
 
   /** Returns a copy with another session timeout, which must be at least 1 s. */

@@ -101,12 +101,32 @@ final class ClientHandshake {
       // Disk servers of earlier releases do not support this option.
       endsSessions = server.request(NbdProtocolConstants.OPT_SESSION, session.toBytes()).isAck();
     }
+    if (storageId.isPresent()) {
+      testPath();
+    }
     OptionalInt context = structured ? negotiateAllocationContext() : OptionalInt.empty();
     NegotiatedExport export = requestExport(NbdProtocolConstants.OPT_GO, structured, context);
     if (server.hasBufferedInput()) {
       throw new ProtocolViolation("replies were sent before any request");
     }
     return export;
+  }
+
+  /**
+   * Exchanges large packets with a disk server. On a path that drops only those, the handshake then
+   * times out. Otherwise, the disk would look reachable, and would be used until the next write
+   * stalls. A server of an earlier release receives the padding, but sends none.
+   */
+  private void testPath() throws IOException {
+    Reply reply =
+        server.request(
+            NbdProtocolConstants.OPT_TEST_PATH, new byte[NbdProtocolConstants.PATH_TEST_BYTES]);
+    for (int replies = 0; reply.type() == NbdProtocolConstants.REP_PADDING; replies++) {
+      if (replies == MAX_REPLIES) {
+        throw tooManyReplies();
+      }
+      reply = server.readReply(NbdProtocolConstants.OPT_TEST_PATH);
+    }
   }
 
   /**
@@ -246,6 +266,21 @@ final class ClientHandshake {
               + reply.messageSuffix());
     }
     identified = true;
+    if (self.otherNodes().isPresent()) {
+      // Nodes of earlier releases do not support this option.
+      var _ =
+          server.request(
+              NbdProtocolConstants.OPT_OTHER_NODES, encodeStrings(self.otherNodes().get()));
+    }
+  }
+
+  private static byte[] encodeStrings(List<String> strings) {
+    List<byte[]> texts = strings.stream().map(text -> text.getBytes(UTF_8)).toList();
+    ByteBuffer data =
+        ByteBuffer.allocate(4 + texts.stream().mapToInt(text -> 4 + text.length).sum());
+    data.putInt(texts.size());
+    texts.forEach(text -> data.putInt(text.length).put(text));
+    return data.array();
   }
 
   /**

@@ -25,6 +25,8 @@ import java.util.Optional;
  */
 final class DiskServerAdminClient implements DiskServerSessionRecovery {
   private static final Duration TERMINATE_TIMEOUT = Duration.ofSeconds(2);
+  private static final Duration DISCONNECT_TIMEOUT = Duration.ofSeconds(1);
+  private static final Duration POLL_INTERVAL = Duration.ofMillis(5);
 
   /**
    * The connect timeout for testing whether the server is reachable. A short timeout is enough,
@@ -102,6 +104,23 @@ final class DiskServerAdminClient implements DiskServerSessionRecovery {
   }
 
   @Override
+  public Optional<LostSession> disconnect() {
+    abortSession("its server cannot be reached");
+    // The link notices the end of the session on another thread.
+    Deadline deadline = setup.deadlineIn(DISCONNECT_TIMEOUT);
+    Optional<LostSession> lost = link.lostSession();
+    try {
+      while (lost.isEmpty() && setup.env().ticker().read() - deadline.atNanos() < 0) {
+        setup.env().sleep(POLL_INTERVAL);
+        lost = link.lostSession();
+      }
+    } catch (InterruptedException e) {
+      Thread.currentThread().interrupt();
+    }
+    return lost;
+  }
+
+  @Override
   public void terminate(LostSession session) throws IOException {
     if (link.status().connection() != NbdStatus.Connection.CONNECTED) {
       throw new DeviceException(IoFailure.GONE, setup.uri() + ": there is no connection");
@@ -114,6 +133,11 @@ final class DiskServerAdminClient implements DiskServerSessionRecovery {
   @Override
   public boolean abandon(LostSession terminated) {
     return !mayBeReachable() && link.abandon(terminated);
+  }
+
+  @Override
+  public void abandonWithoutProbing(LostSession terminated) {
+    boolean _ = link.abandon(terminated);
   }
 
   /**

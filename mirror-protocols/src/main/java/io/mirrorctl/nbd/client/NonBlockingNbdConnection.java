@@ -18,6 +18,7 @@ import java.nio.channels.SocketChannel;
 import java.time.Duration;
 import java.util.ArrayDeque;
 import java.util.LinkedHashMap;
+import java.util.List;
 import java.util.Map;
 import java.util.Queue;
 import org.jspecify.annotations.Nullable;
@@ -76,10 +77,26 @@ public final class NonBlockingNbdConnection implements Closeable {
   public static NonBlockingNbdConnection reattach(
       NbdUri uri, NbdClientConfig config, ExclusiveClientAttachLock.Client client, Env env)
       throws IOException {
+    return reattach(uri, List.of(), config, client, env);
+  }
+
+  /**
+   * Reattaches like the other overload, and tells the node to which other nodes this client can
+   * fail over. The node needs that list to decide a network partition.
+   */
+  public static NonBlockingNbdConnection reattach(
+      NbdUri uri,
+      List<NbdUri> otherNodes,
+      NbdClientConfig config,
+      ExclusiveClientAttachLock.Client client,
+      Env env)
+      throws IOException {
     Deadline deadline = Deadline.in(config.connectTimeout(), env.ticker());
     // The monotonic clock orders the sessions of all processes that act for this client.
     var session = new SessionId(client.id(), env.ticker().read());
-    var self = new DiskClientIdentity.Attached(client.id(), true, client.name());
+    var self =
+        new DiskClientIdentity.Attached(client.id(), true, client.name())
+            .withOtherNodes(otherNodes.stream().map(node -> node.address().toString()).toList());
     ClientSocket socket = null;
     try {
       socket = ClientSocket.connect(uri.address(), deadline);

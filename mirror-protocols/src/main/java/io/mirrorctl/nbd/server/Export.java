@@ -5,6 +5,7 @@ import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.BlockSizes;
 import io.mirrorctl.core.block.DeviceFeature;
 import io.mirrorctl.core.env.Backoff;
+import io.mirrorctl.nbd.DiskClientIdentity;
 import io.mirrorctl.nbd.NbdProtocolConstants;
 import io.mirrorctl.nbd.SessionId;
 import java.lang.System.Logger.Level;
@@ -12,6 +13,7 @@ import java.time.Duration;
 import java.util.ArrayList;
 import java.util.HashSet;
 import java.util.List;
+import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.locks.Condition;
 import java.util.concurrent.locks.ReentrantLock;
@@ -171,6 +173,27 @@ final class Export {
     try {
       readOnly = true;
       return writers();
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  /** See {@link NbdExports#clients}. */
+  List<ConnectedClient> clients() {
+    lock.lock();
+    try {
+      Set<DiskClientIdentity> attached = new HashSet<>();
+      List<ConnectedClient> clients = new ArrayList<>();
+      for (NbdTransmissionSession session : sessions) {
+        boolean isOnThisHost = session.socket().isOnThisHost();
+        if (!(session.client() instanceof DiskClientIdentity.Attached host)) {
+          clients.add(new ConnectedClient(isOnThisHost, Optional.empty()));
+        } else if (attached.stream().noneMatch(host::isSameAs)) {
+          attached.add(host);
+          clients.add(new ConnectedClient(isOnThisHost, host.otherNodes()));
+        }
+      }
+      return clients;
     } finally {
       lock.unlock();
     }

@@ -183,6 +183,12 @@ public final class NbdExports {
     return true;
   }
 
+  /** Returns the clients that are connected to an export, in no particular order. */
+  public List<ConnectedClient> clients(String name) {
+    Export export = byName.get(name);
+    return export == null ? List.of() : export.clients();
+  }
+
   /** Returns the export names in sorted order. */
   public List<String> names() {
     return List.copyOf(byName.keySet());

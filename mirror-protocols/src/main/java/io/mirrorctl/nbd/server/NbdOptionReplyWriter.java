@@ -88,6 +88,15 @@ final class NbdOptionReplyWriter {
     writeHeader(NbdProtocolConstants.REP_NEVER_WRITTEN, 0);
   }
 
+  NbdOptionReplyWriter padding() {
+    byte[] zeroes = new byte[NbdProtocolConstants.MAX_STRING];
+    for (int sent = 0; sent < NbdProtocolConstants.PATH_TEST_BYTES; sent += zeroes.length) {
+      writeHeader(NbdProtocolConstants.REP_PADDING, zeroes.length);
+      out.write(zeroes);
+    }
+    return this;
+  }
+
   private void writeStringReply(int type, String text) {
     byte[] bytes = text.getBytes(StandardCharsets.UTF_8);
     int length = Math.min(bytes.length, NbdProtocolConstants.MAX_STRING);

@@ -242,6 +242,8 @@ final class NbdServerHandshake {
         case NbdProtocolConstants.OPT_NEVER_WRITTEN -> handleNeverWritten(data, replies);
         case NbdProtocolConstants.OPT_POLL_SHUTDOWN -> handlePollShutdown(data, replies);
         case NbdProtocolConstants.OPT_ATTACH -> handleAttach(data, replies);
+        case NbdProtocolConstants.OPT_OTHER_NODES -> handleOtherNodes(data, replies);
+        case NbdProtocolConstants.OPT_TEST_PATH -> replies.padding().ack();
         default -> {
           sentNonLegacyOption = true;
           replies.error(
@@ -523,6 +525,21 @@ final class NbdServerHandshake {
     data.requireEnd();
     checkSameIdentity(identity);
     client = identity;
+    replies.ack();
+  }
+
+  private void handleOtherNodes(OptionDataReader data, NbdOptionReplyWriter replies)
+      throws MalformedOptionException {
+    if (!(client instanceof DiskClientIdentity.Attached attached)) {
+      throw new MalformedOptionException("nodes were listed by a client that has not attached");
+    }
+    int count = data.u32();
+    List<String> addresses = new ArrayList<>();
+    for (int i = 0; i < count; i++) {
+      addresses.add(data.string());
+    }
+    data.requireEnd();
+    client = attached.withOtherNodes(addresses);
     replies.ack();
   }
 

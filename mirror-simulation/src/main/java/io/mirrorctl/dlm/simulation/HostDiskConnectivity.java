@@ -12,6 +12,7 @@ import java.util.Set;
 /** The state of the paths from one simulated host to the disks. */
 final class HostDiskConnectivity {
   private final Set<String> cut = new HashSet<>();
+  private final Set<String> partitioned = new HashSet<>();
   private final Set<String> disconnected = new HashSet<>();
   private final Set<String> busyDisks = new HashSet<>();
   private final Multiset<String> reconnects = HashMultiset.create();
@@ -27,6 +28,12 @@ final class HostDiskConnectivity {
   /** Blocks the path, so that requests reach the disk only after {@link #restore} is called. */
   void stall(SimulatedSharedDisk disk) {
     queuedRequests.putIfAbsent(disk.name(), new ArrayList<>());
+  }
+
+  /** Blocks the path like {@link #stall}, and also keeps the host from opening the disk. */
+  void partition(SimulatedSharedDisk disk) {
+    stall(disk);
+    partitioned.add(disk.name());
   }
 
   /**
@@ -63,13 +70,20 @@ final class HostDiskConnectivity {
     }
     busyDisks.remove(disk.name());
     cut.remove(disk.name());
+    partitioned.remove(disk.name());
     List<Runnable> queued = queuedRequests.remove(disk.name());
     if (queued != null) {
       queued.forEach(Runnable::run);
     }
   }
 
+  /** Returns whether the host cannot open the disk. */
   boolean isCut(SimulatedSharedDisk disk) {
+    return failsRequests(disk) || partitioned.contains(disk.name());
+  }
+
+  /** Returns whether requests to the disk fail immediately. */
+  boolean failsRequests(SimulatedSharedDisk disk) {
     return cut.contains(disk.name());
   }
 

@@ -46,6 +46,7 @@ final class SimulatedDiskServerSessions implements DiskServerSessionRecovery {
     private final boolean wasSent = connectivity.isConnected(disk);
     private final SectorRange changes;
     private final SimulatedSharedDisk.ResultCallback callback;
+    private boolean expired;
 
     /**
      * Creates a request.
@@ -60,6 +61,9 @@ final class SimulatedDiskServerSessions implements DiskServerSessionRecovery {
 
     /** Returns whether the request is dropped. Called when the request is about to take effect. */
     boolean isDropped() {
+      if (expired) {
+        return true;
+      }
       if (abandoned.isEmpty()) {
         // If the request's session was terminated, the next session has resent the request.
         return false;
@@ -90,6 +94,23 @@ final class SimulatedDiskServerSessions implements DiskServerSessionRecovery {
     return connectivity.isConnected(disk) || isAbandoned()
         ? Optional.empty()
         : Optional.of(new LostSession(STORAGE, device, connectivity.reconnects(disk)));
+  }
+
+  @Override
+  public Optional<LostSession> disconnect() {
+    connectivity.detectDisconnection(disk);
+    return lostSession();
+  }
+
+  /** Fails the waiting requests as the retry limit does, if this path belongs to the given host. */
+  void expireRequestsOf(HostDiskConnectivity host) {
+    if (connectivity.equals(host)) {
+      for (Request request : List.copyOf(waiting)) {
+        request.expired = true;
+        disk.recordFailedRequest();
+        request.onResult(new DeviceException(IoFailure.GONE, disk.name() + " is unreachable"));
+      }
+    }
   }
 
   @Override

@@ -96,5 +96,21 @@ enum SimulatedFaultType {
    * A disk is unreachable or full for a while, and often a second failure follows during its
    * rebuild.
    */
-  OUTAGE
+  OUTAGE,
+  /** Two hosts lose each other's disks until some node serves the array again. */
+  PAIRWISE_PARTITION,
+  /** Like {@link #PAIRWISE_PARTITION}, but only one of the hosts loses the other's disk. */
+  ONE_WAY_PARTITION,
+  /** Like {@link #PAIRWISE_PARTITION}, but the connections look alive, as small packets pass. */
+  BLACK_HOLE,
+  /** A host dies together with its disk, and stays dead until another node serves the array. */
+  HOST_DEATH;
+
+  /** Returns whether {@link LastingFaults} injects this fault. */
+  boolean isLasting() {
+    return this == PAIRWISE_PARTITION
+        || this == ONE_WAY_PARTITION
+        || this == BLACK_HOLE
+        || this == HOST_DEATH;
+  }
 }

@@ -6,6 +6,7 @@ import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.SuperblockCodec;
 import io.mirrorctl.core.resync.SyncSpeed;
+import io.mirrorctl.dlm.cluster.ArrayClients;
 import io.mirrorctl.dlm.cluster.ClusterArray;
 import io.mirrorctl.dlm.cluster.ClusterNode;
 import io.mirrorctl.dlm.cluster.DegradedStartSafetyCheck;
@@ -76,6 +77,8 @@ final class SimulatedHost {
   private boolean arrayWanted = true;
   private boolean served;
   private boolean earlierRelease;
+  private int clientCount;
+  private boolean clientsCanFailOver = true;
 
   private SimulatedArrayHost arrays;
 
@@ -192,6 +195,12 @@ final class SimulatedHost {
    */
   void actAsEarlierRelease(boolean earlier) {
     earlierRelease = earlier;
+  }
+
+  /** Sets the clients that the node reports when a partition is decided. */
+  void reportClients(int count, boolean canFailOver) {
+    clientCount = count;
+    clientsCanFailOver = canFailOver;
   }
 
   /** Returns the host's paths to the disks. */
@@ -333,6 +342,19 @@ final class SimulatedHost {
                                 writer, next.changes, next.disk.name(), this, request.changes))));
   }
 
+  /** The clients that {@link #reportClients} has set. */
+  private final class ReportedClients implements ArrayClients {
+    @Override
+    public int count() {
+      return clientCount;
+    }
+
+    @Override
+    public boolean canUse(int node) {
+      return clientsCanFailOver;
+    }
+  }
+
   /** A request in flight that reads or writes client data. */
   private static final class DataRequest {
     private final SimulatedSharedDisk disk;
@@ -379,7 +401,9 @@ final class SimulatedHost {
               MemberSettings.of(number).with(SETTINGS.heartbeat()),
               loop -> timeout -> cluster.zooKeeper().connectAsync(ownProcess, loop, timeout),
               ClusterNode.FailurePolicy.NONE,
-              PathPolicy.LEAVE,
+              cluster.profile().hasLastingFaults() && !earlierRelease
+                  ? PathPolicy.DEFAULT
+                  : PathPolicy.LEAVE,
               env,
               new ClusterNode.Listener() {
                 @Override
@@ -396,6 +420,7 @@ final class SimulatedHost {
 
     private void run() throws IOException, InterruptedException {
       try {
+        DegradedStartSafetyCheck.followRecords(node.lockspaceContext(), inSyncRecords);
         arrays.onJoined();
         while (isMember()) {
           arrays.operate();
@@ -457,6 +482,7 @@ final class SimulatedHost {
                 new SimulatedDiskLocator(cluster.disks(), this, assembled),
                 true);
       }
+      assembled.setClients(new ReportedClients());
       array = Optional.of(assembled);
       lastArray = Optional.of(uuid);
       since = cluster.simulation().nanos();
@@ -469,7 +495,7 @@ final class SimulatedHost {
 
     private PeerAddedDiskFinder.Result find(PeerAddedDiskFinder.Announcement announcement) {
       return cluster.disks().stream()
-          .filter(disk -> disk.name().equals(announcement.disk()) && !isCutFrom(disk))
+          .filter(disk -> disk.name().equals(announcement.disk()) && !connectivity.isCut(disk))
           .findFirst()
           .<PeerAddedDiskFinder.Result>map(
               disk -> new PeerAddedDiskFinder.Found(new SimulatedDiskPath(disk, this)))
@@ -675,12 +701,12 @@ final class SimulatedHost {
     public boolean isRemote() {
       return cluster.profile().faults().contains(SimulatedFaultType.SWAPPED_DISK)
           || cluster.profile().faults().contains(SimulatedFaultType.SHORT_DISCONNECT)
-          || cluster.profile().faults().contains(SimulatedFaultType.LONG_DISCONNECT);
+          || cluster.profile().hasSessions();
     }
 
     @Override
     public Optional<SimulatedDiskServerSessions> sessionsWith(SimulatedSharedDisk disk) {
-      return cluster.profile().faults().contains(SimulatedFaultType.LONG_DISCONNECT)
+      return cluster.profile().hasSessions()
           ? Optional.of(
               new SimulatedDiskServerSessions(disk, connectivity, env, cluster.simulation()))
           : Optional.empty();
@@ -693,7 +719,7 @@ final class SimulatedHost {
 
     @Override
     public boolean isCutFrom(SimulatedSharedDisk disk) {
-      return connectivity.isCut(disk);
+      return connectivity.failsRequests(disk);
     }
 
     @Override

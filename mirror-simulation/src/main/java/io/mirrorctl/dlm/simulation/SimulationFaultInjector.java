@@ -72,7 +72,8 @@ final class SimulationFaultInjector {
   void injectNext() {
     count++;
     SimulatedHost host = pickRandom(cluster.hosts());
-    switch (pickRandom(cluster.profile().faults())) {
+    SimulatedFaultType type = pickRandom(cluster.profile().faults());
+    switch (type) {
       case KILL -> kill(host);
       case PAUSE -> pause(host);
       case CUT -> cut(host);
@@ -140,6 +141,8 @@ final class SimulationFaultInjector {
       case REPLACE -> replace(host);
       case BLACKOUT -> blackouts.run();
       case OUTAGE -> outage(pickRandom(cluster.disks()));
+      case PAIRWISE_PARTITION, ONE_WAY_PARTITION, BLACK_HOLE, HOST_DEATH ->
+          new LastingFaults(cluster, random).run(type);
     }
   }
 

@@ -185,6 +185,16 @@ public record SimulationProfile(
           .withMinCopyRate(1 << 20)
           .continuingFor(2000);
 
+  /** Partitions between the hosts last until a node serves the array. No operator intervenes. */
+  private static final SimulationProfile PARTITIONS =
+      MEMBERS
+          .named("partitions")
+          .with(
+              ImmutableList.of(
+                  PAIRWISE_PARTITION, PAIRWISE_PARTITION, ONE_WAY_PARTITION, BLACK_HOLE))
+          .with(new Load(AccessPattern.SAME_REGION, 3, 60_000, 200_000, 10))
+          .withMinCopyRate(256 << 10);
+
   /** The profiles in which each request has its own thread. */
   private static final ImmutableList<SimulationProfile> THREAD_PER_REQUEST =
       ImmutableList.of(
@@ -470,7 +480,23 @@ public record SimulationProfile(
               .named("stale")
               .with(ImmutableList.of(BLACKOUT))
               .with(new Load(AccessPattern.SAME_REGION, 3, 60_000, 60_000, 10))
-              .withMinCopyRate(1 << 20));
+              .withMinCopyRate(1 << 20),
+          PARTITIONS,
+          // Partitions and deaths of hosts last, while nodes die, pause or lose power.
+          PARTITIONS
+              .named("partitions-deaths")
+              .with(
+                  ImmutableList.of(
+                      PAIRWISE_PARTITION,
+                      PAIRWISE_PARTITION,
+                      ONE_WAY_PARTITION,
+                      HOST_DEATH,
+                      HOST_DEATH,
+                      KILL,
+                      KILL,
+                      PAUSE,
+                      POWER_CUT))
+              .at(TriggerPoint.REQUEST, TriggerPoint.WRITE));
 
   /**
    * All profiles. Each scenario appears twice: with a thread per request, and with batched
@@ -488,7 +514,22 @@ public record SimulationProfile(
    * Returns whether the array must regain full redundancy without an operator once the faults end.
    */
   boolean isUnattended() {
-    return faults.contains(SimulatedFaultType.OUTAGE);
+    return faults.contains(SimulatedFaultType.OUTAGE) || hasLastingFaults();
+  }
+
+  /** Returns whether the profile has faults that last until a node serves the array. */
+  boolean hasLastingFaults() {
+    return faults.stream().anyMatch(SimulatedFaultType::isLasting);
+  }
+
+  /** Returns whether nodes can die. */
+  boolean losesNodes() {
+    return faults.contains(KILL) || faults.contains(HOST_DEATH) || faults.contains(POWER_CUT);
+  }
+
+  /** Returns whether the disks are on servers that can terminate sessions. */
+  boolean hasSessions() {
+    return faults.contains(LONG_DISCONNECT) || hasLastingFaults();
   }
 
   /**

@@ -171,9 +171,10 @@ final class ClusterOptions {
       paramLabel = "leave|fail",
       description =
           "What to do when this node cannot use a disk of a shared array that another"
-              + " node can reach. leave (the default) stops using the array on this node"
-              + " until its disks respond again. fail fails the disk on all nodes, as md"
-              + " does.")
+              + " node can reach. leave stops using the array on this node until its disks"
+              + " respond again. fail fails the disk on all nodes, as md does. By default, the"
+              + " node leaves if its clients can use a node that reaches every copy; otherwise,"
+              + " the side with the most clients keeps the array.")
   private Optional<String> onPathLoss;
 
   /**
@@ -244,7 +245,10 @@ final class ClusterOptions {
   }
 
   private PathPolicy pathPolicy() {
-    return switch (onPathLoss.orElse(LEAVE)) {
+    if (onPathLoss.isEmpty()) {
+      return PathPolicy.DEFAULT;
+    }
+    return switch (onPathLoss.get()) {
       case LEAVE -> PathPolicy.LEAVE;
       case "fail" -> PathPolicy.FAIL;
       default ->

@@ -251,6 +251,7 @@ final class NodeArrayHost implements ArrayHost<RunningArray> {
     try {
       subscribeToEvents(array);
       loadDamage(array);
+      array.shared().ifPresent(shared -> shared.setClients(new FrontEndClients(array, frontEnds)));
       startListeners.forEach(one -> one.accept(array));
       frontEnds.forEach(frontEnd -> frontEnd.offer(array));
     } catch (RuntimeException | Error e) {

@@ -75,6 +75,19 @@ public interface ProtocolFrontEnd extends Closeable {
     return Optional.empty();
   }
 
+  /** Returns the number of clients that are connected to the array. Waits for no I/O. */
+  default int clientCount(RunningArray array) {
+    return 0;
+  }
+
+  /**
+   * Returns false if a client of the array is known to be unable to fail over to the node with this
+   * number. May block briefly.
+   */
+  default boolean clientsCanUse(RunningArray array, int node) {
+    return true;
+  }
+
   /**
    * Hands clients over to other nodes. Called before this node stops its shared arrays and leaves
    * the cluster.

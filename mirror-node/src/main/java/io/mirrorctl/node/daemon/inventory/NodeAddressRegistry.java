@@ -138,6 +138,23 @@ public final class NodeAddressRegistry {
         tls.key().map(Path::toAbsolutePath));
   }
 
+  /**
+   * Returns the NBD addresses that the nodes have published, by node name. The result is empty if
+   * the directory cannot be read.
+   */
+  public Map<String, List<Endpoint>> nbdAddresses() {
+    Map<String, List<Endpoint>> addresses = new TreeMap<>();
+    try {
+      for (NodeRecord node : membership.isPresent() ? load() : List.<NodeRecord>of()) {
+        addresses.put(
+            node.name(), node.nbd().stream().map(url -> NbdUri.parse(url).address()).toList());
+      }
+    } catch (IOException e) {
+      LOG.log(Level.DEBUG, "cannot read the addresses of the nodes: {0}", e.getMessage());
+    }
+    return addresses;
+  }
+
   private List<NodeRecord> load() throws IOException {
     List<NodeRecord> nodes = new ArrayList<>();
     records()

@@ -268,6 +268,14 @@ public final class IscsiFrontEnd implements ProtocolFrontEnd {
   }
 
   @Override
+  public int clientCount(RunningArray array) {
+    return targets
+        .flatMap(manager -> manager.registry().localUsage(array.uuid()))
+        .map(use -> use.initiators().size())
+        .orElse(0);
+  }
+
+  @Override
   public void checkUnused(RunningArray array) throws IOException {
     String arrayName = array.name();
     Optional<TargetRegistry.LunUsage> use =

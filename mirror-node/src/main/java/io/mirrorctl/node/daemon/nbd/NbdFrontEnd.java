@@ -17,12 +17,14 @@ import io.mirrorctl.node.daemon.arrays.RunningArray;
 import java.io.IOException;
 import java.nio.file.Path;
 import java.util.List;
+import java.util.Map;
 import java.util.Optional;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.function.BooleanSupplier;
 import java.util.function.Consumer;
 import java.util.function.Function;
 import java.util.function.IntFunction;
+import java.util.function.Supplier;
 
 /**
  * The NBD front end of a node. Each running array is exported under the array's name.
@@ -35,6 +37,7 @@ public final class NbdFrontEnd implements ProtocolFrontEnd {
   private final Function<RunningArray, ExclusiveClientAttachLock> attachLocks;
   private final IntFunction<String> nodeNames;
   private final Consumer<List<Endpoint>> onServing;
+  private final Supplier<Map<String, List<Endpoint>>> nodeAddresses;
   private final Env env;
   private final NbdExports exports = new NbdExports();
   private final LunNbdWriteGuard writeGuard = new LunNbdWriteGuard(exports);
@@ -49,6 +52,7 @@ public final class NbdFrontEnd implements ProtocolFrontEnd {
    * @param attachLocks creates the lock that lets only one host attach an array
    * @param nodeNames returns the name of a node of the cluster
    * @param onServing receives the {@link #addresses} as soon as clients can connect
+   * @param nodeAddresses reads the NBD addresses of the cluster's nodes, by node name
    */
   public NbdFrontEnd(
       NodeConfig config,
@@ -56,7 +60,9 @@ public final class NbdFrontEnd implements ProtocolFrontEnd {
       Function<RunningArray, ExclusiveClientAttachLock> attachLocks,
       IntFunction<String> nodeNames,
       Consumer<List<Endpoint>> onServing,
+      Supplier<Map<String, List<Endpoint>>> nodeAddresses,
       Env env) {
+    this.nodeAddresses = nodeAddresses;
     this.config = config;
     this.controlSocket = controlSocket;
     this.attachLocks = attachLocks;
@@ -165,6 +171,17 @@ public final class NbdFrontEnd implements ProtocolFrontEnd {
   public Optional<String> attachedBy(String array) throws IOException {
     exports.awaitDisconnectedSessions(array);
     return exports.attachedBy(array);
+  }
+
+  @Override
+  public int clientCount(RunningArray array) {
+    return exports.clients(array.name()).size();
+  }
+
+  @Override
+  public boolean clientsCanUse(RunningArray array, int node) {
+    return new FailoverCheck(nodeAddresses.get(), FailoverCheck::connects)
+        .canUse(exports.clients(array.name()), nodeNames.apply(node));
   }
 
   @Override

@@ -144,6 +144,7 @@ public final class NodeDaemon implements Closeable {
             restartState::attachLock,
             starter::nameOf,
             addressRegistry::publish,
+            addressRegistry::nbdAddresses,
             env);
     this.iscsi = new IscsiFrontEnd(config, arrays, nbd.writeGuard(), membership, events, env);
     arrays.addFrontEnd(nbd);

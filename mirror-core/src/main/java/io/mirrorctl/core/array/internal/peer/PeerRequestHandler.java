@@ -303,6 +303,18 @@ public final class PeerRequestHandler implements ArrayControl {
   }
 
   @Override
+  public void exclude(Set<Integer> numbers, String cause) {
+    var unreachable = new DeviceException(IoFailure.GONE, cause);
+    for (MirrorLeg leg : members.current().writable()) {
+      if (numbers.contains(leg.member().devNumber())) {
+        boolean _ = members.markFailing(new ParallelMemberIo.Failure(leg, unreachable));
+      }
+    }
+    // The failures are suspicions so far. This call confirms them, as a peer's decision would.
+    members.markFailingOnPeer(numbers);
+  }
+
+  @Override
   public boolean canDoWithout(Set<Integer> numbers) {
     return members.readable().stream().anyMatch(leg -> !numbers.contains(leg.member().devNumber()));
   }

@@ -1,0 +1,76 @@
+package io.mirrorctl.dlm.simulation;
+
+import io.mirrorctl.planted.PlantedBug;
+import java.io.IOException;
+import org.junit.jupiter.api.Tag;
+import org.junit.jupiter.api.Test;
+
+/** Planted bugs in the resolution of partitions, which {@link PartitionSimulationTest} detects. */
+@Tag("slow")
+class PlantedPartitionBugsTest {
+  private static final String RULE = "dlm/cluster/PartitionRule";
+  private static final String RESOLVER = "dlm/cluster/PartitionResolver";
+  private static final String SCHEDULES = "dlm.simulation.PartitionSimulationTest#";
+  private static final String NO_SERVICE = "serve the array";
+
+  @Test
+  void noSideIsPicked() throws IOException, ReflectiveOperationException {
+    PlantedBug.of(
+            "a node leaves the array to any node that reaches its lost disk",
+            RULE,
+            ".filter(side -> !side.isComplete())",
+            ".filter(side -> false)")
+        .assertFoundBy(SCHEDULES + "theLivenessCheckerAcceptsAPartitionThatIsResolved", "I18");
+  }
+
+  @Test
+  void clientsAreIgnored() throws IOException, ReflectiveOperationException {
+    PlantedBug.of(
+            "a side of a partition is picked without regard to its clients",
+            RULE,
+            ".mapToLong(PathReport::clients)",
+            ".mapToLong(report -> 0)")
+        .assertFoundBy(SCHEDULES + "theSideWithMoreClientsKeepsTheArray", NO_SERVICE);
+  }
+
+  @Test
+  void failoverIsIgnored() throws IOException, ReflectiveOperationException {
+    PlantedBug.of(
+            "a disk is failed although the clients can use a node that reaches every copy",
+            RULE,
+            "(hasAllCopies && !report.unusableSlots().containsAll(slots))",
+            "false")
+        .assertFoundBy(
+            SCHEDULES + "aNodeThatReachesEveryCopyTakesTheClientsAndNoDiskIsFailed", "[0, 1]");
+  }
+
+  @Test
+  void losersAreNotStopped() throws IOException, ReflectiveOperationException {
+    PlantedBug.of(
+            "the winner of a partition changes the members before the losers have stopped",
+            RESOLVER,
+            "won.isPresent() && stopLosers(held, array, won.get().losers())",
+            "won.isPresent()")
+        .assertFoundBy(SCHEDULES + "oneChangeFailsBothDisksOfTheLosingSide", NO_SERVICE);
+  }
+
+  @Test
+  void sessionsAreNotTerminated() throws IOException, ReflectiveOperationException {
+    PlantedBug.of(
+            "the loser of a partition fails its requests before its session is terminated",
+            RESOLVER,
+            "if (terminateAll(held, array, loser.lostSessions())) {",
+            "if (true) {")
+        .assertFoundBy(SCHEDULES + "theSideWithMoreClientsKeepsTheArray", "P4");
+  }
+
+  @Test
+  void silentSessionsStayOpen() throws IOException, ReflectiveOperationException {
+    PlantedBug.of(
+            "a leaving node waits for its requests on a connection that only looks alive",
+            RESOLVER,
+            "DiskServerSessionRecovery::disconnect",
+            "DiskServerSessionRecovery::lostSession")
+        .assertFoundBy(SCHEDULES + "aLoserLeavesEvenIfItsConnectionLooksAlive", NO_SERVICE);
+  }
+}
