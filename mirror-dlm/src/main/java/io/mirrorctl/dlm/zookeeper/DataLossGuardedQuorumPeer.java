@@ -1,13 +1,16 @@
 package io.mirrorctl.dlm.zookeeper;
 
+import com.google.common.util.concurrent.Uninterruptibles;
 import io.mirrorctl.dlm.log.Slf4jLoggerBridge;
 import java.io.IOException;
 import java.io.UncheckedIOException;
 import java.lang.System.Logger.Level;
 import java.util.Optional;
+import java.util.concurrent.CountDownLatch;
 import javax.security.sasl.SaslException;
 import org.apache.zookeeper.server.ZKDatabase;
 import org.apache.zookeeper.server.ZooKeeperServer;
+import org.apache.zookeeper.server.quorum.Election;
 import org.apache.zookeeper.server.quorum.QuorumPeer;
 import org.apache.zookeeper.server.quorum.Vote;
 import org.jspecify.annotations.Nullable;
@@ -33,6 +36,7 @@ final class DataLossGuardedQuorumPeer extends QuorumPeer {
   private static final long FIRST_ZXID = (1L << 32) + 1;
 
   private final ServerDataDirectory data;
+  private final CountDownLatch stopping = new CountDownLatch(1);
   private volatile boolean abstaining;
   private volatile @Nullable IOException storageFailure;
 
@@ -115,6 +119,25 @@ final class DataLossGuardedQuorumPeer extends QuorumPeer {
 
   private void onStorageFailure(IOException failure) {
     storageFailure = failure;
+  }
+
+  /** Called before each election. After a failed write, the data in memory may not be on disk. */
+  @Override
+  protected Election makeLEStrategy() {
+    if (storageFailure != null) {
+      Uninterruptibles.awaitUninterruptibly(stopping);
+      throw new IllegalStateException("this server does not vote again until it has restarted");
+    }
+    return super.makeLEStrategy();
+  }
+
+  @Override
+  public void shutdown() {
+    try {
+      super.shutdown();
+    } finally {
+      stopping.countDown();
+    }
   }
 
   /** Returns the failed disk operation after which this server must be restarted, if any. */

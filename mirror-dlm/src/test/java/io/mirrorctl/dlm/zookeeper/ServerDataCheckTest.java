@@ -93,7 +93,7 @@ class ServerDataCheckTest {
 
   static Stream<Named<Change>> damage() {
     return Stream.of(
-        change("log of zeros", data -> truncate(data.resolve("log.300000001"), 4096)),
+        change("log of zeros", data -> truncate(data.resolve("log.ff00000001"), 4096)),
         change("wrong checksum", data -> overwrite(logs(data).getLast(), LOG_HEADER_BYTES, 7)),
         change("empty log", data -> truncate(logs(data).getLast(), 0)),
         change("missing log", data -> Files.delete(logs(data).getLast())),
@@ -134,7 +134,7 @@ class ServerDataCheckTest {
         change("an earlier release", data -> Files.delete(data.resolve(LogWatermark.FILE))),
         change(
             "lost watermark", data -> Files.write(data.resolve(LogWatermark.FILE), new byte[17])),
-        change("log that was just created", data -> truncate(data.resolve("log.300000001"), 0)),
+        change("log that was just created", data -> truncate(data.resolve("log.ff00000001"), 0)),
         change(
             "partial last transaction",
             data -> overwrite(logs(data).getLast(), endOf(99, logs(data).getLast()) + 4, 50)),

@@ -36,7 +36,9 @@ class ServerStorageTest {
     String home = Files.createDirectories(ensemble.home(1)).toString();
     run("mount", "-t", "tmpfs", "-o", "size=8m", "zookeeper", home);
     try (ensemble) {
-      ensemble.start(1, 2, 3);
+      ensemble.start(2, 3);
+      ensemble.awaitServing();
+      ensemble.start(1);
       ensemble.create(1, "/before");
       Path filler = Path.of(home, "filler");
       try {
