@@ -72,7 +72,7 @@ public record AttachmentStatus(String array, State state, Instant since, String 
       case WAITING_FOR_NODE -> "start a node that serves " + array;
       case WAITING_FOR_SPACE -> "free space in the file systems that hold the members of " + array;
       case RESTARTING ->
-          "if this persists, check the attachment's log, repair the installation and run systemctl reload mirrorctl-attach@"
+          "if this persists, check the attachment's log; if no worker starts, repair the installation and run systemctl reload mirrorctl-attach@"
               + array;
       case FAILED, DEAD ->
           "run mirrorctl detach %s --force, and attach the array again".formatted(array);
