@@ -135,7 +135,7 @@ final class WaitChainBuilder {
               BlockedOperation.of(who, "a response from " + wait.head())
                   .because(node.peerProblem(wait.head()).stream().toList())
                   .advising(
-                      "run mirrorctl why on %s; the wait ends if that node is declared dead"
+                      "on %s, run mirrorctl why; the wait ends if that node is declared dead"
                           .formatted(wait.head()));
           case EXPIRY ->
               BlockedOperation.of(
