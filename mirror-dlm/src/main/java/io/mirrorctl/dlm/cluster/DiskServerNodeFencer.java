@@ -1,5 +1,8 @@
 package io.mirrorctl.dlm.cluster;
 
+import io.mirrorctl.core.array.MemberState;
+import io.mirrorctl.core.array.MirrorArray;
+import java.util.function.Predicate;
 import io.mirrorctl.core.block.FenceableDevice;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.dlm.lock.SlotState;
@@ -38,6 +41,7 @@ final class DiskServerNodeFencer {
   private final Membership membership;
   private final int highestNode;
   private final Executor io;
+  private volatile Predicate<String> isFaulty = _ -> false;
 
   /**
    * Creates a fencer for the given disks.
@@ -50,6 +54,20 @@ final class DiskServerNodeFencer {
     this.disks = new CopyOnWriteArrayList<>(disks);
     this.membership = membership;
     this.io = io;
+  }
+
+  /**
+   * Names the array whose faulty members are not awaited. Such a disk may be silent, and it is
+   * enough that it applies the fence before this node uses it again.
+   */
+  void ignoreFaultyMembersOf(MirrorArray array) {
+    isFaulty =
+        disk ->
+            array.status().members().stream()
+                .filter(member -> member.disk().equals(disk))
+                .map(member -> member.state() instanceof MemberState.Faulty)
+                .reduce(Boolean::logicalAnd)
+                .orElse(false);
   }
 
   /**
@@ -148,10 +166,17 @@ final class DiskServerNodeFencer {
   }
 
   private void fence(Map<Integer, Long> victims, String description) throws IOException {
-    List<CompletableFuture<Void>> all =
-        disks.stream()
-            .map(disk -> CompletableFuture.runAsync(() -> fence(disk, victims, description), io))
-            .toList();
+    List<CompletableFuture<Void>> all = new ArrayList<>();
+    for (FenceableDevice disk : disks) {
+      boolean isAwaited = !isFaulty.test(disk.name());
+      if (!isAwaited) {
+        disk.fenceBeforeNextRequest(victims);
+      }
+      var done = CompletableFuture.runAsync(() -> fence(disk, victims, description), io);
+      if (isAwaited) {
+        all.add(done);
+      }
+    }
     List<String> failures = new ArrayList<>();
     for (CompletableFuture<Void> one : all) {
       try {

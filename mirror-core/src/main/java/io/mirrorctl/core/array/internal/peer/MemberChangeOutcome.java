@@ -1,5 +1,8 @@
 package io.mirrorctl.core.array.internal.peer;
 
+import java.util.concurrent.Executor;
+import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.concurrent.ConcurrentHashMap;
 import com.google.common.collect.ImmutableList;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.MemberState;
@@ -75,30 +78,40 @@ final class MemberChangeOutcome {
    * caller must then deal with the lost writes, which {@link #cacheLosses} reports.
    *
    * @param committedEvents the event count of a change that a live node is making. If superblocks
-   *     with this count mark a member as leaving, that member is not read, because its disk may
-   *     hang
+   *     with this count exclude a member, that member is not awaited, because its disk may hang
    */
   static MemberChangeOutcome read(
       MemberSet set,
       PendingMemberChange proposed,
       OptionalLong committedEvents,
-      IdleDiskWaitLimiter idleDisks)
+      IdleDiskWaitLimiter idleDisks, Executor io)
       throws ArrayException {
     Map<Member, DiskMetadata> found = new LinkedHashMap<>();
-    List<String> readErrors = new ArrayList<>();
-    List<ParallelMemberIo.Failure> cacheLosses = new ArrayList<>();
+    List<String> readErrors = new CopyOnWriteArrayList<>();
+    List<ParallelMemberIo.Failure> cacheLosses = new CopyOnWriteArrayList<>();
+    List<MirrorLeg> idle = set.legs().stream().filter(leg -> !leg.receivesWrites()).toList();
+    List<MirrorLeg> usable;
+    Map<Member, DiskMetadata> results = new ConcurrentHashMap<>();
+    try (var _ = idleDisks.limit(idle)) {
+      usable = set.legs().stream().filter(leg -> !leg.member().device().isAbandoned()).toList();
+      // The reads run concurrently, so that several silent disks cost one timeout at most.
+      var _ =
+          ParallelMemberIo.run(
+              usable,
+              leg -> {
+                read(leg, results, readErrors).ifPresent(cacheLosses::add);
+                abandonExcluded(set, results, committedEvents);
+              },
+              io);
+    }
     List<MirrorLeg> abandoned = new ArrayList<>();
-    try (var _ =
-        idleDisks.limit(set.legs().stream().filter(leg -> !leg.receivesWrites()).toList())) {
-      for (MirrorLeg leg : set.legs()) {
-        if (leg.member().device().isAbandoned()) {
-          abandoned.add(leg);
-          continue;
-        }
-        read(leg, found, readErrors).ifPresent(cacheLosses::add);
-        if (!leg.receivesWrites() && leg.member().device().isAbandoned()) {
-          abandoned.add(leg);
-        }
+    for (MirrorLeg leg : set.legs()) {
+      DiskMetadata result = results.get(leg.member());
+      if (result != null) {
+        found.put(leg.member(), result);
+      } else if (!usable.contains(leg)
+          || (idle.contains(leg) && leg.member().device().isAbandoned())) {
+        abandoned.add(leg);
       }
     }
     Optional<Superblock> newest =
@@ -116,9 +129,30 @@ final class MemberChangeOutcome {
           "the array has no member with a readable superblock: " + String.join("; ", readErrors));
     }
     for (Member member : proposed.incoming()) {
-      var _ = read(new MirrorLeg(member, -1, new MemberState.Spare()), found, readErrors);
+      var leg = new MirrorLeg(member, -1, new MemberState.Spare());
+      // A former member that has received no role may be the disk that made its own re-add fail.
+      boolean mayHang = member.superblock().isActive() && !isActive(freshest.get(), leg);
+      try (var _ = idleDisks.limit(mayHang ? List.of(leg) : List.of())) {
+        var _ = read(leg, found, readErrors);
+      }
     }
     return new MemberChangeOutcome(set, proposed, found, freshest.get(), cacheLosses);
+  }
+
+  /**
+   * Stops waiting for the members that the committed change excludes. The node that made the change
+   * may have given up on them after it had told the other nodes which members were failing.
+   */
+  private static void abandonExcluded(
+      MemberSet set, Map<Member, DiskMetadata> found, OptionalLong committedEvents) {
+    freshest(found)
+        .filter(newest -> newest.events() >= committedEvents.orElse(Long.MAX_VALUE))
+        .map(Superblock::settled)
+        .ifPresent(newest ->
+            set.writable().stream()
+                .filter(leg -> !found.containsKey(leg.member()))
+.filter(leg -> newest.roleOf(leg.member().devNumber()) == Superblock.ROLE_FAULTY)
+                .forEach(leg -> leg.member().device().abandon("another node has excluded it")));
   }
 
   private static Optional<Superblock> freshest(Map<Member, DiskMetadata> found) {

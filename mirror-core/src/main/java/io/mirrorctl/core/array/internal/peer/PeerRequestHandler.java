@@ -409,7 +409,7 @@ public final class PeerRequestHandler implements ArrayControl {
         .committer()
         .runUrgentRead(() ->
             MemberChangeOutcome.read(
-                members.current(), pendingChange, committedEvents, members.idleDisks()));
+                members.current(), pendingChange, committedEvents, members.idleDisks(), env.io()));
   }
 
   /**
