@@ -2,7 +2,6 @@ package io.mirrorctl.dlm.cluster;
 
 import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.array.MirrorArray;
-import java.util.function.Predicate;
 import io.mirrorctl.core.block.FenceableDevice;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.dlm.lock.SlotState;
@@ -20,6 +19,7 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.Executor;
+import java.util.function.Predicate;
 
 /**
  * Fences dead nodes on the disks of one array, if the disks are on servers that support fencing

@@ -5,8 +5,8 @@ import static org.assertj.core.api.Assertions.assertThatIOException;
 
 import io.mirrorctl.core.LocalMirror;
 import io.mirrorctl.core.array.ArrayRig;
-import io.mirrorctl.core.block.ForwardingDevice;
 import io.mirrorctl.core.block.FenceableDevice;
+import io.mirrorctl.core.block.ForwardingDevice;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.dlm.member.Incarnation;
 import java.io.IOException;

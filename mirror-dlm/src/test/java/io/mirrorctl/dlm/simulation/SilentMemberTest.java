@@ -2,10 +2,10 @@ package io.mirrorctl.dlm.simulation;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
+import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.core.array.Members;
 import io.mirrorctl.core.env.Timeouts;
 import io.mirrorctl.dlm.simulation.SimulationFaultTriggers.TriggerPoint;
-import io.mirrorctl.core.SuppressLogging;
 import java.io.IOException;
 import java.time.Duration;
 import java.util.List;
@@ -118,8 +118,6 @@ class SilentMemberTest {
     other.hang();
     assertStall(ONE_TIMEOUT, world.hosts(), one, other);
   }
-
-  
 
   @Test
   void aDiskThatHangsDuringItsReAddCostsOneTimeout() {

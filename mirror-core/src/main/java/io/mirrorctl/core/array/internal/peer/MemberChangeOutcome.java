@@ -1,8 +1,5 @@
 package io.mirrorctl.core.array.internal.peer;
 
-import java.util.concurrent.Executor;
-import java.util.concurrent.CopyOnWriteArrayList;
-import java.util.concurrent.ConcurrentHashMap;
 import com.google.common.collect.ImmutableList;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.MemberState;
@@ -25,6 +22,9 @@ import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.OptionalLong;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.concurrent.Executor;
 import org.jspecify.annotations.Nullable;
 
 /**
@@ -84,7 +84,8 @@ final class MemberChangeOutcome {
       MemberSet set,
       PendingMemberChange proposed,
       OptionalLong committedEvents,
-      IdleDiskWaitLimiter idleDisks, Executor io)
+      IdleDiskWaitLimiter idleDisks,
+      Executor io)
       throws ArrayException {
     Map<Member, DiskMetadata> found = new LinkedHashMap<>();
     List<String> readErrors = new CopyOnWriteArrayList<>();
@@ -151,7 +152,7 @@ final class MemberChangeOutcome {
         .ifPresent(newest ->
             set.writable().stream()
                 .filter(leg -> !found.containsKey(leg.member()))
-.filter(leg -> newest.roleOf(leg.member().devNumber()) == Superblock.ROLE_FAULTY)
+                .filter(leg -> newest.roleOf(leg.member().devNumber()) == Superblock.ROLE_FAULTY)
                 .forEach(leg -> leg.member().device().abandon("another node has excluded it")));
   }
 
