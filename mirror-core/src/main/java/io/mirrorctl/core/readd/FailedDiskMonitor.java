@@ -24,10 +24,10 @@ public final class FailedDiskMonitor {
   private static final Backoff BACKOFF = new Backoff(Duration.ofSeconds(1), Duration.ofSeconds(60));
 
   /**
-   * The backoff for a full disk. A full disk is retried more often than other failed disks, because
-   * there is no notification when space is freed.
+   * The backoff for a full disk or a spare. They are retried more often than other failed disks,
+   * because there is no notification when space is freed or when all nodes reach a spare.
    */
-  private static final Backoff NO_SPACE_BACKOFF =
+  private static final Backoff BRIEF_BACKOFF =
       new Backoff(Duration.ofSeconds(1), Duration.ofSeconds(10));
 
   private final DiskLocator locator;
@@ -95,8 +95,16 @@ public final class FailedDiskMonitor {
 
   /** Doubles the time until the next attempt. */
   public void backOff(DiskFailureCause cause) {
+    backOff(cause == DiskFailureCause.NO_SPACE ? BRIEF_BACKOFF : BACKOFF);
+  }
+
+  /** Doubles the time until the next attempt, up to a few seconds. */
+  public void backOffBriefly() {
+    backOff(BRIEF_BACKOFF);
+  }
+
+  private void backOff(Backoff backoff) {
     attemptedAt = env.millis();
-    retryDelay =
-        (cause == DiskFailureCause.NO_SPACE ? NO_SPACE_BACKOFF : BACKOFF).after(retryDelay);
+    retryDelay = backoff.after(retryDelay);
   }
 }

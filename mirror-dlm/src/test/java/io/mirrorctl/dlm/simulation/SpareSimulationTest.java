@@ -1,5 +1,7 @@
 package io.mirrorctl.dlm.simulation;
 
+import java.util.Comparator;
+import java.util.Collections;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
@@ -166,6 +168,12 @@ class SpareSimulationTest {
     }
   }
 
+  private void awaitSuperblockWrite(SimulatedSharedDisk disk) {
+    long offset = SimulatedCluster.SUPERBLOCK_OFFSET;
+    byte[] before = disk.storage().peek(offset, 512);
+    assertThat(simulation.runUntil(() -> !Arrays.equals(before, disk.storage().peek(offset, 512)), LIMIT)).isTrue();
+  }
+
   private void assertSpareIsUnused() {
     assertThat(states(spare)).as("the spare is unused").containsOnly("spare");
   }
@@ -202,6 +210,11 @@ class SpareSimulationTest {
     unplug(member);
     awaitState(spare, "in-sync", LIMIT);
     simulation.run(Duration.ofSeconds(4)); // The nodes clear their bits.
+  }
+
+  /** Returns the node that does not perform automatic re-adds. */
+  private SimulatedHost follower() {
+    return Collections.max(world.hosts(), Comparator.comparingInt(host -> host.array().orElseThrow().slot()));
   }
 
   private void changeMembers(SimulatedHost host) {
@@ -367,20 +380,41 @@ class SpareSimulationTest {
     letTheSpareTakeOver();
     long events = superblock(other).events();
     plugIn(member);
-    byte[] before = other.storage().peek(SimulatedCluster.SUPERBLOCK_OFFSET, 512);
-    assertThat(
-            simulation.runUntil(
-                () ->
-                    !Arrays.equals(
-                        before, other.storage().peek(SimulatedCluster.SUPERBLOCK_OFFSET, 512)),
-                LIMIT))
-        .isTrue();
+    awaitSuperblockWrite(other);
     world.powerCut();
     assertThat(superblock(member).events()).as("the disk is written last").isLessThan(events);
 
     restart(world.hosts());
     awaitState(member, "spare", LIMIT);
     world.recoverAndVerify();
+  }
+
+  @Test
+  void aNewSpareThatOneNodeCouldNotReadStillReturns() {
+    letTheSpareTakeOver();
+    SimulatedHost peer = follower();
+    plugIn(member);
+    awaitSuperblockWrite(other);
+    peer.connectivity().cut(member);
+    await("the nodes disagree", LIMIT, () -> states(member).containsAll(List.of("spare", "faulty")));
+    simulation.run(PROMPTLY);
+    changeMembers(peer);
+
+    plugIn(member);
+    awaitState(member, "spare", LIMIT);
+  }
+
+  @Test
+  void aSpareThatFailsDuringItsRebuildIsNotLost() {
+    unplug(member);
+    awaitState(spare, "recovering", LIMIT);
+    unplug(spare);
+    awaitState(spare, "faulty", LIMIT);
+
+    plugIn(member);
+    awaitState(member, "in-sync", LIMIT);
+    plugIn(spare);
+    awaitState(spare, "spare", LIMIT);
   }
 
   @Test
@@ -431,8 +465,9 @@ class SpareSimulationTest {
   @Test
   void aReplacedDiskStaysOutBesideANodeOfAnEarlierRelease() {
     letTheSpareTakeOver();
-    last.actAsEarlierRelease(true);
-    restart(List.of(last));
+    SimulatedHost old = follower();
+    old.actAsEarlierRelease(true);
+    restart(List.of(old));
     plugIn(member);
     assertStaysOut(member);
   }

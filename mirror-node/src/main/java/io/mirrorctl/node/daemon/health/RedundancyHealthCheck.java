@@ -24,7 +24,7 @@ import java.util.function.Consumer;
  */
 final class RedundancyHealthCheck {
   /** The time that a spare gets to appear after the node has started the array. */
-  private static final Duration SPARE_START_TIME = Duration.ofSeconds(20);
+  private static final Duration SPARE_START_TIME = Duration.ofSeconds(10);
 
   private RedundancyHealthCheck() {}
 

@@ -219,7 +219,7 @@ public final class AutomaticReAdd {
     DiskFailureRecord record = recordUpdater.update(set, locator);
     monitors.keySet().retainAll(record.disks().stream().map(FailureKey::of).toList());
     // Earlier releases show a baseline as an error, so a cluster stores one only if it is needed.
-    if (enabled && !set.isComplete() && (!cluster.isShared() || !set.hasVacantRole())) {
+    if (enabled && !set.isComplete() && (!cluster.isShared() || hasSurplus(set, record))) {
       record = recordUpdater.recordBaselines(set);
     }
     Map<UUID, Outcome> futureSpares = spares.reconcile(set, record, locator, enabled);
@@ -260,6 +260,12 @@ public final class AutomaticReAdd {
     removeSuperseded(set);
     reconciledEvents = set.events();
     lackedData = mayLackData;
+  }
+
+  /** Returns whether more disks may return than the array has vacant roles. */
+  private static boolean hasSurplus(MemberSet set, DiskFailureRecord record) {
+    return record.disks().stream().filter(entry -> entry.cause().isTransient()).count()
+        > set.vacantRoles().size();
   }
 
   private Outcome withoutRole(MemberSet set, DiskFailureCause cause) {

@@ -50,6 +50,9 @@ final class SpareRestorer {
   private static final System.Logger LOG = System.getLogger(SpareRestorer.class.getName());
   private static final Duration SEARCH_INTERVAL = Duration.ofSeconds(5);
 
+  /** Repeated failures do not extend this time, because no client waits for a spare. */
+  private static final Duration STABLE_TIME = Duration.ofSeconds(2);
+
   private final String array;
   private final MemberSetManager members;
   private final ReAddCommands commands;
@@ -81,7 +84,7 @@ final class SpareRestorer {
     this.env = env;
   }
 
-  /** Returns the spares that this node does not have, not even as faulty members. */
+  /** Returns the spares and imminent spares that this node lacks, even as faulty members. */
   ImmutableList<DiskId> missing() {
     MemberSet set = members.current();
     return missing.stream().filter(disk -> !set.has(disk.uuid())).collect(toImmutableList());
@@ -155,19 +158,21 @@ final class SpareRestorer {
     List<DiskFailureHistory> candidates =
         record.disks().stream().filter(entry -> isCandidate(entry, set, locator, enabled)).toList();
     monitors.keySet().retainAll(candidates.stream().map(entry -> entry.disk().uuid()).toList());
-    missing =
-        candidates.stream()
-            .filter(DiskFailureHistory::spare)
-            .map(DiskFailureHistory::disk)
-            .collect(toImmutableList());
+    var absent = ImmutableList.<DiskId>builder();
     Map<UUID, Outcome> outcomes = new HashMap<>();
     for (DiskFailureHistory entry : candidates) {
       Outcome outcome = advance(entry, locator);
+      boolean isImminent =
+          outcome.state() == State.WAITING && monitorOf(entry, locator).found().isPresent();
+      if (entry.spare() || (isImminent && set.isComplete())) {
+        absent.add(entry.disk());
+      }
       // While a role is vacant, the operator needs advice on filling it instead.
       if (entry.spare() || !set.hasVacantRole()) {
         outcomes.put(entry.disk().uuid(), outcome);
       }
     }
+    missing = absent.build();
     for (DiskFailureHistory entry : record.disks()) {
       Optional<MirrorLeg> leg = members.current().find(entry.disk().uuid());
       if (entry.isDismissedSpare() && leg.filter(MirrorLeg::isSpare).isPresent()) {
@@ -190,19 +195,22 @@ final class SpareRestorer {
         : enabled;
   }
 
+  private FailedDiskMonitor monitorOf(DiskFailureHistory entry, DiskLocator locator) {
+    return monitors.computeIfAbsent(entry.disk().uuid(), _ -> new FailedDiskMonitor(locator, env));
+  }
+
   private Outcome advance(DiskFailureHistory seen, DiskLocator locator) throws IOException {
-    FailedDiskMonitor monitor =
-        monitors.computeIfAbsent(seen.disk().uuid(), _ -> new FailedDiskMonitor(locator, env));
+    FailedDiskMonitor monitor = monitorOf(seen, locator);
     MemberSet set = members.current();
     Optional<MirrorLeg> leg = set.find(seen.disk().uuid());
     if (leg.isEmpty()
         || leg.get().member().isUnplugged()
         || AutomaticReAdd.isIdleAndConnected(leg.get().member().device())) {
-      monitor.poll(seen.disk(), seen.requiredStableTime());
+      monitor.poll(seen.disk(), STABLE_TIME);
     } else {
       monitor.reset();
     }
-    boolean ready = monitor.isStableFor(seen.requiredStableTime()) && isDispensable(seen);
+    boolean ready = monitor.isStableFor(STABLE_TIME) && isDispensable(seen);
     boolean actsAlone = seen.cause() == DiskFailureCause.NONE;
     DiskFailureHistory history = actsAlone ? seen : consensus.setReady(seen, ready);
     if (ready
@@ -211,7 +219,7 @@ final class SpareRestorer {
       try {
         attempt(monitor.found().orElseThrow(), history, locator);
       } finally {
-        monitor.backOff(history.cause());
+        monitor.backOffBriefly();
       }
     }
     if (!history.spare() && damage.isDamaged(set)) {

@@ -94,6 +94,7 @@ public final class MemberSetChangeApplier implements MemberSetCommitter.ChangeAp
     if (cluster.isShared()) {
       members.failureLog().reportFailures(before, next);
       members.failureLog().flush();
+      recordMissedSpares(before, next);
     }
     if (kind == BitmapKind.CLUSTERED) {
       int slots = bitmap.header().slots();
@@ -111,6 +112,34 @@ public final class MemberSetChangeApplier implements MemberSetCommitter.ChangeAp
               .orElse(List.of());
     }
     return failures.isEmpty() ? superblocks.catchUpEventCounts(next) : failures;
+  }
+
+  /**
+   * Records a transient failure for each spare that is still faulty on this node, because the node
+   * could not read it when it became a spare. This change marks it as faulty on all nodes.
+   */
+  private void recordMissedSpares(MemberSet before, MemberSet next) {
+    var failure = new DiskFailure(DiskFailureCause.UNREACHABLE, before.events(), next.events());
+    for (MirrorLeg leg : next.legs()) {
+      Member member = leg.member();
+      if (leg.isFaulty()
+          && before.find(member).filter(MirrorLeg::isFaulty).isPresent()
+          && before.superblock().roleOf(member.devNumber()) == Superblock.ROLE_SPARE
+          && mayBecomeSpare(member)) {
+        members.failureLog().report(member.id(), failure);
+        members.failureLog().flush();
+      }
+    }
+  }
+
+  private boolean mayBecomeSpare(Member member) {
+    try {
+      return members.failureLog().read().find(member.uuid())
+          .filter(entry -> entry.spare() && entry.mayBecomeSpare())
+          .isPresent();
+    } catch (IOException unknown) {
+      return false;
+    }
   }
 
   @Override
