@@ -1,7 +1,5 @@
 package io.mirrorctl.dlm.simulation;
 
-import java.util.Comparator;
-import java.util.Collections;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
@@ -23,6 +21,8 @@ import java.io.UncheckedIOException;
 import java.nio.ByteBuffer;
 import java.time.Duration;
 import java.util.Arrays;
+import java.util.Collections;
+import java.util.Comparator;
 import java.util.List;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
@@ -171,7 +171,10 @@ class SpareSimulationTest {
   private void awaitSuperblockWrite(SimulatedSharedDisk disk) {
     long offset = SimulatedCluster.SUPERBLOCK_OFFSET;
     byte[] before = disk.storage().peek(offset, 512);
-    assertThat(simulation.runUntil(() -> !Arrays.equals(before, disk.storage().peek(offset, 512)), LIMIT)).isTrue();
+    assertThat(
+            simulation.runUntil(
+                () -> !Arrays.equals(before, disk.storage().peek(offset, 512)), LIMIT))
+        .isTrue();
   }
 
   private void assertSpareIsUnused() {
@@ -214,7 +217,8 @@ class SpareSimulationTest {
 
   /** Returns the node that does not perform automatic re-adds. */
   private SimulatedHost follower() {
-    return Collections.max(world.hosts(), Comparator.comparingInt(host -> host.array().orElseThrow().slot()));
+    return Collections.max(
+        world.hosts(), Comparator.comparingInt(host -> host.array().orElseThrow().slot()));
   }
 
   private void changeMembers(SimulatedHost host) {
@@ -396,7 +400,8 @@ class SpareSimulationTest {
     plugIn(member);
     awaitSuperblockWrite(other);
     peer.connectivity().cut(member);
-    await("the nodes disagree", LIMIT, () -> states(member).containsAll(List.of("spare", "faulty")));
+    await(
+        "the nodes disagree", LIMIT, () -> states(member).containsAll(List.of("spare", "faulty")));
     simulation.run(PROMPTLY);
     changeMembers(peer);
 

@@ -98,7 +98,10 @@ final class RedundancyHealthCheck {
               + ".");
     }
     Optional<UnusedDisk> unused = lookUp(member, array.mirror().reAdd().unusedDisks());
-    if (unused.filter(disk -> disk.cause() == DiskFailureCause.REPLACED && disk.remedy() == DiskRemedy.KEEP).isPresent()) {
+    if (unused
+        .filter(
+            disk -> disk.cause() == DiskFailureCause.REPLACED && disk.remedy() == DiskRemedy.KEEP)
+        .isPresent()) {
       return finding.remedy(unused.get());
     }
     if (unused.filter(disk -> disk.state() == ReAddStatus.State.WAITING).isPresent()) {

@@ -144,7 +144,27 @@ public final class AutomaticReAdd {
   public ImmutableList<UnusedDisk> unusedDisks() {
     List<String> inUse =
         members.current().notFaulty().stream().map(leg -> leg.member().disk()).toList();
-    return status.stream().filter(disk -> !inUse.contains(disk.disk())).collect(toImmutableList());
+    return status.stream()
+        .filter(disk -> !inUse.contains(disk.disk()))
+        .map(this::withCurrentRemedy)
+        .collect(toImmutableList());
+  }
+
+  /** Withdraws the advice to re-add a disk if read errors have occurred since the last pass. */
+  private UnusedDisk withCurrentRemedy(UnusedDisk disk) {
+    if (disk.remedy() != DiskRemedy.RE_ADD
+        || !recordUpdater.hasUncorrectedErrors(members.current())) {
+      return disk;
+    }
+    Outcome keep =
+        manual(DiskFailureCause.SOURCE_ERRORS.description(), DiskRemedy.KEEP_AND_ADD_NEW);
+    return new UnusedDisk(
+        disk.disk(),
+        disk.cause(),
+        keep.state(),
+        keep.explanation(),
+        keep.remedy(),
+        keep.remedy().command(array, disk.disk()));
   }
 
   /** Returns the spares that were absent when this node started the array. Does not block. */

@@ -134,7 +134,10 @@ public final class MemberSetChangeApplier implements MemberSetCommitter.ChangeAp
 
   private boolean mayBecomeSpare(Member member) {
     try {
-      return members.failureLog().read().find(member.uuid())
+      return members
+          .failureLog()
+          .read()
+          .find(member.uuid())
           .filter(entry -> entry.spare() && entry.mayBecomeSpare())
           .isPresent();
     } catch (IOException unknown) {
