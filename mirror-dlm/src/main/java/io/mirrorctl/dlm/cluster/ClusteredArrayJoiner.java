@@ -391,6 +391,7 @@ final class ClusteredArrayJoiner {
         repairMetadata(port, snapshot, held);
       }
       MirrorArray mirror = open(port, snapshot);
+      fencer.ignoreFaultyMembersOf(mirror);
       slots.publish(new BitmapSlotLockValueBlock(true, List.of()));
       boolean alone = snapshot.active().isEmpty();
       if (alone) {
