@@ -225,7 +225,7 @@ public record AssemblyPlan(
    * recorded as faulty, the event counts determine the disk's state. Linux does not keep the event
    * counts of spares up to date, and no change waits for an absent spare. A disk without a role
    * therefore remains a spare even if its event count is old, unless it has missed the creation of
-   * a clustered bitmap.
+   * the bitmap.
    */
   private static Placement placeWithoutRole(CandidateDisk candidate, Superblock freshest) {
     Superblock superblock = candidate.superblock();
@@ -239,8 +239,10 @@ public record AssemblyPlan(
     boolean hasRole = role < freshest.raidDisks();
     boolean missedBitmap =
         freshest.has(SuperblockFeature.CLUSTERED)
-            && (!superblock.has(SuperblockFeature.CLUSTERED)
-                || superblock.bitmapOffset() != freshest.bitmapOffset());
+            ? !superblock.has(SuperblockFeature.CLUSTERED)
+                || superblock.bitmapOffset() != freshest.bitmapOffset()
+            : freshest.has(SuperblockFeature.BITMAP_OFFSET)
+                && !superblock.has(SuperblockFeature.BITMAP_OFFSET);
     if (superblock.events() + 1 < freshest.events() && (hasRole || missedBitmap)) {
       return faulty(
           candidate,
