@@ -141,6 +141,7 @@ public final class DiskFailureRecordUpdater {
         recorder.update(stored ->
             stored.without(entry ->
                 (forced && entry.cause().isTransient())
+                    || (forced && entry.baseline().isPresent())
                     || entry.failure().before() > members.current().events()));
     for (int number : missingAtStart) {
       DiskId disk = record.diskWithNumber(number);
