@@ -263,7 +263,11 @@ final class PartitionResolver {
     PathReport last = given;
     try {
       if (kind == SURVEY) {
-        give(report(array));
+        PathReport report = report(array);
+        if (hasUnstoppableRequests(array, report)) {
+          return Optional.of(Answer.refused("requests to a disk have not returned"));
+        }
+        give(report);
       } else if (Short.toUnsignedInt(content.getShort(1)) == lockspace.slot()) {
         if (last == null) {
           return Optional.of(Answer.refused("no survey has taken place"));
@@ -278,6 +282,17 @@ final class PartitionResolver {
       LOG.log(Level.DEBUG, "cannot report the reachable members: {0}", e.getMessage());
       return Optional.of(Answer.refused("the report cannot be stored"));
     }
+  }
+
+  /**
+   * Returns whether requests hang on a member whose sessions no server can terminate. This node
+   * must not be made to leave then, because its writes could reach the winners' disk at any time.
+   */
+  private static boolean hasUnstoppableRequests(ArrayControl array, PathReport report) {
+    Set<Integer> hung =
+        Sets.filter(Sets.difference(array.receiving(), report.reached()), array::isUnresponsive);
+    return Sets.union(hung, array.withAbandonedWrites()).stream()
+        .anyMatch(number -> array.sessions(number).isEmpty());
   }
 
   private void give(PathReport report) throws IOException {
