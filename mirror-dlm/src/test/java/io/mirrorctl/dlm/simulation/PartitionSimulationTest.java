@@ -219,8 +219,8 @@ class PartitionSimulationTest {
     network.partition(host(0), host(1), false);
     simulation.run(STALL);
 
-    assertThat(host(0).array().flatMap(ClusterArray::haltReason)).isEmpty();
     assertThat(inSync()).as("the disks in sync").containsExactly(0, 1);
+    assertThat(host(0).array().orElseThrow().haltReason()).isEmpty();
     host(0).connectivity().setDiskBusy(world.disks().get(1), false);
     assertKeepsArray(1, STALL);
   }

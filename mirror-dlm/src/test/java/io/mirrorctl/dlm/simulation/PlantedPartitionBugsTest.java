@@ -61,7 +61,8 @@ class PlantedPartitionBugsTest {
             RESOLVER,
             "if (terminateAll(held, array, loser.lostSessions())) {",
             "if (true) {")
-        .assertFoundBy(SCHEDULES + "theSideWithMoreClientsKeepsTheArray", "P4");
+        .assertFoundBy(
+            SCHEDULES + "aLoserKeepsItsRequestsWhileTheDiskHasSomeOfThem", "the disks in sync");
   }
 
   @Test
