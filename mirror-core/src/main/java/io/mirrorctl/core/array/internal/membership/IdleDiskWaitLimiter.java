@@ -3,11 +3,13 @@ package io.mirrorctl.core.array.internal.membership;
 import io.mirrorctl.core.array.internal.member.AbandonableDevice;
 import io.mirrorctl.core.array.internal.member.Member;
 import io.mirrorctl.core.array.internal.member.MirrorLeg;
+import io.mirrorctl.core.array.internal.member.ParallelMemberIo;
 import io.mirrorctl.core.env.Env;
 import java.io.IOException;
 import java.time.Duration;
 import java.util.List;
 import java.util.concurrent.Future;
+import java.util.function.Supplier;
 
 /**
  * Limits how long a membership change waits for idle disks, which are the spares and the faulty
@@ -44,6 +46,17 @@ public final class IdleDiskWaitLimiter {
       }
     }
     return limit;
+  }
+
+  /** Runs metadata writes under a limit, and returns their failures except on skipped disks. */
+  public List<ParallelMemberIo.Failure> write(
+      List<MirrorLeg> idle, Supplier<List<ParallelMemberIo.Failure>> writes) {
+    try (var _ = limit(idle)) {
+      return writes.get().stream()
+          .filter(failure ->
+              !(idle.contains(failure.leg()) && failure.leg().member().device().isAbandoned()))
+          .toList();
+    }
   }
 
   private void later(Runnable task) {

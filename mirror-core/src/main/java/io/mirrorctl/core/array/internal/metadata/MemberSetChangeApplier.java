@@ -151,12 +151,9 @@ public final class MemberSetChangeApplier implements MemberSetCommitter.ChangeAp
       return List.of();
     }
     List<MirrorLeg> idle = next.spares().stream().filter(before.spares()::contains).toList();
-    try (var _ = members.idleDisks().limit(idle)) {
-      return superblocks.write(before, next, cluster.isShared()).stream()
-          .filter(failure ->
-              !(idle.contains(failure.leg()) && failure.leg().member().device().isAbandoned()))
-          .toList();
-    }
+    return members
+        .idleDisks()
+        .write(idle, () -> superblocks.write(before, next, cluster.isShared()));
   }
 
   @Override

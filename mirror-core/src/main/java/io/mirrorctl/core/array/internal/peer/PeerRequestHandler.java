@@ -543,7 +543,11 @@ public final class PeerRequestHandler implements ArrayControl {
     if (writer != storage.slot()) {
       return;
     }
-    superblocks.rewrite(members.current()).forEach(members::markFailing);
+    MemberSet set = members.current();
+    members
+        .idleDisks()
+        .write(set.spares(), () -> superblocks.rewrite(set))
+        .forEach(members::markFailing);
   }
 
   @Override

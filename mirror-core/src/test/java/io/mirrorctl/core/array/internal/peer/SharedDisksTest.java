@@ -13,6 +13,7 @@ import static io.mirrorctl.core.array.ClusteredArrayRig.start;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
+import com.google.common.util.concurrent.Uninterruptibles;
 import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.ArrayInternals;
@@ -374,6 +375,24 @@ public class SharedDisksTest {
       assertState(cluster, fresh, MemberState.InSync.class);
       assertEqual(List.of(disks.get(0), disks.get(1), fresh));
       assertThat(cluster.superblock(0).raidDisks()).isEqualTo(3);
+    }
+  }
+
+  @Test
+  void aSilentSpareDoesNotDelayTheRepairAfterLateWrites() throws Exception {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(clustered(2))) {
+      TestNode one = cluster.join();
+      SimDisk spare = cluster.makeDiscoverable(disk("spare"));
+      one.add(spare);
+      var awake = new CountDownLatch(1);
+      spare.setHook(operation -> Uninterruptibles.awaitUninterruptibly(awake));
+      try {
+        one.control().rewrite(one.slot());
+      } finally {
+        awake.countDown();
+      }
+      one.array().members().growMembers(3);
+      awaitThat("rebuilt", () -> one.state(spare.name()) instanceof MemberState.InSync);
     }
   }
 
