@@ -119,6 +119,10 @@ final class AlertInput {
       String key =
           Finding.key(
               ProblemCode.ARRAY_DEGRADED.toString(), event.array(), event.array(), owner(event));
+      if (tracker.isReported(key)) {
+        // The failure of a disk that is being rebuilt changes no problem, but it ends the repair.
+        add(noticeKey(event), event, State.PENDING, true);
+      }
       add(key, event, State.PENDING, false);
     } else {
       State state = SIDE_EFFECTS.contains(event.event()) ? State.TENTATIVE : State.PENDING;

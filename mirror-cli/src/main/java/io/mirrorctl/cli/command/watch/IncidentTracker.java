@@ -112,6 +112,12 @@ final class IncidentTracker {
     occurrences.merge(key, entry, (first, next) -> first.state() == State.PENDING ? first : next);
   }
 
+  /** Returns whether an alert of the current incident has reported the finding. */
+  boolean isReported(String key) {
+    Entry entry = own.entries().get(key);
+    return entry != null && !isUnsent(entry);
+  }
+
   /** Notes that a node or a disk server starts or stops, which causes brief problems. */
   void onTransition() {
     transitionEndMillis = clock.getAsLong() + 2 * delay;

@@ -146,6 +146,23 @@ class IncidentTrackerTest {
   }
 
   @Test
+  void aDiskThatFailsDuringItsRebuildAlerts() {
+    forEachSeed(sim -> {
+      sim.raise(EventKind.MEMBER_FAILED, "vol", "");
+      sim.begin("array-degraded", "vol", WARNING);
+      sim.run(LONG);
+      sim.assertMails(ALERT);
+      sim.raise(EventKind.MEMBER_FAILED, "vol", "");
+      sim.run(LONG);
+      sim.assertMails(ALERT, ALERT);
+      assertThat(sim.mails.getLast().message()).contains("[member-failed]", "[array-degraded]");
+      sim.end("array-degraded", "vol");
+      sim.run(LONG);
+      sim.assertMails(ALERT, ALERT, CLEAR);
+    });
+  }
+
+  @Test
   void aProblemThatWasReportedAsEndedAlertsIfItReturns() {
     forEachSeed(sim -> {
       sim.settled = false;

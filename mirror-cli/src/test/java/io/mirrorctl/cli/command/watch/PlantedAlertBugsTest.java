@@ -78,6 +78,11 @@ class PlantedAlertBugsTest {
             "false",
             "aProblemThatWasReportedAsEndedAlertsIfItReturns"),
         bug(
+            "alert-rebuild: the failure of a disk is no news while the array is degraded",
+            "return entry != null && !isUnsent(entry);",
+            "return false;",
+            "aDiskThatFailsDuringItsRebuildAlerts"),
+        bug(
             "alert-unsettled: the all-clear ignores missing reports",
             "view.filter(AlertView::settled).isPresent()",
             "view.isPresent()",
