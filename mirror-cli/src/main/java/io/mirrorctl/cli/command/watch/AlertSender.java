@@ -105,8 +105,9 @@ final class AlertSender implements AutoCloseable {
         events.drainTo(batch);
         try {
           input.step(batch, query(Optional.empty()));
-        } catch (RuntimeException e) {
-          console.note("alerts may be late because of a bug: %s", e);
+        } catch (RuntimeException | Error e) {
+          // The monitor would outlive this thread, for example after a lack of memory.
+          console.note("alerts may be late because of an internal error: %s", e);
         }
         env.sleep(INTERVAL);
       }
