@@ -5,6 +5,8 @@ import static io.mirrorctl.it.ClusterNodes.states;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.Problem;
+import io.mirrorctl.node.daemon.ProblemCode;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -12,6 +14,7 @@ import java.nio.file.attribute.PosixFilePermissions;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.stream.Stream;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
@@ -46,18 +49,23 @@ class AlertsIT {
     List<NodeProcess> nodes = new ArrayList<>();
     for (String name : List.of("n1", "n2", "n3")) {
       nodes.add(cluster.start(name, "--assemble=m=%s,%s".formatted(a.url(), b.url())));
-      monitor(name);
     }
     NodeProcess survivor = nodes.getFirst();
     NodeProcess victim = nodes.get(1);
     var writer = closeAfterTest(SequenceNumberWriter.start(ClusterNodes.connect(survivor), 0));
     eventually("the client writes", () -> writer.count() > 0);
 
-    monitors.remove(1).kill();
     victim.kill();
     b.kill();
     eventually("the disk has failed", () -> states(survivor).contains("faulty"));
     assertThat(writer.stop()).isEmpty();
+    eventually(
+        "the consequences are known",
+        () -> hasProblems(survivor, ProblemCode.NODE_DOWN, ProblemCode.ARRAY_DEGRADED));
+    // A slow machine can spread the consequences over more than the delay, which rightly gives a
+    // second alert. IncidentTrackerTest covers their timing.
+    monitor("n1");
+    monitor("n3");
     eventually("an alert", () -> !subjects().isEmpty());
     assertThat(Files.readString(directory.resolve("bodies")))
         .contains("[node-down]", "[array-degraded]");
@@ -77,6 +85,11 @@ class AlertsIT {
         .satisfiesExactly(
             alert -> assertThat(alert).containsPattern(": alert-(warning|critical) m$"),
             allClear -> assertThat(allClear).contains("info: all-clear"));
+  }
+
+  private static boolean hasProblems(NodeProcess node, ProblemCode... codes) throws Exception {
+    List<Problem> problems = ClusterNodes.ask(node, new NodeRequest.Problems()).problems();
+    return Stream.of(codes).allMatch(code -> problems.stream().anyMatch(code::matches));
   }
 
   private void installMail() throws IOException {

@@ -42,7 +42,10 @@ class AlertSenderTest {
         };
     var settings =
         new AlertSender.Settings(
-            AlertSender.group(List.of()), Duration.ofMillis(1), TestTimeout.AFTER, Severity.WARNING);
+            AlertSender.group(List.of()),
+            Duration.ofMillis(1),
+            TestTimeout.AFTER,
+            Severity.WARNING);
     try (var file = ControlSocketFile.open(socket);
         var node = new ControlServer(file, earlierRelease, env);
         var hook =
