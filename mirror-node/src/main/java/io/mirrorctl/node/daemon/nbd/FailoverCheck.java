@@ -1,13 +1,19 @@
 package io.mirrorctl.node.daemon.nbd;
 
+import io.mirrorctl.core.env.Await;
+import io.mirrorctl.core.env.Env;
 import io.mirrorctl.nbd.server.ConnectedClient;
 import io.mirrorctl.net.Endpoint;
 import java.io.IOException;
 import java.net.InetSocketAddress;
 import java.net.Socket;
+import java.time.Duration;
 import java.util.Collection;
 import java.util.List;
 import java.util.Map;
+import java.util.concurrent.Callable;
+import java.util.concurrent.FutureTask;
+import java.util.concurrent.TimeoutException;
 import java.util.function.Predicate;
 
 /**
@@ -19,6 +25,7 @@ import java.util.function.Predicate;
  */
 record FailoverCheck(Map<String, List<Endpoint>> addresses, Predicate<Endpoint> accepts) {
   private static final int CONNECT_TIMEOUT_MILLIS = 1000;
+  private static final Duration ATTEMPT_TIMEOUT = Duration.ofMillis(1500);
 
   /** Returns false if one of the clients is known to be unable to use the named node. */
   boolean canUse(List<ConnectedClient> clients, String node) {
@@ -41,15 +48,31 @@ record FailoverCheck(Map<String, List<Endpoint>> addresses, Predicate<Endpoint> 
         .anyMatch(published -> published.toString().equals(address) && !own.contains(published));
   }
 
-  /** Returns whether a TCP connection to the address succeeds within a second. */
-  static boolean connects(Endpoint address) {
+  /** Returns whether a TCP connection to the address succeeds within about a second. */
+  static boolean connects(Env env, Endpoint address) {
     if (!(address instanceof Endpoint.Tcp tcp)) {
       return true;
     }
-    try (var socket = new Socket()) {
-      socket.connect(new InetSocketAddress(tcp.host(), tcp.port()), CONNECT_TIMEOUT_MILLIS);
-      return true;
-    } catch (IOException e) {
+    return succeedsInTime(
+        env,
+        () -> {
+          try (var socket = new Socket()) {
+            socket.connect(new InetSocketAddress(tcp.host(), tcp.port()), CONNECT_TIMEOUT_MILLIS);
+            return true;
+          }
+        });
+  }
+
+  /**
+   * Makes an attempt on another thread. An unresponsive name server would otherwise block the
+   * caller for half a minute, and a node that keeps its peers waiting that long is ejected.
+   */
+  static boolean succeedsInTime(Env env, Callable<Boolean> attempt) {
+    var result = new FutureTask<>(attempt);
+    env.ioOrHere().execute(result);
+    try {
+      return Await.within(result, ATTEMPT_TIMEOUT, "connecting to another node");
+    } catch (IOException | TimeoutException e) {
       return false;
     }
   }

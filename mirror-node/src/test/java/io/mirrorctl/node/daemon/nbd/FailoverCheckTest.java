@@ -2,11 +2,15 @@ package io.mirrorctl.node.daemon.nbd;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
+import io.mirrorctl.core.TestTimeout;
+import io.mirrorctl.core.env.Env;
 import io.mirrorctl.nbd.server.ConnectedClient;
 import io.mirrorctl.net.Endpoint;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
+import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.TimeUnit;
 import org.junit.jupiter.api.Test;
 
 class FailoverCheckTest {
@@ -46,5 +50,22 @@ class FailoverCheckTest {
   void aLocalClientCannotUseANodeThatThisHostCannotReach() {
     assertThat(usableNodes(new ConnectedClient(true, Optional.empty())))
         .containsExactly("n2", "n4");
+  }
+
+  @Test
+  void aLookupThatHangsDoesNotBlockTheCheck() {
+    var answered = new CountDownLatch(1);
+    try {
+      assertThat(
+              FailoverCheck.succeedsInTime(
+                  Env.system(),
+                  () -> {
+                    boolean _ = answered.await(TestTimeout.SECONDS, TimeUnit.SECONDS);
+                    return true;
+                  }))
+          .isFalse();
+    } finally {
+      answered.countDown();
+    }
   }
 }
