@@ -89,6 +89,7 @@ final class DataLossGuardedQuorumPeer extends QuorumPeer {
   @Override
   public void setCurrentEpoch(long epoch) throws IOException {
     try {
+      data.flushNewest();
       super.setCurrentEpoch(epoch);
       if (abstaining && getZabState() == ZabState.SYNCHRONIZATION) {
         data.finishCopy();

@@ -11,8 +11,14 @@ import java.nio.file.Files;
 import java.nio.file.LinkOption;
 import java.nio.file.Path;
 import java.nio.file.StandardCopyOption;
+import java.util.Comparator;
 import java.util.List;
+import java.util.Optional;
+import java.util.function.ToLongFunction;
 import java.util.stream.Stream;
+import org.apache.zookeeper.server.persistence.FileSnap;
+import org.apache.zookeeper.server.persistence.FileTxnLog;
+import org.apache.zookeeper.server.persistence.Util;
 import org.apache.zookeeper.server.quorum.QuorumPeer;
 
 /**
@@ -112,6 +118,27 @@ public final class ServerDataDirectory {
     rename(snapshots, kept);
     prepare();
     return kept;
+  }
+
+  /**
+   * Flushes the newest snapshot and the newest log. ZooKeeper flushes neither its first snapshot,
+   * nor the one that follows an election or a truncation, although each can be the only copy of its
+   * data. It also does not flush the end of a log that a killed process has left.
+   */
+  void flushNewest() throws IOException {
+    flushNewest(snapshots, FileSnap.SNAPSHOT_FILE_PREFIX);
+    flushNewest(logs, FileTxnLog.LOG_FILE_PREFIX);
+  }
+
+  private static void flushNewest(Path directory, String prefix) throws IOException {
+    ToLongFunction<Path> zxid = file -> Util.getZxidFromName(file.toFile().getName(), prefix);
+    Optional<Path> newest =
+        filesIn(directory).stream()
+            .filter(file -> zxid.applyAsLong(file) >= 0)
+            .max(Comparator.comparingLong(zxid));
+    if (newest.isPresent()) {
+      flush(newest.get());
+    }
   }
 
   /** Flushes the new copy, and only then allows the server to vote again. */

@@ -73,6 +73,35 @@ class ServerStorageTest {
   }
 
   @Test
+  void aPowerFailureSoonAfterAnElectionLeavesNoDamage() throws Exception {
+    HostPrerequisites.requireRoot();
+    HostPrerequisites.requirePrograms("mkfs.ext4", "xfs_io");
+    HostPrerequisites.require(Files.exists(Path.of("/dev/loop-control")), "loop devices");
+    var ensemble = new MemberEnsemble(directory);
+    Path home = Files.createDirectories(ensemble.home(1));
+    Path image = directory.resolve("image");
+    MemberEnsemble.truncate(image, 32 << 20);
+    run("mkfs.ext4", "-q", image.toString());
+    run("mount", "-o", "loop", image.toString(), home.toString());
+    try {
+      try (ensemble) {
+        ensemble.start(1, 2);
+        ensemble.create(1, "/acknowledged");
+      }
+      // This discards everything that has not been flushed.
+      run("xfs_io", "-x", "-c", "shutdown", home.toString());
+      Path survivor = Files.copy(image, directory.resolve("survivor"));
+      run("umount", "-l", home.toString());
+      run("mount", "-o", "loop", survivor.toString(), home.toString());
+      var data = new ServerDataDirectory(home, home);
+      assertThat(data.hasJoined()).isTrue();
+      assertThat(ServerDataCheck.findDamage(data)).isEmpty();
+    } finally {
+      run("umount", "-l", home.toString());
+    }
+  }
+
+  @Test
   void aServerWhoseDiskHangsDoesNotCountAsServing() throws Exception {
     try (var ensemble = new MemberEnsemble(directory)) {
       ensemble.start(2, 3);
