@@ -33,6 +33,7 @@ import org.apache.zookeeper.txn.TxnHeader;
  */
 final class ServerDataCheck {
   private static final String TEMPORARY_SUFFIX = ".tmp";
+  private static final String GAP = "the log lacks the transactions between 0x%x and 0x%x";
 
   private final ServerDataDirectory data;
   private final FileTxnSnapLog files;
@@ -93,6 +94,7 @@ final class ServerDataCheck {
     long newestSnapshot = newestSnapshot();
     boolean coversNewestSnapshot = newestSnapshot <= snapshot;
     boolean digestMatched = true;
+    Optional<String> suspectedGap = Optional.empty();
     long last = snapshot;
     try (TxnIterator log = files.readTxnLog(snapshot + 1)) {
       for (boolean more = log.getHeader() != null; more; more = log.next()) {
@@ -100,17 +102,24 @@ final class ServerDataCheck {
         long zxid = header.getZxid();
         files.processTransaction(header, tree, sessions, log.getTxn());
         boolean digestMatches = tree.compareDigest(header, log.getTxn(), log.getDigest());
-        // The IDs do not show where an epoch has ended, but the digest of the data does.
-        boolean beginsEpoch = getCounterFromZxid(zxid) == 1 && (digestMatches || !digestMatched);
-        require(
-            zxid <= last + 1 || beginsEpoch,
-            "the log lacks the transactions between 0x%x and 0x%x",
-            last,
-            zxid);
+        if (zxid > last + 1) {
+          require(getCounterFromZxid(zxid) == 1, GAP, last, zxid);
+          // The IDs do not show where an epoch has ended, but the digest of the data does.
+          if (digestMatched && !digestMatches) {
+            suspectedGap = Optional.of(GAP.formatted(last, zxid));
+          }
+        }
+        // A leader's snapshot can be ahead of its ID, and then differs until the log catches up.
+        if (digestMatches && log.getDigest() != null) {
+          suspectedGap = Optional.empty();
+        }
         coversNewestSnapshot |= zxid == newestSnapshot;
         digestMatched = digestMatches;
         last = Math.max(last, zxid);
       }
+    }
+    if (suspectedGap.isPresent()) {
+      throw new IOException(suspectedGap.get());
     }
     require(
         coversNewestSnapshot,

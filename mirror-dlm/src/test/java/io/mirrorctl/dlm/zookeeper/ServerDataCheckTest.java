@@ -5,12 +5,19 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import static org.junit.jupiter.api.Named.named;
 
+import java.io.ByteArrayInputStream;
+import java.io.ByteArrayOutputStream;
 import java.io.IOException;
 import java.io.RandomAccessFile;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.util.ArrayList;
 import java.util.List;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.stream.Stream;
+import org.apache.jute.BinaryInputArchive;
+import org.apache.jute.BinaryOutputArchive;
+import org.apache.zookeeper.server.DataTree;
 import org.apache.zookeeper.server.persistence.FileTxnSnapLog;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.BeforeEach;
@@ -168,6 +175,31 @@ class ServerDataCheckTest {
     String name = logs(data.snapshots()).getLast().getFileName().toString();
     assertThat(database.truncateLog(Long.parseLong(name.replace("log.", ""), 16))).isTrue();
     database.close();
+    assertThat(ServerDataCheck.findDamage(data)).isEmpty();
+  }
+
+  /** A leader keeps applying transactions while it sends a snapshot to a follower. */
+  @Test
+  void aSnapshotThatReachesIntoTheNextEpochIsNotDamage() throws IOException {
+    var files = new FileTxnSnapLog(home.toFile(), home.toFile());
+    var leader = new DataTree();
+    var sessions = new ConcurrentHashMap<Long, Integer>();
+    List<Long> zxids = new ArrayList<>();
+    files.restore(leader, sessions, (header, _, _) -> zxids.add(header.getZxid()));
+    var sent = new ByteArrayOutputStream();
+    leader.serialize(BinaryOutputArchive.getArchive(sent), "tree");
+
+    var follower = new DataTree();
+    follower.deserialize(
+        BinaryInputArchive.getArchive(new ByteArrayInputStream(sent.toByteArray())), "tree");
+    follower.lastProcessedZxid =
+        zxids.stream()
+            .filter(zxid -> zxid >> 32 == zxids.getFirst() >> 32)
+            .max(Long::compare)
+            .orElseThrow();
+    files.save(follower, sessions, false);
+    files.close();
+
     assertThat(ServerDataCheck.findDamage(data)).isEmpty();
   }
 
