@@ -4,14 +4,11 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.cli.command.Mirrorctl;
 import io.mirrorctl.cli.command.server.ConfiguredZooKeeper;
-import io.mirrorctl.cli.host.FakeSystemd;
 import io.mirrorctl.cli.host.HostSystem;
 import io.mirrorctl.dlm.zookeeper.ZooKeeperOptions;
 import java.io.IOException;
 import java.nio.file.Path;
-import java.util.List;
 import java.util.Optional;
-import java.util.stream.IntStream;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
@@ -20,23 +17,11 @@ import org.junit.jupiter.api.io.TempDir;
 class WitnessZooKeeperTest {
   @TempDir Path directory;
 
-  private HostSystem install(ClusterDefinition cluster, String name, boolean witness)
-      throws IOException {
-    HostSystem host = new FakeSystemd(directory.resolve(name)).host;
-    new HostConfigInstaller(host, Optional.empty(), false, _ -> {})
-        .install(new HostSetupSettings(name, Optional.of(cluster), "", witness, List.of()), false);
-    return host;
-  }
-
   @Test
   void aWitnessReachesTheSameEntriesAsTheNodes() throws IOException {
-    List<ClusterHost> hosts =
-        IntStream.of(1, 2, 3).mapToObj(n -> new ClusterHost("h" + n, "192.0.2." + n, n)).toList();
-    var cluster =
-        new ClusterDefinition(
-            "lab", 1, false, hosts, Optional.empty(), CertificateAuthority.create());
-    HostSystem node = install(cluster, "h1", false);
-    HostSystem witness = install(cluster, "h2", true);
+    var cluster = new InstalledCluster(directory);
+    HostSystem node = cluster.install("h1", false);
+    HostSystem witness = cluster.install("h2", true);
 
     ZooKeeperOptions ofNode =
         ConfiguredZooKeeper.read(

@@ -5,6 +5,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import io.mirrorctl.cli.command.Mirrorctl;
 import io.mirrorctl.cli.host.FakeSystemd;
 import io.mirrorctl.cli.host.HostSystem;
+import io.mirrorctl.cli.setup.InstalledCluster;
 import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.dlm.zookeeper.ZooKeeperOptions;
 import java.io.IOException;
@@ -24,7 +25,11 @@ class HostClustersTest {
 
   @BeforeEach
   void createHost(@TempDir Path directory) throws IOException {
-    host = new FakeSystemd(directory).host;
+    use(new FakeSystemd(directory).host);
+  }
+
+  private void use(HostSystem system) {
+    host = system;
     clusters = new HostClusters(host, Mirrorctl.commandLineFor("node").getCommand());
   }
 
@@ -55,6 +60,27 @@ class HostClustersTest {
             ZooKeeperOptions.of("127.0.0.1:1", "/mirrorctl/a"),
             ZooKeeperOptions.of("127.0.0.1:2", "/x/b").withUser(Path.of("/etc/user")));
     assertThat(clusters.isWitness()).isFalse();
+  }
+
+  @Test
+  void aHostIsAWitnessOnlyWhileItHasNoNodeInACluster(@TempDir Path directory) throws IOException {
+    var cluster = new InstalledCluster(directory);
+    use(cluster.install("h1", false));
+    assertThat(clusters.read()).hasSize(1);
+    assertThat(clusters.isWitness()).isFalse();
+
+    use(cluster.install("h2", true));
+    write("standalone.yaml", "name: n1");
+    assertThat(clusters.read()).hasSize(1);
+    assertThat(clusters.isWitness()).isTrue();
+
+    write("n2.yaml", "{name: n2, cluster: lab, zookeeper: '127.0.0.1:1'}");
+    assertThat(clusters.read()).hasSize(2);
+    assertThat(clusters.isWitness()).isFalse();
+
+    Files.delete(host.path("/etc/mirrorctl/n2.yaml"));
+    assertThat(clusters.read()).hasSize(1);
+    assertThat(clusters.isWitness()).isTrue();
   }
 
   @Test
