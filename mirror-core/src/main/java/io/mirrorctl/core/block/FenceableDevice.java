@@ -45,10 +45,10 @@ public interface FenceableDevice extends BlockDevice {
   void fenceBeforeNextRequest(Map<Integer, Long> victims);
 
   /**
-   * Notifies the device that the incarnation for which it was opened has ended, so that no request
-   * is worth waiting for. Requests that wait for a connection fail, and so do all later requests. A
-   * request in flight fails early only if the storage completes or drops it before it serves a node
-   * that has fenced this incarnation. This method does not block.
+   * Notifies the device that the incarnation for which it was opened is dead, and that every node
+   * fences it before its next request. Requests that wait for a connection fail, and so do all
+   * later requests. A request in flight fails early only if the storage completes or drops it
+   * before it serves a node that has fenced this incarnation. This method does not block.
    */
-  default void onIncarnationEnded() {}
+  default void onIncarnationFenced() {}
 }

@@ -197,9 +197,9 @@ public final class LeasedDevice extends DelegatingBlockDevice implements Fenceab
   }
 
   @Override
-  public void onIncarnationEnded() {
+  public void onIncarnationFenced() {
     if (device instanceof FenceableDevice fencing) {
-      fencing.onIncarnationEnded();
+      fencing.onIncarnationFenced();
     }
   }
 

@@ -338,6 +338,18 @@ public final class ClusterNode implements AutoCloseable {
   }
 
   /**
+   * Fails the requests of this halted incarnation that still wait for disk servers. This method
+   * does not block.
+   *
+   * <p>Call it only after the node has joined again as a new incarnation. Until then, other nodes
+   * may use the disks without having fenced this incarnation, so an old write could overwrite what
+   * its client writes after the error.
+   */
+  public void onSuperseded() {
+    fencers.forEach(DiskServerNodeFencer::onIncarnationFenced);
+  }
+
+  /**
    * Starts an array on this node, joining the nodes that already use it.
    *
    * @param name the name of the array on this node
@@ -556,7 +568,6 @@ public final class ClusterNode implements AutoCloseable {
       all = List.copyOf(arrays);
     }
     all.forEach(array -> array.halt(reason));
-    fencers.forEach(DiskServerNodeFencer::onIncarnationEnded);
     return all;
   }
 

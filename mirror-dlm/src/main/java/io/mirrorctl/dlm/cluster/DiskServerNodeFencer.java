@@ -117,9 +117,9 @@ final class DiskServerNodeFencer {
     disks.forEach(disk -> disk.fenceBeforeNextRequest(victims));
   }
 
-  /** Calls {@link FenceableDevice#onIncarnationEnded} on all disks, and does not block. */
-  void onIncarnationEnded() {
-    disks.forEach(FenceableDevice::onIncarnationEnded);
+  /** Calls {@link FenceableDevice#onIncarnationFenced} on all disks, and does not block. */
+  void onIncarnationFenced() {
+    disks.forEach(FenceableDevice::onIncarnationFenced);
   }
 
   /**

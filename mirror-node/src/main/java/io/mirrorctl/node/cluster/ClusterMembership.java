@@ -24,7 +24,9 @@ import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CompletionException;
 import java.util.concurrent.Executor;
+import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.BooleanSupplier;
 import java.util.function.Consumer;
@@ -44,8 +46,11 @@ public final class ClusterMembership implements Closeable {
   /** The timeout for status queries, whose callers need a quick response. */
   private static final Duration QUERY_TIMEOUT = Duration.ofSeconds(5);
 
+  /** How long a halted incarnation may take to stop before the node starts to rejoin regardless. */
+  private static final Duration STOP_WAIT = Duration.ofSeconds(1);
+
   /**
-   * A component that uses the cluster. It is notified, on a single thread, when the node loses or
+   * A component that uses the cluster. It is notified, one call at a time, when the node loses or
    * regains its membership.
    */
   public interface MembershipListener {
@@ -239,10 +244,37 @@ public final class ClusterMembership implements Closeable {
       String reason = forwarder.halted().join();
       transitionTo(new MembershipState.Out(reason, env.millis()));
       publish(ClusterEvent.halted(config.node(), reason));
-      listeners.reversed().forEach(listener -> listener.onHalted(reason));
-      close(node);
-      inCluster = rejoin(listeners, forwarder.hasLostArbitration());
+      var stopped =
+          CompletableFuture.runAsync(
+              () -> {
+                listeners.reversed().forEach(listener -> listener.onHalted(reason));
+                close(node);
+              },
+              env::ioWhenPossible);
+      Optional<NodeIncarnationStarter.Joined> next =
+          replace(node, stopped, forwarder.hasLostArbitration());
+      inCluster = next.isPresent() && resume(listeners, next.get());
     }
+  }
+
+  /**
+   * Joins as a new incarnation, and waits until the halted one has stopped. The join does not wait
+   * for old disk requests, because it is what allows them to fail (docs/protocols/fencing.md).
+   *
+   * @return the new incarnation, or empty if this object is closed before the node has rejoined
+   */
+  private Optional<NodeIncarnationStarter.Joined> replace(
+      ClusterNode halted, CompletableFuture<Void> stopped, boolean lostArbitration) {
+    stopped.copy().completeOnTimeout(null, STOP_WAIT.toMillis(), TimeUnit.MILLISECONDS).join();
+    Optional<NodeIncarnationStarter.Joined> next = incarnations.rejoin(lostArbitration, closing);
+    next.ifPresent(_ -> halted.onSuperseded());
+    try {
+      stopped.join();
+    } catch (CompletionException bug) {
+      next.ifPresent(joined -> joined.node().close());
+      throw bug;
+    }
+    return next;
   }
 
   /**
@@ -254,16 +286,15 @@ public final class ClusterMembership implements Closeable {
     halted.close();
   }
 
-  /** Rejoins the cluster. Returns false if this object is closed before the node has rejoined. */
-  private boolean rejoin(List<MembershipListener> listeners, boolean lostArbitration) {
-    Optional<NodeIncarnationStarter.Joined> next = incarnations.rejoin(lostArbitration, closing);
-    if (next.isEmpty() || !install(next.get())) {
+  /** Resumes work with a new incarnation. Returns false if this object is being closed. */
+  private boolean resume(List<MembershipListener> listeners, NodeIncarnationStarter.Joined next) {
+    if (!install(next)) {
       return false;
     }
     String message = "is back in the cluster as a new incarnation";
     LOG.log(Level.WARNING, "node {0} {1}", config.node(), message);
     publish(ClusterEvent.rejoined(config.node(), message));
-    listeners.forEach(listener -> listener.onRejoined(next.get().node()));
+    listeners.forEach(listener -> listener.onRejoined(next.node()));
     return true;
   }
 

@@ -281,7 +281,7 @@ public final class NbdDevice
   }
 
   @Override
-  public void onIncarnationEnded() {
+  public void onIncarnationFenced() {
     link.stop(INCARNATION_ENDED);
     // A server that cannot fence might execute a write after a newer one, so its reply is awaited.
     if (adminClient.isPresent()) {

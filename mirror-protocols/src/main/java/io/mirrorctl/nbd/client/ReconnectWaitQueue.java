@@ -30,6 +30,11 @@ final class ReconnectWaitQueue {
     return waiting.size();
   }
 
+  /** Returns whether a server might still execute a write that is waiting to be resent. */
+  boolean hasSentWrites() {
+    return waiting.stream().anyMatch(NbdRequest::mayHaveModifiedData);
+  }
+
   /**
    * Withdraws a request that has not been sent to any server. Returns false if the request is no
    * longer waiting or might already have been sent.

@@ -29,8 +29,8 @@ import java.util.concurrent.TimeUnit;
  * after a reconnect, no data was lost. If data loss is ruled out, requests wait for the next
  * session and are resent. Requests of every type can safely be resent. When the retry limit
  * expires, the waiting requests fail and new requests fail immediately. The link keeps trying to
- * reconnect even after the retry limit has expired. It stops only if the server has fenced this
- * node, because a fence is permanent, or if {@link #stop} is called.
+ * reconnect even after the retry limit has expired. It stops only if {@link #stop} is called, or if
+ * the server has fenced this node and no write that it may have received is waiting.
  *
  * <p>Before a new session accepts requests, the link verifies the disk's identity with a {@link
  * DiskIdentityCheck}. An outage lasts until a new session has passed the disk identity check.
@@ -520,7 +520,10 @@ final class ReconnectingServerLink {
       clearConnectingThread();
       boolean isNewError = outage.onAttemptFailed(e, hadFullTimeout);
       log(isNewError ? Level.INFO : Level.DEBUG, "cannot reconnect yet");
-      if (e instanceof ClientHandshake.NodeRefusedException && !closing) {
+      // A server refuses a fenced node even while its disk is still executing that node's writes.
+      if (e instanceof ClientHandshake.NodeRefusedException
+          && !closing
+          && !parked.hasSentWrites()) {
         log(Level.WARNING, "the server has refused this node permanently");
         closeFailure = new Failure(IoFailure.GONE, ServerOutageState.describe(e), e);
         beginClosing();

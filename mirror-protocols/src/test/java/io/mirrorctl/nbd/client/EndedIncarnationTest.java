@@ -58,7 +58,7 @@ import org.junit.jupiter.api.io.TempDir;
 @ExtendWith(SuppressLogging.class)
 @Timeout(TestTimeout.SECONDS)
 class EndedIncarnationTest {
-  private static final int BLOCK = 512;
+  private static final int LENGTH = 7 * 512;
   private static final Duration DAY = Duration.ofDays(1);
 
   @TempDir Path directory;
@@ -84,7 +84,7 @@ class EndedIncarnationTest {
   }
 
   private static void write(BlockDevice to, int value) throws IOException {
-    to.write(0, ByteBuffer.allocate(BLOCK).put(0, (byte) value), WriteOption.NONE);
+    to.write(0, ByteBuffer.allocate(LENGTH).put(0, (byte) value), WriteOption.NONE);
   }
 
   /** Starts a write. The future holds the kind of its failure, or is empty after a success. */
@@ -107,6 +107,7 @@ class EndedIncarnationTest {
     NbdDevice victim = connect(server.uri(), node(2, 7));
     var _ = connect(server.uri(), node(1, 6)).fence(Map.of(2, 7L));
 
+    await().until(() -> !victim.isConnected());
     CompletableFuture<Optional<IoFailure>> written = startWrite(victim, 1);
     await().until(() -> victim.status().lastError().contains("fenced"));
 
@@ -115,7 +116,38 @@ class EndedIncarnationTest {
   }
 
   @Test
-  void aHaltedNodeDoesNotWaitForUnreachableServers() throws Exception {
+  void aRefusalDoesNotFailAWriteThatTheDiskIsExecuting() throws Exception {
+    FencedServer server = serve(disk);
+    NbdDevice victim = connect(server.uri(), node(2, 7));
+    NbdDevice survivor = connect(server.uri(), node(1, 6));
+    DiskOperationGate hold = holdWrites(disk);
+    CompletableFuture<Optional<IoFailure>> written = startWrite(victim, 1);
+    hold.awaitHeld(1);
+
+    survivor.fenceBeforeNextRequest(Map.of(2, 7L));
+    await().until(() -> victim.status().lastError().contains("fenced"));
+
+    assertThat(victim.status().connection())
+        .as("the connection")
+        .isEqualTo(Connection.RECONNECTING);
+    assertThat(written).isNotDone();
+    victim.onIncarnationFenced();
+    assertThat(written.get()).contains(IoFailure.CLOSED);
+  }
+
+  /** Holds the writes of {@link #write}, which no metadata write resembles in length. */
+  private DiskOperationGate holdWrites(SimDisk slow) {
+    DiskOperationGate hold =
+        DiskOperationGate.uninterruptible(
+            slow, one -> one.kind() == SimOperation.Kind.WRITE && one.length() == LENGTH);
+    closer.register(hold::release);
+    return hold;
+  }
+
+  private record Assembled(
+      ClusterNode node, ClusterArray array, List<FencedServer> servers, List<NbdDevice> members) {}
+
+  private Assembled assemble() throws Exception {
     List<SimDisk> disks = List.of(disk, new SimDisk("b", disk.sizeBytes()));
     ArrayCreation.plan(
             new ArrayCreation.Request(
@@ -145,13 +177,42 @@ class EndedIncarnationTest {
             ArrayOptions.DEFAULT,
             WriteCoherenceMode.CLIENTS,
             _ -> new PeerAddedDiskFinder.NotFound());
-    first.close();
-    second.close();
+    return new Assembled(node, array, List.of(first, second), members);
+  }
+
+  @Test
+  void aHaltedNodeWaitsForAWriteOnASlowServer() throws Exception {
+    Assembled cluster = assemble();
+    DiskOperationGate hold = holdWrites(disk);
+    CompletableFuture<Optional<IoFailure>> written = startWrite(cluster.array().device(), 1);
+    hold.awaitHeld(1);
+
+    cluster.node().close();
+
+    assertThat(cluster.members().getFirst().isConnected())
+        .as("the slow server is awaited")
+        .isTrue();
+    assertThat(written).isNotDone();
+    assertThat(cluster.node().whenQuiescent()).isNotDone();
+    hold.release();
+    assertThat(written.get()).isPresent();
+    cluster.node().whenQuiescent().get();
+  }
+
+  @Test
+  void aSupersededNodeDoesNotWaitForUnreachableServers() throws Exception {
+    Assembled cluster = assemble();
+    ClusterNode node = cluster.node();
+    List<NbdDevice> members = cluster.members();
+    for (FencedServer server : cluster.servers()) {
+      server.close();
+    }
     await().until(() -> members.stream().noneMatch(NbdDevice::isConnected));
-    CompletableFuture<Optional<IoFailure>> written = startWrite(array.device(), 1);
-    await().until(() -> isWaitingForADisk(array));
+    CompletableFuture<Optional<IoFailure>> written = startWrite(cluster.array().device(), 1);
+    await().until(() -> isWaitingForADisk(cluster.array()));
 
     node.close();
+    node.onSuperseded();
 
     assertThat(members)
         .as("the connections")
@@ -189,13 +250,11 @@ class EndedIncarnationTest {
   void anOldWriteOnADiskServerIsNotAwaitedAndCannotOvertakeANewerOne() throws Exception {
     FencedServer server = serve(disk);
     NbdDevice old = connect(server.uri(), node(1, 6));
-    DiskOperationGate hold =
-        DiskOperationGate.uninterruptible(disk, one -> one.kind() == SimOperation.Kind.WRITE);
-    closer.register(hold::release);
+    DiskOperationGate hold = holdWrites(disk);
     CompletableFuture<Optional<IoFailure>> written = startWrite(old, 1);
     hold.awaitHeld(1);
 
-    old.onIncarnationEnded();
+    old.onIncarnationFenced();
 
     assertThat(written.get()).contains(IoFailure.CLOSED);
     env.io().execute(hold::release);
@@ -220,7 +279,7 @@ class EndedIncarnationTest {
     CompletableFuture<Optional<IoFailure>> written = startWrite(old, 1);
     arrived.await();
 
-    old.onIncarnationEnded();
+    old.onIncarnationFenced();
 
     assertThatExceptionOfType(DeviceException.class)
         .isThrownBy(() -> write(old, 2))

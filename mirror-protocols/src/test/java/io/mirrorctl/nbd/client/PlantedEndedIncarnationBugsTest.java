@@ -23,13 +23,36 @@ class PlantedEndedIncarnationBugsTest {
   }
 
   @Test
-  void aWaitOfAHaltedNodeIsFound() throws Exception {
+  void aTrustedRefusalIsFound() throws Exception {
     PlantedBug.of(
-            "a halted node waits for its requests to unreachable disk servers",
-            "dlm/cluster/ClusterNode",
-            "fencers.forEach(DiskServerNodeFencer::onIncarnationEnded);",
+            "a refused node fails a write that the disk is still executing",
+            "nbd/client/ReconnectingServerLink",
+            "&& !parked.hasSentWrites()",
             "")
-        .assertFoundBy(TESTS + "aHaltedNodeDoesNotWaitForUnreachableServers", "[the connections]");
+        .assertFoundBy(
+            TESTS + "aRefusalDoesNotFailAWriteThatTheDiskIsExecuting", "[the connection]");
+  }
+
+  @Test
+  void anErrorBeforeTheFenceIsFound() throws Exception {
+    PlantedBug.of(
+            "a halted node fails its writes before it is fenced",
+            "dlm/cluster/ClusterNode",
+            "all.forEach(array -> array.halt(reason));",
+            "all.forEach(array -> array.halt(reason)); onSuperseded();")
+        .assertFoundBy(
+            TESTS + "aHaltedNodeWaitsForAWriteOnASlowServer", "[the slow server is awaited]");
+  }
+
+  @Test
+  void aWaitOfASupersededNodeIsFound() throws Exception {
+    PlantedBug.of(
+            "a node that has rejoined waits for old requests to unreachable disk servers",
+            "dlm/cluster/ClusterNode",
+            "fencers.forEach(DiskServerNodeFencer::onIncarnationFenced);",
+            "")
+        .assertFoundBy(
+            TESTS + "aSupersededNodeDoesNotWaitForUnreachableServers", "[the connections]");
   }
 
   @Test

@@ -124,9 +124,9 @@ public final class MeteredDisk extends MeteredDevice
   }
 
   @Override
-  public void onIncarnationEnded() {
+  public void onIncarnationFenced() {
     if (device() instanceof FenceableDevice disk) {
-      disk.onIncarnationEnded();
+      disk.onIncarnationFenced();
     }
   }
 
