@@ -5,12 +5,14 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.nbd.server.ConnectedClient;
 import io.mirrorctl.net.Endpoint;
 import java.io.IOException;
+import java.net.InetAddress;
 import java.net.InetSocketAddress;
 import java.net.Socket;
 import java.time.Duration;
 import java.util.Collection;
 import java.util.List;
 import java.util.Map;
+import java.util.Optional;
 import java.util.concurrent.Callable;
 import java.util.concurrent.FutureTask;
 import java.util.concurrent.TimeoutException;
@@ -21,11 +23,11 @@ import java.util.function.Predicate;
  * unless there is evidence that it cannot, because a wrong "no" costs the array a healthy copy.
  *
  * @param addresses the addresses that the nodes have published, by node name
- * @param accepts returns whether this host can connect to an address
+ * @param mayAccept returns false if this host is known to be unable to connect to an address
  */
-record FailoverCheck(Map<String, List<Endpoint>> addresses, Predicate<Endpoint> accepts) {
+record FailoverCheck(Map<String, List<Endpoint>> addresses, Predicate<Endpoint> mayAccept) {
   private static final int CONNECT_TIMEOUT_MILLIS = 1000;
-  private static final Duration ATTEMPT_TIMEOUT = Duration.ofMillis(1500);
+  private static final Duration LOOKUP_TIMEOUT = Duration.ofMillis(500);
 
   /** Returns false if one of the clients is known to be unable to use the named node. */
   boolean canUse(List<ConnectedClient> clients, String node) {
@@ -38,7 +40,7 @@ record FailoverCheck(Map<String, List<Endpoint>> addresses, Predicate<Endpoint> 
     // A client on this host shares this node's view of the network.
     return own.isEmpty()
         || clients.stream().noneMatch(ConnectedClient::isOnThisHost)
-        || own.stream().anyMatch(accepts);
+        || own.stream().anyMatch(mayAccept);
   }
 
   /** An address that no node has published may be an alias of any node. */
@@ -48,32 +50,40 @@ record FailoverCheck(Map<String, List<Endpoint>> addresses, Predicate<Endpoint> 
         .anyMatch(published -> published.toString().equals(address) && !own.contains(published));
   }
 
-  /** Returns whether a TCP connection to the address succeeds within about a second. */
-  static boolean connects(Env env, Endpoint address) {
-    if (!(address instanceof Endpoint.Tcp tcp)) {
+  /**
+   * Returns false if a TCP connection to the address fails or takes more than a second. A failed
+   * lookup is no evidence, because a client may know the node by another name or by its IP address.
+   */
+  static boolean mayConnect(Env env, Endpoint address) {
+    return !(address instanceof Endpoint.Tcp tcp)
+        || mayConnect(env, () -> InetAddress.getByName(tcp.host()), tcp.port());
+  }
+
+  /** Works like {@link #mayConnect(Env, Endpoint)}, with the given lookup of the host. */
+  static boolean mayConnect(Env env, Callable<InetAddress> lookup, int port) {
+    Optional<InetAddress> host = resolveInTime(env, lookup);
+    if (host.isEmpty()) {
       return true;
     }
-    return succeedsInTime(
-        env,
-        () -> {
-          try (var socket = new Socket()) {
-            socket.connect(new InetSocketAddress(tcp.host(), tcp.port()), CONNECT_TIMEOUT_MILLIS);
-            return true;
-          }
-        });
+    try (var socket = new Socket()) {
+      socket.connect(new InetSocketAddress(host.get(), port), CONNECT_TIMEOUT_MILLIS);
+      return true;
+    } catch (IOException e) {
+      return false;
+    }
   }
 
   /**
-   * Makes an attempt on another thread. An unresponsive name server would otherwise block the
+   * Performs a lookup on another thread. An unresponsive name server would otherwise block the
    * caller for half a minute, and a node that keeps its peers waiting that long is ejected.
    */
-  static boolean succeedsInTime(Env env, Callable<Boolean> attempt) {
-    var result = new FutureTask<>(attempt);
+  private static Optional<InetAddress> resolveInTime(Env env, Callable<InetAddress> lookup) {
+    var result = new FutureTask<>(lookup);
     env.ioOrHere().execute(result);
     try {
-      return Await.within(result, ATTEMPT_TIMEOUT, "connecting to another node");
+      return Optional.of(Await.within(result, LOOKUP_TIMEOUT, "resolving another node's name"));
     } catch (IOException | TimeoutException e) {
-      return false;
+      return Optional.empty();
     }
   }
 }

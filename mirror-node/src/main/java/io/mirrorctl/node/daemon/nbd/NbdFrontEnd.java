@@ -180,7 +180,7 @@ public final class NbdFrontEnd implements ProtocolFrontEnd {
 
   @Override
   public boolean clientsCanUse(RunningArray array, int node) {
-    return new FailoverCheck(nodeAddresses.get(), address -> FailoverCheck.connects(env, address))
+    return new FailoverCheck(nodeAddresses.get(), address -> FailoverCheck.mayConnect(env, address))
         .canUse(exports.clients(array.name()), nodeNames.apply(node));
   }
 

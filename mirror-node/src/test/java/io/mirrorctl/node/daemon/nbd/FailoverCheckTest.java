@@ -1,14 +1,21 @@
 package io.mirrorctl.node.daemon.nbd;
 
 import static org.assertj.core.api.Assertions.assertThat;
+import static org.awaitility.Awaitility.await;
 
 import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.nbd.server.ConnectedClient;
 import io.mirrorctl.net.Endpoint;
+import java.io.IOException;
+import java.net.InetAddress;
+import java.net.InetSocketAddress;
+import java.net.Socket;
+import java.net.UnknownHostException;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
+import java.util.concurrent.Callable;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.TimeUnit;
 import org.junit.jupiter.api.Test;
@@ -53,19 +60,50 @@ class FailoverCheckTest {
   }
 
   @Test
-  void aLookupThatHangsDoesNotBlockTheCheck() {
+  void aLookupThatHangsDoesNotBlockTheCheck() throws IOException {
     var answered = new CountDownLatch(1);
-    try {
-      assertThat(
-              FailoverCheck.succeedsInTime(
-                  Env.system(),
-                  () -> {
-                    boolean _ = answered.await(TestTimeout.SECONDS, TimeUnit.SECONDS);
-                    return true;
-                  }))
-          .isFalse();
+    try (Socket closedPort = bindWithoutListening()) {
+      Callable<InetAddress> lookup =
+          () -> {
+            boolean _ = answered.await(TestTimeout.SECONDS, TimeUnit.SECONDS);
+            return InetAddress.getLoopbackAddress();
+          };
+
+      assertThat(FailoverCheck.mayConnect(Env.system(), lookup, closedPort.getLocalPort()))
+          .isTrue();
     } finally {
       answered.countDown();
     }
+  }
+
+  @Test
+  void aNameThatDoesNotResolveIsNoEvidence() throws IOException {
+    try (Socket closedPort = bindWithoutListening()) {
+      Callable<InetAddress> lookup =
+          () -> {
+            throw new UnknownHostException("h2");
+          };
+
+      assertThat(FailoverCheck.mayConnect(Env.system(), lookup, closedPort.getLocalPort()))
+          .isTrue();
+    }
+  }
+
+  @Test
+  void aRefusedConnectionIsEvidence() throws IOException {
+    try (Socket closedPort = bindWithoutListening()) {
+      var address =
+          new Endpoint.Tcp(
+              closedPort.getLocalAddress().getHostAddress(), closedPort.getLocalPort());
+
+      // On a busy machine, even the lookup of an IP address can time out.
+      await().atMost(TestTimeout.AFTER).until(() -> !FailoverCheck.mayConnect(Env.system(), address));
+    }
+  }
+
+  private static Socket bindWithoutListening() throws IOException {
+    var socket = new Socket();
+    socket.bind(new InetSocketAddress(InetAddress.getLoopbackAddress(), 0));
+    return socket;
   }
 }
