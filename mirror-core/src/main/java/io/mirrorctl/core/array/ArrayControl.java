@@ -108,6 +108,14 @@ public interface ArrayControl {
   boolean isSilent(int number);
 
   /**
+   * Returns the {@linkplain #isSilent silent} members that have already failed on this node, but
+   * about which the other nodes have not been asked yet.
+   */
+  default Set<Integer> silentSuspects() {
+    return Set.of();
+  }
+
+  /**
    * Returns whether requests are waiting for the member and the member is not responding. May be
    * called from any thread.
    */

@@ -24,6 +24,7 @@ import java.util.TreeSet;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ConcurrentMap;
+import java.util.function.IntFunction;
 
 /**
  * A check that distinguishes a failed disk from a failure of this node's path to the disk. If only
@@ -36,7 +37,8 @@ import java.util.concurrent.ConcurrentMap;
  * superblocks. In that case, the member is marked as failed on all nodes.
  *
  * <p>Threading: may be called from any thread except the event loop. Methods block, but not for
- * much longer than the probe timeout.
+ * much longer than the probe timeout. In a partition, they can wait for a slow disk until it counts
+ * as silent.
  */
 final class DiskPathFailureCheck {
   /**
@@ -174,24 +176,52 @@ final class DiskPathFailureCheck {
 
   /** Returns whether this node can reach a member, in response to another node's query. */
   boolean isReachable(ArrayControl array, int number) {
-    if (isKnownUnreachable(array, number)) {
+    if (isKnownUnreachable(array, number) || array.isSilent(number)) {
       return false;
     }
+    // In a partition, a wrong "no" would let the asking node take the array without a survey.
+    CompletableFuture<Reachability> probe =
+        mayBePartitioned(array, number)
+            ? probeAllowingSlowDisk(array, number)
+            : prober.probe(array, number);
     try {
-      return !array.isSilent(number)
-          && Await.uninterruptibly(prober.probe(array, number), "reaching member " + number)
-              instanceof Reachability.Reached;
+      return Await.uninterruptibly(probe, "reaching member " + number)
+          instanceof Reachability.Reached;
     } catch (IOException e) {
       throw new IllegalStateException(e); // A probe always produces a result.
     }
   }
 
-  /** Returns the members that receive writes and that this node can reach. */
+  /** Returns whether this node picks sides and has lost a member other than the given one. */
+  private boolean mayBePartitioned(ArrayControl array, int number) {
+    return partitions.isPresent()
+        && array.receiving().stream()
+            .filter(other -> other != number)
+            .anyMatch(other -> unreachable.containsKey(other) || hasLostSession(array, other));
+  }
+
+  /**
+   * Returns the members that receive writes and that this node can reach. The result includes
+   * members that are slow but not silent.
+   */
   ImmutableSortedSet<Integer> reachableMembers(ArrayControl array) throws IOException {
     var candidates = new TreeSet<>(array.receiving());
-    candidates.removeIf(number -> isKnownUnreachable(array, number));
-    candidates.removeAll(unreachableMembers(probeMembers(array, candidates)));
+    candidates.removeIf(number -> isKnownUnreachable(array, number) || array.isSilent(number));
+    candidates.removeAll(
+        unreachableMembers(probeAll(candidates, number -> probeAllowingSlowDisk(array, number))));
     return ImmutableSortedSet.copyOf(candidates);
+  }
+
+  private CompletableFuture<Reachability> probeAllowingSlowDisk(ArrayControl array, int number) {
+    return prober.probeAllowingSlowDisk(array, number, () -> isKnownUnreachable(array, number));
+  }
+
+  /**
+   * Returns whether requests wait for a member that has neither failed nor lost its connection.
+   * Such a member may still respond before its timeout.
+   */
+  boolean mayStillRespond(ArrayControl array, int number) {
+    return array.isUnresponsive(number) && !isKnownUnreachable(array, number);
   }
 
   private boolean isKnownUnreachable(ArrayControl array, int number) {
@@ -249,8 +279,11 @@ final class DiskPathFailureCheck {
    * reconnect, a probe would reveal nothing new and would prolong the stall.
    */
   private static boolean isWaitingForConnection(ArrayControl array, int number) {
-    return array.sessions(number).flatMap(DiskServerSessionRecovery::lostSession).isPresent()
-        && array.isUnresponsive(number);
+    return hasLostSession(array, number) && array.isUnresponsive(number);
+  }
+
+  private static boolean hasLostSession(ArrayControl array, int number) {
+    return array.sessions(number).flatMap(DiskServerSessionRecovery::lostSession).isPresent();
   }
 
   static Set<Integer> unreachableMembers(Map<Integer, Reachability> found) {
@@ -336,9 +369,14 @@ final class DiskPathFailureCheck {
 
   private Map<Integer, Reachability> probeMembers(ArrayControl array, Set<Integer> numbers)
       throws IOException {
+    return probeAll(numbers, number -> prober.probe(array, number));
+  }
+
+  private static Map<Integer, Reachability> probeAll(
+      Set<Integer> numbers, IntFunction<CompletableFuture<Reachability>> probe) throws IOException {
     var pending = new TreeMap<Integer, CompletableFuture<Reachability>>();
     for (int number : numbers) {
-      pending.put(number, prober.probe(array, number));
+      pending.put(number, probe.apply(number));
     }
     var found = new TreeMap<Integer, Reachability>();
     for (Map.Entry<Integer, CompletableFuture<Reachability>> entry : pending.entrySet()) {

@@ -1,5 +1,6 @@
 package io.mirrorctl.dlm.cluster;
 
+import com.google.common.collect.Sets;
 import io.mirrorctl.core.array.ArrayControl;
 import io.mirrorctl.core.array.ClusterPort.Committed;
 import io.mirrorctl.core.array.ClusterPort.Incoming;
@@ -353,7 +354,13 @@ final class MemberChangeCoordinator {
         messageHandler
             .control()
             .orElseThrow(() -> new IOException("the array is closed on this node"));
-    pathCheck.check(held, Optional.of(array), pathCheck.unreachableMembers());
+    // The change that would confirm these failures waits for this recovery, and I/O cannot be held
+    // while requests wait for a silent member.
+    Set<Integer> silent = array.silentSuspects();
+    pathCheck.check(held, Optional.of(array), Sets.union(pathCheck.unreachableMembers(), silent));
+    if (!silent.isEmpty()) {
+      array.exclude(silent, "it does not answer");
+    }
     boolean recovered = false;
     try {
       Set<Integer> lost = new HashSet<>(hold(array, Set.of(), false));

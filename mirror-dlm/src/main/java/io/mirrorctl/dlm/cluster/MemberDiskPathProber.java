@@ -3,12 +3,15 @@ package io.mirrorctl.dlm.cluster;
 import io.mirrorctl.core.array.ArrayControl;
 import io.mirrorctl.core.env.Backoff;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.env.Timeouts;
 import java.io.IOException;
 import java.time.Duration;
+import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ConcurrentMap;
 import java.util.concurrent.Future;
+import java.util.function.BooleanSupplier;
 
 /**
  * Tests, with a timeout, whether this node can reach member disks. If a request to a member hangs,
@@ -25,10 +28,15 @@ final class MemberDiskPathProber {
    */
   private static final Backoff BACKOFF = new Backoff(Duration.ofMillis(100), Duration.ofHours(1));
 
+  private static final Duration POLL_INTERVAL = Duration.ofMillis(100);
+
   private final Duration timeout;
   private final Env env;
   private final ConcurrentMap<Integer, CompletableFuture<Reachability>> inFlight =
       new ConcurrentHashMap<>();
+
+  /** The members whose probe in flight has had a failed attempt. An error is not a response. */
+  private final Set<Integer> failing = ConcurrentHashMap.newKeySet();
 
   MemberDiskPathProber(Duration timeout, Env env) {
     this.timeout = timeout;
@@ -43,6 +51,43 @@ final class MemberDiskPathProber {
     return answer.whenComplete((_, _) -> timeoutTask.cancel(false));
   }
 
+  /**
+   * Probes a member, and distinguishes a slow disk from an unreachable one. After the time limit,
+   * the member counts as reached as soon as it responds to any request. The probe times out only if
+   * the member is silent or {@code isLost} returns true, and at the latest after {@link
+   * Timeouts#SILENT_DISK}.
+   */
+  CompletableFuture<Reachability> probeAllowingSlowDisk(
+      ArrayControl array, int number, BooleanSupplier isLost) {
+    CompletableFuture<Reachability> answer =
+        inFlight.computeIfAbsent(number, _ -> startProbe(array, number)).copy();
+    long deadline = env.millis() + Timeouts.SILENT_DISK.toMillis();
+    pollUntilDone(
+        answer,
+        timeout,
+        () -> {
+          if (array.isSilent(number) || isLost.getAsBoolean() || env.millis() >= deadline) {
+            answer.complete(new Reachability.TimedOut());
+          } else if (!array.isUnresponsive(number) && !failing.contains(number)) {
+            answer.complete(new Reachability.Reached(false));
+          }
+        });
+    return answer;
+  }
+
+  private void pollUntilDone(CompletableFuture<?> answer, Duration delay, Runnable check) {
+    Future<?> poll =
+        env.after(
+            delay,
+            () -> {
+              check.run();
+              if (!answer.isDone()) {
+                pollUntilDone(answer, POLL_INTERVAL, check);
+              }
+            });
+    var _ = answer.whenComplete((_, _) -> poll.cancel(false));
+  }
+
   private CompletableFuture<Reachability> startProbe(ArrayControl array, int number) {
     var result = new CompletableFuture<Reachability>();
     long deadline = env.millis() + timeout.toMillis();
@@ -54,6 +99,7 @@ final class MemberDiskPathProber {
           } catch (RuntimeException | Error e) {
             found = new Reachability.Failed("bug: " + e);
           }
+          failing.remove(number);
           inFlight.remove(number, result);
           result.complete(found);
         });
@@ -67,6 +113,7 @@ final class MemberDiskPathProber {
         array.probe(number);
         return new Reachability.Reached(delay.equals(BACKOFF.first()));
       } catch (IOException e) {
+        failing.add(number);
         boolean failedForAll = !array.receiving().contains(number);
         if (failedForAll || env.millis() + delay.toMillis() >= deadline || !sleep(delay)) {
           return new Reachability.Failed(e.getMessage());

@@ -98,8 +98,14 @@ final class PartitionResolver {
 
   // ---- The node that holds the token
 
-  /** The winning side, and the slots of the nodes that do not belong to it. */
-  private record Decision(Side side, List<Integer> losers) {}
+  /**
+   * The result of a survey.
+   *
+   * @param side the winning side
+   * @param losers the slots of the nodes that do not belong to that side
+   * @param reached the members that this node has reached
+   */
+  private record Decision(Side side, List<Integer> losers, Set<Integer> reached) {}
 
   /** Returns whether a side has to be picked, so that this node must not simply leave the array. */
   boolean isPartitioned(ArrayTokenLock.Handle held, ArrayControl array) throws IOException {
@@ -107,11 +113,13 @@ final class PartitionResolver {
   }
 
   /**
-   * Continues the array on this node's side if that side wins and all other nodes can leave
-   * promptly. Otherwise, this method fails no member, and the caller may try again.
+   * Continues the array on this node's side if that side wins, no member that it would lose may be
+   * merely slow, and all other nodes can leave promptly. Otherwise, this method fails no member,
+   * and the caller may try again.
    */
   void tryToKeepArray(ArrayTokenLock.Handle held, ArrayControl array) throws IOException {
-    Optional<Decision> won = decide(held, array).filter(this::isWon);
+    Optional<Decision> won =
+        decide(held, array).filter(this::isWon).filter(one -> !mayFailSlowDisk(array, one));
     if (won.isPresent() && stopLosers(held, array, won.get().losers())) {
       excludeOtherMembers(array, won.get().side());
     }
@@ -146,6 +154,11 @@ final class PartitionResolver {
     return decision.side().slots().contains(lockspace.slot());
   }
 
+  private boolean mayFailSlowDisk(ArrayControl array, Decision decision) {
+    return Sets.difference(array.receiving(), decision.reached()).stream()
+        .anyMatch(number -> pathCheck.mayStillRespond(array, number));
+  }
+
   private boolean allPeersDecodeMessages() throws IOException {
     // Cut is more recent than Application.
     return LostConnectionHandler.allPeersSupportCut(slots, store);
@@ -160,7 +173,8 @@ final class PartitionResolver {
     if (reports.isEmpty()) {
       return Optional.empty();
     }
-    reports.add(report(array));
+    PathReport own = report(array);
+    reports.add(own);
     return PartitionRule.choose(reports)
         .map(side ->
             new Decision(
@@ -169,7 +183,8 @@ final class PartitionResolver {
                     .map(PathReport::slot)
                     .filter(slot -> !side.slots().contains(slot))
                     .sorted()
-                    .toList()));
+                    .toList(),
+                own.reached()));
   }
 
   /**

@@ -4,8 +4,10 @@ import static com.google.common.collect.ImmutableSortedSet.toImmutableSortedSet;
 import static java.util.Comparator.naturalOrder;
 
 import com.google.common.collect.ImmutableSortedSet;
+import com.google.common.collect.Sets;
 import java.util.Collection;
 import java.util.Comparator;
+import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Optional;
 import java.util.Set;
@@ -45,35 +47,49 @@ final class PartitionRule {
    * because the best side is complete, or if no node reaches an in-sync member.
    */
   static Optional<Side> choose(List<PathReport> reports) {
-    return reports.stream()
-        .sorted(Comparator.comparingInt(PathReport::slot))
-        .filter(report -> !report.copies().isEmpty())
-        .map(report -> sideOf(report, reports))
+    return candidates(reports).stream()
+        .map(members -> sideOf(members, reports))
+        .filter(side -> side.copies() > 0)
         .max(PREFERENCE)
         .filter(side -> !side.isComplete());
   }
 
-  private static Side sideOf(PathReport origin, List<PathReport> reports) {
-    ImmutableSortedSet<Integer> slots =
-        reports.stream()
-            .filter(report -> report.reached().containsAll(origin.reached()))
-            .map(PathReport::slot)
-            .collect(toImmutableSortedSet(naturalOrder()));
-    // Clients are expected to fail over only to a side that loses no copy.
-    boolean hasAllCopies = origin.reached().containsAll(union(reports, PathReport::copies));
+  /** Returns, for each group of nodes, the members that all nodes of the group reach. */
+  private static Set<ImmutableSortedSet<Integer>> candidates(List<PathReport> reports) {
+    Set<ImmutableSortedSet<Integer>> candidates = new LinkedHashSet<>();
+    for (PathReport report :
+        reports.stream().sorted(Comparator.comparingInt(PathReport::slot)).toList()) {
+      for (Set<Integer> earlier : List.copyOf(candidates)) {
+        candidates.add(ImmutableSortedSet.copyOf(Sets.intersection(earlier, report.reached())));
+      }
+      candidates.add(report.reached());
+    }
+    return candidates;
+  }
+
+  private static Side sideOf(ImmutableSortedSet<Integer> members, List<PathReport> reports) {
+    List<PathReport> nodes =
+        reports.stream().filter(report -> report.reached().containsAll(members)).toList();
     long clients =
         reports.stream()
             .filter(report ->
-                slots.contains(report.slot())
-                    || (hasAllCopies && !report.unusableSlots().containsAll(slots)))
+                nodes.contains(report) || nodes.stream().anyMatch(to -> canFailOver(report, to)))
             .mapToLong(PathReport::clients)
             .sum();
     return new Side(
-        origin.reached(),
-        slots,
+        members,
+        nodes.stream().map(PathReport::slot).collect(toImmutableSortedSet(naturalOrder())),
         clients,
-        origin.copies().size(),
-        origin.reached().containsAll(union(reports, PathReport::reached)));
+        Sets.intersection(members, union(nodes, PathReport::copies)).size(),
+        members.containsAll(union(reports, PathReport::reached)));
+  }
+
+  /**
+   * Returns whether the clients of one node are expected to fail over to another. A node that lacks
+   * a copy that the clients' node reaches is probably separated from the clients too.
+   */
+  private static boolean canFailOver(PathReport from, PathReport to) {
+    return to.reached().containsAll(from.copies()) && !from.unusableSlots().contains(to.slot());
   }
 
   private static Set<Integer> union(

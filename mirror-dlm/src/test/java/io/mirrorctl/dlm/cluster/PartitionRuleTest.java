@@ -76,4 +76,34 @@ class PartitionRuleTest {
     assertThat(kept(node(0, 5, Set.of(0, REBUILDING)), node(1, 0, Set.of(0, 1))))
         .contains(Set.of(0, 1));
   }
+
+  @Test
+  void aSideAlsoServesTheClientsThatCanFailOverToItsCompleteNode() {
+    assertThat(
+            kept(node(0, 1, Set.of(0), 1), node(1, 1, Set.of(1), 0, 2), node(2, 0, Set.of(0, 1))))
+        .contains(Set.of(1));
+  }
+
+  @Test
+  void noCopyIsGivenUpForClientsThatCanFailOverToANodeWithMoreCopies() {
+    assertThat(kept(node(0, 1, Set.of(0)), node(1, 0, Set.of(0, 1)), node(2, 0, Set.of(2))))
+        .contains(Set.of(0, 1));
+  }
+
+  @Test
+  void clientsAreNotExpectedToFailOverAcrossThePartition() {
+    assertThat(kept(node(0, 1, Set.of(0, 1)), node(1, 2, Set.of(2)))).contains(Set.of(2));
+  }
+
+  @Test
+  void aCopyThatBothNodesReachIsKeptOnlyIfThatServesMoreClients() {
+    assertThat(kept(node(0, 1, Set.of(0, 2), 1), node(1, 1, Set.of(1, 2), 0))).contains(Set.of(2));
+    assertThat(kept(node(0, 0, Set.of(0, 2)), node(1, 1, Set.of(1, 2), 0))).contains(Set.of(1, 2));
+    assertThat(
+            kept(
+                node(0, 1, Set.of(0, 2), 1),
+                node(1, 1, Set.of(1, 2), 0),
+                node(2, 0, Set.of(0, 1, 2))))
+        .isEmpty();
+  }
 }

@@ -3,6 +3,7 @@ package io.mirrorctl.dlm.simulation;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.SuppressLogging;
+import io.mirrorctl.core.array.SearchTime;
 import io.mirrorctl.core.format.MemberMetadata;
 import io.mirrorctl.dlm.cluster.ClusterArray;
 import java.io.IOException;
@@ -10,6 +11,7 @@ import java.time.Duration;
 import java.util.List;
 import java.util.Optional;
 import java.util.SplittableRandom;
+import java.util.concurrent.CompletableFuture;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.ExtendWith;
@@ -86,6 +88,57 @@ class PartitionSimulationTest {
     assertThat(simulation.runUntil(() -> host(loser).array().isEmpty(), Duration.ofSeconds(3)))
         .as("the loser has left the array")
         .isTrue();
+  }
+
+  /**
+   * Makes a disk respond only once per interval, on every path that is intact. After the given
+   * number of intervals, the disk is fast again.
+   */
+  private void slowDown(int index, Duration interval, int intervals) {
+    SimulatedSharedDisk disk = world.disks().get(index);
+    List<HostDiskConnectivity> paths =
+        world.hosts().stream()
+            .map(SimulatedHost::connectivity)
+            .filter(path -> !path.isCut(disk))
+            .toList();
+    paths.forEach(path -> path.stall(disk));
+    simulation.after(
+        interval,
+        () -> {
+          paths.forEach(path -> path.restore(disk));
+          if (intervals > 1) {
+            slowDown(index, interval, intervals - 1);
+          }
+        });
+  }
+
+  private void assertOnlyTheLostDiskIsFailed(Duration interval, int intervals) throws IOException {
+    start(2, 3);
+    host(1).reportClients(1, true);
+    long before = events(1);
+
+    network.partition(host(0), host(1), false);
+    slowDown(2, interval, intervals);
+
+    assertKeepsArray(1, LIMIT);
+    assertThat(inSync()).as("the disks in sync").containsExactly(1, 2);
+    assertThat(events(1)).as("the disks in sync changed once").isEqualTo(before + 1);
+  }
+
+  private void makeSpare(SimulatedSharedDisk disk) {
+    SimulatedHost.Incarnation node = host(0).incarnation().orElseThrow();
+    ClusterArray array = host(0).array().orElseThrow();
+    CompletableFuture<Void> done =
+        node.submit(() -> {
+          array.array().members().fail(disk.name());
+          array.array().members().remove(disk.name());
+          array.array().members().growMembers(2);
+          array.add(node.open(disk), true, SearchTime.limited(host(0).env()));
+          return null;
+        });
+    assertThat(simulation.runUntil(done::isDone, LIMIT)).isTrue();
+    done.join();
+    simulation.run(Duration.ofSeconds(2)); // The nodes record the spare.
   }
 
   private void assertHeals() {
@@ -249,5 +302,77 @@ class PartitionSimulationTest {
 
     new LivenessChecker(world).check(Optional.of(host(1)));
     assertThat(host(1).hasServed()).isTrue();
+  }
+
+  @Test
+  void aSlowDiskIsNotFailedWithThePartitionedOne() throws IOException {
+    assertOnlyTheLostDiskIsFailed(Duration.ofSeconds(3), 10);
+  }
+
+  @Test
+  void aDiskThatRespondsBeforeItsTimeoutIsNotFailedWithThePartitionedOne() throws IOException {
+    assertOnlyTheLostDiskIsFailed(Duration.ofSeconds(17), 1);
+  }
+
+  @Test
+  void aSlowDiskDoesNotChangeTheWinner() throws IOException {
+    start(2, 2);
+    host(1).reportClients(1, true);
+
+    network.partition(host(0), host(1), false);
+    slowDown(1, Duration.ofSeconds(3), 10);
+
+    assertKeepsArray(1, LIMIT);
+    assertThat(inSync()).containsExactly(1);
+  }
+
+  @Test
+  void bothNodesKeepTheirClientsOnTheDiskThatBothReach() throws IOException {
+    start(2, 3);
+    world.hosts().forEach(host -> host.reportClients(1, false));
+    var arrays = world.hosts().stream().map(SimulatedHost::array).toList();
+    long before = events(2);
+
+    network.partition(host(0), host(1), false);
+
+    assertServe(world.hosts(), STALL);
+    assertThat(world.hosts().stream().map(SimulatedHost::array).toList()).isEqualTo(arrays);
+    assertThat(inSync()).containsExactly(2);
+    assertThat(events(2)).isEqualTo(before + 1);
+    assertHeals();
+  }
+
+  @Tag("slow")
+  @Test
+  void theWinnerOfALastingPartitionRebuildsOntoTheSpare() throws IOException {
+    start(2, 3);
+    makeSpare(world.disks().get(2));
+    host(1).reportClients(1, true);
+
+    network.partition(host(0), host(1), false);
+
+    assertKeepsArray(1, STALL);
+    assertThat(inSync()).containsExactly(1);
+    assertLeaves(0);
+    for (int second = 0; !inSync().equals(List.of(1, 2)); second += 5) {
+      assertThat(second).as("seconds until the spare is in sync").isLessThan(900);
+      simulation.run(Duration.ofSeconds(5));
+      assertKeepsArray(1, Duration.ofSeconds(2));
+    }
+    network.end();
+    assertServe(world.hosts(), LIMIT);
+    assertThat(inSync()).containsExactly(1, 2);
+  }
+
+  @Test
+  void theWinnerServesEvenIfAThirdDiskHangs() throws IOException {
+    start(2, 3);
+    host(1).reportClients(1, true);
+
+    network.partition(host(0), host(1), false);
+    world.disks().get(2).hang();
+
+    assertServe(List.of(host(1)), LIMIT.multipliedBy(2));
+    assertThat(inSync()).containsExactly(1);
   }
 }

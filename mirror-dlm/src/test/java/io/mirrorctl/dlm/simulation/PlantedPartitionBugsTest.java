@@ -10,6 +10,7 @@ import org.junit.jupiter.api.Test;
 class PlantedPartitionBugsTest {
   private static final String RULE = "dlm/cluster/PartitionRule";
   private static final String RESOLVER = "dlm/cluster/PartitionResolver";
+  private static final String PATH_CHECK = "dlm/cluster/DiskPathFailureCheck";
   private static final String SCHEDULES = "dlm.simulation.PartitionSimulationTest#";
   private static final String NO_SERVICE = "serve the array";
 
@@ -38,7 +39,7 @@ class PlantedPartitionBugsTest {
     PlantedBug.of(
             "a disk is failed although the clients can use a node that reaches every copy",
             RULE,
-            "(hasAllCopies && !report.unusableSlots().containsAll(slots))",
+            "nodes.stream().anyMatch(to -> canFailOver(report, to))",
             "false")
         .assertFoundBy(
             SCHEDULES + "aNodeThatReachesEveryCopyTakesTheClientsAndNoDiskIsFailed", "[0, 1]");
@@ -73,5 +74,47 @@ class PlantedPartitionBugsTest {
             "DiskServerSessionRecovery::disconnect",
             "DiskServerSessionRecovery::lostSession")
         .assertFoundBy(SCHEDULES + "aLoserLeavesEvenIfItsConnectionLooksAlive", NO_SERVICE);
+  }
+
+  @Test
+  void slowDisksCountAsUnreachable() throws IOException, ReflectiveOperationException {
+    PlantedBug.of(
+            "a node in a partition reports its slow disk as unreachable",
+            PATH_CHECK,
+            "prober.probeAllowingSlowDisk(array, number, () -> isKnownUnreachable(array, number))",
+            "prober.probe(array, number)")
+        .assertFoundBy(SCHEDULES + "aSlowDiskDoesNotChangeTheWinner", NO_SERVICE);
+  }
+
+  @Test
+  void silentDisksAreFailedEarly() throws IOException, ReflectiveOperationException {
+    PlantedBug.of(
+            "the winner of a partition fails a connected disk before its timeout",
+            RESOLVER,
+            "pathCheck.mayStillRespond(array, number)",
+            "false")
+        .assertFoundBy(
+            SCHEDULES + "aDiskThatRespondsBeforeItsTimeoutIsNotFailedWithThePartitionedOne",
+            "no node has halted");
+  }
+
+  @Test
+  void sharedDisksAreIgnored() throws IOException, ReflectiveOperationException {
+    PlantedBug.of(
+            "a partition strands clients although all nodes reach a common copy",
+            RULE,
+            "Sets.intersection(earlier, report.reached())",
+            "earlier")
+        .assertFoundBy(SCHEDULES + "bothNodesKeepTheirClientsOnTheDiskThatBothReach", NO_SERVICE);
+  }
+
+  @Test
+  void aRecoveryWaitsForASilentDisk() throws IOException, ReflectiveOperationException {
+    PlantedBug.of(
+            "the recovery of an unfinished change waits for a disk that has timed out",
+            "dlm/cluster/MemberChangeCoordinator",
+            "if (!silent.isEmpty()) {",
+            "if (false) {")
+        .assertFoundBy(SCHEDULES + "theWinnerServesEvenIfAThirdDiskHangs", NO_SERVICE);
   }
 }

@@ -97,7 +97,9 @@ class FailoverCheckTest {
               closedPort.getLocalAddress().getHostAddress(), closedPort.getLocalPort());
 
       // On a busy machine, even the lookup of an IP address can time out.
-      await().atMost(TestTimeout.AFTER).until(() -> !FailoverCheck.mayConnect(Env.system(), address));
+      await()
+          .atMost(TestTimeout.AFTER)
+          .until(() -> !FailoverCheck.mayConnect(Env.system(), address));
     }
   }
 

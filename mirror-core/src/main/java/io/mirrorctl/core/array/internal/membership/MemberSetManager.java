@@ -578,7 +578,7 @@ public final class MemberSetManager {
    * Returns the device numbers of the members that have failed on this node but might be healthy on
    * other nodes.
    */
-  Set<Integer> suspects() {
+  public Set<Integer> suspects() {
     return numbers(Verdict::isSuspect);
   }
 

@@ -271,6 +271,14 @@ public final class PeerRequestHandler implements ArrayControl {
   }
 
   @Override
+  public Set<Integer> silentSuspects() {
+    return members.current().writable().stream()
+        .map(leg -> leg.member().devNumber())
+        .filter(number -> isSilent(number) && members.suspects().contains(number))
+        .collect(toImmutableSet());
+  }
+
+  @Override
   public Optional<DiskServerSessionRecovery> sessions(int number) {
     return device(number).flatMap(AbandonableDevice::sessionRecovery);
   }
