@@ -56,7 +56,7 @@ final class LastingFaults {
           .filter(third -> third != one && third != other)
           .forEach(third -> partition(random.nextBoolean() ? one : other, third, false));
     }
-    new LivenessChecker(cluster).check(preferred);
+    new LivenessChecker(cluster).check(preferred.filter(this::reachesADisk));
     simulation.run(Duration.ofSeconds(random.nextInt(8) == 0 ? 70 : random.nextInt(3)));
     end();
     if (type == SimulatedFaultType.HOST_DEATH) {
@@ -82,6 +82,11 @@ final class LastingFaults {
     hosts.forEach(host -> host.reportClients(host == busy ? 1 : 0, false));
     return Optional.of(busy)
         .filter(_ -> !cluster.profile().losesNodes() && cluster.isInSyncOnAllNodes());
+  }
+
+  /** A host without a disk of its own can lose all disks, and then cannot serve its client. */
+  private boolean reachesADisk(SimulatedHost host) {
+    return cluster.disks().stream().anyMatch(disk -> !host.connectivity().isCut(disk));
   }
 
   /** Makes each of two hosts lose the other's disk. */
