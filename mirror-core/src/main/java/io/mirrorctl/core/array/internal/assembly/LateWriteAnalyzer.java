@@ -3,6 +3,7 @@ package io.mirrorctl.core.array.internal.assembly;
 import static com.google.common.collect.ImmutableSet.toImmutableSet;
 
 import com.google.common.collect.ImmutableListMultimap;
+import com.google.common.collect.ImmutableSet;
 import io.mirrorctl.core.array.LateWriteImpact;
 import io.mirrorctl.core.array.LateWriteRange;
 import io.mirrorctl.core.array.internal.member.CandidateDisk;
@@ -30,7 +31,7 @@ public final class LateWriteAnalyzer {
       List<LateWriteRange> lateWrites, List<? extends BlockDevice> devices, boolean takenOver)
       throws IOException {
     var data = ImmutableListMultimap.<UUID, SectorRange>builder();
-    boolean metadata = false;
+    var metadata = ImmutableSet.<UUID>builder();
     Set<String> known = devices.stream().map(BlockDevice::name).collect(toImmutableSet());
     for (BlockDevice device : devices) {
       List<SectorRange> affected =
@@ -43,9 +44,10 @@ public final class LateWriteAnalyzer {
       }
       Superblock superblock = CandidateDisk.read(device).superblock();
       for (SectorRange sectors : affected) {
-        metadata |=
-            sectors.start() < superblock.dataOffset()
-                || sectors.start() >= dataOf(superblock).end();
+        if (sectors.start() < superblock.dataOffset()
+            || sectors.start() >= dataOf(superblock).end()) {
+          metadata.add(superblock.deviceUuid());
+        }
         SectorRange inData = sectors.intersection(dataOf(superblock));
         if (!inData.isEmpty()) {
           data.put(
@@ -54,7 +56,7 @@ public final class LateWriteAnalyzer {
         }
       }
     }
-    return new LateWriteImpact(data.build(), metadata, takenOver);
+    return new LateWriteImpact(data.build(), metadata.build(), takenOver);
   }
 
   private static SectorRange dataOf(Superblock superblock) {

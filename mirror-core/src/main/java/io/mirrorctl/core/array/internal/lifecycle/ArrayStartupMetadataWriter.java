@@ -85,7 +85,7 @@ public final class ArrayStartupMetadataWriter {
       bumpEventsIfNoBitmap(kind, members);
     }
     Optional<LateWriteImpact> lateWrites = cluster.late();
-    if (lateWrites.filter(LateWriteImpact::metadata).isPresent()) {
+    if (lateWrites.filter(this::affectsMetadataInUse).isPresent()) {
       // No slot reliably shows which bits were cleared at lower event counts.
       long events = members.current().events();
       bitmap.updateHeader(header ->
@@ -102,6 +102,16 @@ public final class ArrayStartupMetadataWriter {
     if (!cluster.isShared()) {
       storage.ownAllSlots();
     }
+  }
+
+  /**
+   * Returns whether late writes may have damaged the metadata of a member that receives writes. The
+   * slots of a failed disk are never consulted about cleared bits, so damage there must not keep
+   * that disk from being re-added automatically.
+   */
+  private boolean affectsMetadataInUse(LateWriteImpact lateWrites) {
+    return members.current().writable().stream()
+        .anyMatch(leg -> lateWrites.metadataDisks().contains(leg.member().uuid()));
   }
 
   /**

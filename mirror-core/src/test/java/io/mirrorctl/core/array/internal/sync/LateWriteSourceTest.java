@@ -13,6 +13,7 @@ import io.mirrorctl.core.array.ArrayOptions;
 import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.LateWriteImpact;
 import io.mirrorctl.core.array.LateWriteRange;
+import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.array.MirrorArray;
 import io.mirrorctl.core.array.internal.assembly.LateWriteAnalyzer;
 import io.mirrorctl.core.block.SectorRange;
@@ -28,7 +29,7 @@ import org.junit.jupiter.api.Test;
 
 /**
  * Tests which member is the copy source for blocks that received late writes. Without late writes,
- * the source is the first member.
+ * the source is the first member. Also tests how late writes to a bitmap affect a re-add.
  */
 class LateWriteSourceTest {
   private static final int BLOCK = 4096;
@@ -87,6 +88,35 @@ class LateWriteSourceTest {
       assertThat(contentsAfterResync(array, sync)).as("copied once more").isEqualTo(first);
       return first;
     }
+  }
+
+  /** Fails the second disk, and returns its state after a late write to a bitmap and a re-add. */
+  private MemberState stateAfterReAdd(int damagedDisk) throws IOException {
+    String failed = disks.get(1).name();
+    try (MirrorArray array =
+        MirrorArray.assemble(
+            "test", disks, ArrayOptions.DEFAULT, ClusterPort.singleNode(), Env.system())) {
+      array.members().fail(failed);
+    }
+    disks = disks.stream().map(SimDisk::reopen).toList();
+    var late = new LateWriteRange(disks.get(damagedDisk).name(), SectorRange.ofLength(16, 8));
+    ClusterPort port = port(LateWriteAnalyzer.analyze(List.of(late), disks, true));
+    try (MirrorArray array =
+        MirrorArray.assemble(
+            "test", disks.subList(0, 1), ArrayOptions.DEFAULT.withRun(true), port, Env.system())) {
+      array.members().reAdd(disks.get(1));
+      return array.status().members().getLast().state();
+    }
+  }
+
+  @Test
+  void aLateWriteToTheBitmapOfAFailedDiskLeavesTheBitmapInUseValid() throws IOException {
+    assertThat(stateAfterReAdd(1)).isEqualTo(new MemberState.Recovering(0, true, false));
+  }
+
+  @Test
+  void afterALateWriteToTheBitmapInUseItNoLongerCoversAFailedDisk() throws IOException {
+    assertThat(stateAfterReAdd(0)).isEqualTo(new MemberState.Recovering(0, false, false));
   }
 
   @Test
