@@ -7,6 +7,7 @@ import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Timeouts;
 import io.mirrorctl.core.format.ArrayOwnerIdentity;
 import io.mirrorctl.core.format.BitmapGeometry;
+import io.mirrorctl.core.format.OwnershipRecord;
 import io.mirrorctl.core.format.RedoArea;
 import io.mirrorctl.core.format.Superblock;
 import java.io.IOException;
@@ -75,6 +76,16 @@ public interface ClusterPort {
    * immediately.
    */
   default void serverUnreachable() {}
+
+  /**
+   * Reports whether this node is stranded, which means that it has long been unable to renew its
+   * ownership record on any in-sync member. The array calls this method every few seconds. This
+   * method returns immediately.
+   *
+   * @param lastClaims the record that each in-sync member acknowledged last, by device UUID; empty
+   *     if this node is not stranded
+   */
+  default void reportStranded(ImmutableMap<UUID, OwnershipRecord> lastClaims) {}
 
   /**
    * Returns how long requests wait for a disk server before {@link #confirmUnreachable} is called.

@@ -17,7 +17,9 @@ import java.util.UUID;
  *     late writes might have overwritten newer data
  */
 public record LateWriteImpact(
-    ImmutableListMultimap<UUID, SectorRange> data, ImmutableSet<UUID> metadataDisks, boolean takenOver) {
+    ImmutableListMultimap<UUID, SectorRange> data,
+    ImmutableSet<UUID> metadataDisks,
+    boolean takenOver) {
 
   /** Returns whether the metadata of any member may have been overwritten. */
   public boolean metadata() {

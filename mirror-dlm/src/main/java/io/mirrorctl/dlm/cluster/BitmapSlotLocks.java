@@ -106,6 +106,11 @@ final class BitmapSlotLocks implements ArrayTokenLock.ActivePeerSource {
     return lastSnapshot;
   }
 
+  /** Returns the slots that use the array. Without the token, the result may be out of date. */
+  Set<Integer> peekActiveSlots() throws IOException {
+    return read().active();
+  }
+
   private Snapshot read() throws IOException {
     var slots = new TreeSet<>(peerSlots());
     Set<Integer> waiting = slotsAwaitingTakeover().keySet();

@@ -161,6 +161,8 @@ public final class ClusterNode implements AutoCloseable {
   /** The objects that fence dead nodes at the disk servers, one for each array in use. */
   private final Set<DiskServerNodeFencer> fencers = new CopyOnWriteArraySet<>();
 
+  private final Set<UUID> unfinishedJoins = new CopyOnWriteArraySet<>();
+
   /** The epoch of the last reported view. */
   private volatile long epoch;
 
@@ -488,6 +490,11 @@ public final class ClusterNode implements AutoCloseable {
    */
   LateWriteRegistry lateWriteRegistry() {
     return context.lateWrites();
+  }
+
+  /** Returns the mutable set of the arrays that this node has so far tried in vain to join. */
+  Set<UUID> unfinishedJoins() {
+    return unfinishedJoins;
   }
 
   /** Returns the identity under which this node records its ownership of arrays. */

@@ -358,6 +358,8 @@ final class ClusteredArrayJoiner {
     var takeover =
         new DeadNodeTakeover(
             lockspace, slots, token, changes, messageHandler, fencer, checksums, node.env());
+    var handover =
+        new StrandedNodeHandover(node, uuid, lockspace, slots, messageHandler, pathCheck);
     var port =
         new DlmClusterCoordinator(
             lockspace,
@@ -371,6 +373,7 @@ final class ClusteredArrayJoiner {
             diagnoser,
             new LostConnectionHandler(
                 slots, token, messageHandler, pathCheck, node.membership().store(), node.env()),
+            handover,
             permits,
             checksums,
             node.claimant(),
@@ -380,7 +383,8 @@ final class ClusteredArrayJoiner {
     newDiskGuard.setFencer(fencer);
     node.registerFencer(fencer);
     ClusterArray array;
-    try (ArrayTokenLock.Handle held = token.join()) {
+    boolean isRetry = !node.unfinishedJoins().add(uuid);
+    try (ArrayTokenLock.Handle held = handover.answerUntilJoined(token, probeDevices, isRetry)) {
       BitmapSlotLocks.Snapshot snapshot = slots.lastSnapshot();
       fencer.fenceEndedIncarnations();
       if (!lateWrites.isEmpty()) {
@@ -431,6 +435,7 @@ final class ClusteredArrayJoiner {
       node.add(array, fencer);
       pathCheck.setListener(array::abandon);
     }
+    node.unfinishedJoins().remove(uuid);
     array.sync().start();
     lockspaceListener.enableTakeovers(takeover, array::onSlotTakenOver);
     return array;

@@ -1,5 +1,6 @@
 package io.mirrorctl.dlm.cluster;
 
+import com.google.common.collect.ImmutableMap;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.ClusterPort.AvailableDisks;
@@ -10,6 +11,7 @@ import io.mirrorctl.core.array.ClusterPort.SetChange;
 import io.mirrorctl.core.array.ClusterPort.Work;
 import io.mirrorctl.core.array.LateWriteImpact;
 import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.format.OwnershipRecord;
 import io.mirrorctl.dlm.lock.Lockspace;
 import java.io.IOException;
 import java.time.Duration;
@@ -17,6 +19,7 @@ import java.util.BitSet;
 import java.util.Optional;
 import java.util.OptionalLong;
 import java.util.Set;
+import java.util.UUID;
 
 /**
  * The {@link ClusterPort} through which a clustered array coordinates with the other nodes. The
@@ -39,6 +42,7 @@ final class DlmClusterCoordinator implements ClusterPort {
   private final DiskPathFailureCheck pathCheck;
   private final DiskPathFailureDiagnoser diagnoser;
   private final LostConnectionHandler lostConnections;
+  private final StrandedNodeHandover handover;
   private final ClusterResyncPermitIssuer permits;
   private final ClusterChecksumCoordinator checksums;
   private final Claimant claimant;
@@ -63,6 +67,7 @@ final class DlmClusterCoordinator implements ClusterPort {
       DiskPathFailureCheck pathCheck,
       DiskPathFailureDiagnoser diagnoser,
       LostConnectionHandler lostConnections,
+      StrandedNodeHandover handover,
       ClusterResyncPermitIssuer permits,
       ClusterChecksumCoordinator checksums,
       Claimant claimant,
@@ -77,6 +82,7 @@ final class DlmClusterCoordinator implements ClusterPort {
     this.pathCheck = pathCheck;
     this.diagnoser = diagnoser;
     this.lostConnections = lostConnections;
+    this.handover = handover;
     this.permits = permits;
     this.checksums = checksums;
     this.claimant = claimant;
@@ -121,6 +127,11 @@ final class DlmClusterCoordinator implements ClusterPort {
   @Override
   public void serverUnreachable() {
     lostConnections.requestTermination();
+  }
+
+  @Override
+  public void reportStranded(ImmutableMap<UUID, OwnershipRecord> lastClaims) {
+    handover.onReport(lastClaims);
   }
 
   @Override

@@ -52,7 +52,8 @@ public final class LateWriteRegistry {
     }
   }
 
-  synchronized List<LateWriteRange> rangesOf(UUID array) {
+  /** Returns the late writes to the members of an array that have not been repaired yet. */
+  public synchronized List<LateWriteRange> rangesOf(UUID array) {
     return List.copyOf(byArray.getOrDefault(array, List.of()));
   }
 

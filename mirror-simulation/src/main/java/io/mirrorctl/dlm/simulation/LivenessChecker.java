@@ -7,10 +7,9 @@ import java.util.Optional;
 
 /**
  * The checker of invariant I18: while a fault persists, some node serves the array within a bounded
- * time, provided that a node reaches a provably current copy. The copy must be in sync. If nodes
- * run the array, one of them must reach it, because a joining node can tell a disk from a clone
- * only by their writes. Otherwise, a majority of the nodes must be alive to vote. Nothing repairs
- * the cluster while the checker waits.
+ * time, provided that a node reaches a provably current copy. A copy is provably current if it is
+ * in sync, and either a node that reaches it runs the array or a majority of the nodes is alive to
+ * vote. Nothing repairs the cluster while the checker waits.
  */
 final class LivenessChecker {
   /**
@@ -60,11 +59,10 @@ final class LivenessChecker {
     List<SimulatedHost> alive =
         cluster.hosts().stream().filter(host -> !host.process().isKilled()).toList();
     boolean hasMajority = 2 * alive.size() > cluster.hosts().size();
-    List<SimulatedHost> running = alive.stream().filter(host -> host.array().isPresent()).toList();
-    return (running.isEmpty() && hasMajority ? alive : running)
-        .stream()
-            .anyMatch(host ->
-                cluster.bitmapChecker().inSync().stream()
-                    .anyMatch(disk -> !host.connectivity().isCut(disk)));
+    return alive.stream()
+        .filter(host -> hasMajority || host.array().isPresent())
+        .anyMatch(host ->
+            cluster.bitmapChecker().inSync().stream()
+                .anyMatch(disk -> !host.connectivity().isCut(disk)));
   }
 }

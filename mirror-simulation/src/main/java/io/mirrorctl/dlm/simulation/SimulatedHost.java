@@ -62,6 +62,7 @@ final class SimulatedHost {
   private final SimulatedCluster cluster;
   private final HostDiskConnectivity connectivity = new HostDiskConnectivity();
   private final SyncSpeed speed;
+  private final UnprovableDisks unprovableDisks;
   private SimulatedNode process;
   private Env env;
   private LateWriteRegistry postLeaseWrites = new LateWriteRegistry();
@@ -77,6 +78,7 @@ final class SimulatedHost {
   private boolean arrayWanted = true;
   private boolean served;
   private boolean earlierRelease;
+  private boolean usesDiskServers = true;
   private int clientCount;
   private boolean clientsCanFailOver = true;
 
@@ -91,6 +93,7 @@ final class SimulatedHost {
   SimulatedHost(int number, SimulatedCluster cluster) {
     this.number = number;
     this.cluster = cluster;
+    this.unprovableDisks = new UnprovableDisks(cluster);
     // Copying is slowed down so that many faults can occur during a copy.
     this.speed =
         new SyncSpeed(
@@ -197,10 +200,19 @@ final class SimulatedHost {
     earlierRelease = earlier;
   }
 
+  /** Makes the host open its disks without a server that can end its sessions, from now on. */
+  void bypassDiskServers() {
+    usesDiskServers = false;
+  }
+
   /** Sets the clients that the node reports when a partition is decided. */
   void reportClients(int count, boolean canFailOver) {
     clientCount = count;
     clientsCanFailOver = canFailOver;
+  }
+
+  UnprovableDisks unprovableDisks() {
+    return unprovableDisks;
   }
 
   /** Returns the host's paths to the disks. */
@@ -453,6 +465,8 @@ final class SimulatedHost {
 
     ClusterArray assemble(String name, List<String> disks, StartPermission permission)
         throws IOException {
+      lastArray.ifPresent(
+          uuid -> unprovableDisks.onAssembling(postLeaseWrites.rangesOf(uuid), disks));
       return node.assemble(
           name,
           cluster.disks().stream()
@@ -482,6 +496,7 @@ final class SimulatedHost {
                 new SimulatedDiskLocator(cluster.disks(), this, assembled),
                 true);
       }
+      unprovableDisks.forgetInSync();
       assembled.setClients(new ReportedClients());
       array = Optional.of(assembled);
       lastArray = Optional.of(uuid);
@@ -706,7 +721,7 @@ final class SimulatedHost {
 
     @Override
     public Optional<SimulatedDiskServerSessions> sessionsWith(SimulatedSharedDisk disk) {
-      return cluster.profile().hasSessions()
+      return cluster.profile().hasSessions() && usesDiskServers
           ? Optional.of(
               new SimulatedDiskServerSessions(disk, connectivity, env, cluster.simulation()))
           : Optional.empty();

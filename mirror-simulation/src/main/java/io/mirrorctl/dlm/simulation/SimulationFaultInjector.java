@@ -648,15 +648,22 @@ final class SimulationFaultInjector {
   }
 
   /**
-   * Re-adds flapping disks, as an operator would. The nodes are expected to re-add all other disks
-   * automatically.
+   * Re-adds flapping disks and {@link UnprovableDisks}, as an operator would. The nodes are
+   * expected to re-add all other disks automatically.
    */
-  private void reAddFlapping(ClusterArray array) throws IOException {
+  private void reAddRefused(ClusterArray array) throws IOException {
     for (ReAddStatus disk : array.array().reAdd().status()) {
-      if (disk.cause() == DiskFailureCause.FLAPPING) {
+      if (disk.cause() == DiskFailureCause.FLAPPING || isRefusedAfterLateWrite(disk)) {
         array.array().members().reAdd(disk.disk());
       }
     }
+  }
+
+  private boolean isRefusedAfterLateWrite(ReAddStatus disk) {
+    return cluster.profile().hasLastingFaults()
+        && disk.cause().isTransient()
+        && disk.state() == ReAddStatus.State.MANUAL
+        && cluster.hosts().stream().anyMatch(host -> host.unprovableDisks().contains(disk.disk()));
   }
 
   /** Ends all faults, except that dead nodes stay dead. */
@@ -684,7 +691,7 @@ final class SimulationFaultInjector {
           runCommand(
               host,
               "re-add",
-              cluster.profile().isUnattended() ? this::reAddFlapping : this::reAddAll);
+              cluster.profile().isUnattended() ? this::reAddRefused : this::reAddAll);
           // Each attempt to add a disk supersedes the earlier ones, so none would succeed
           // if attempts were started faster than they finish.
           if (cluster.profile().faults().contains(SimulatedFaultType.ADD)

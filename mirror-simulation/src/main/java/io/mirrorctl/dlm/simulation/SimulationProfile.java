@@ -514,7 +514,7 @@ public record SimulationProfile(
    * Returns whether the array must regain full redundancy without an operator once the faults end.
    */
   boolean isUnattended() {
-    return faults.contains(SimulatedFaultType.OUTAGE) || (hasLastingFaults() && !losesNodes());
+    return faults.contains(SimulatedFaultType.OUTAGE) || hasLastingFaults();
   }
 
   /** Returns whether the profile has faults that last until a node serves the array. */
@@ -539,7 +539,6 @@ public record SimulationProfile(
    */
   boolean reAddsAutomatically() {
     return isUnattended()
-        || hasLastingFaults()
         || faults.contains(SHORT_DISCONNECT)
         || faults.contains(LONG_DISCONNECT)
         || faults.contains(SWAPPED_DISK);

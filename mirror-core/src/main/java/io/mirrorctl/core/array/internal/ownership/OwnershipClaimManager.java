@@ -73,10 +73,12 @@ public final class OwnershipClaimManager {
   private final DiskIdentityMonitor identityMonitor;
   private final UUID array;
   private final int slot;
+  private final ClusterPort cluster;
   private final ClusterPort.Claimant claimant;
   private final ArrayOwnerIdentity owner;
   private final Env env;
   private final OwnerLivenessMonitor liveness;
+  private final AcknowledgedClaims acknowledged;
   private final AtomicLong renewalCount = new AtomicLong();
 
   /**
@@ -137,10 +139,12 @@ public final class OwnershipClaimManager {
     this.identityMonitor = identityMonitor;
     this.array = uuid;
     this.slot = cluster.slot();
+    this.cluster = cluster;
     this.claimant = claimant;
     this.owner = claimant.owner();
     this.env = env;
     this.liveness = new OwnerLivenessMonitor(array, owner, env::millis);
+    this.acknowledged = new AcknowledgedClaims(env);
   }
 
   /**
@@ -293,7 +297,7 @@ public final class OwnershipClaimManager {
             location.write(newRecord(number, OwnershipRecord.State.RELEASED), WriteOption.NONE);
           }
         }
-        location.write(newRecord(slot, OwnershipRecord.State.HELD), WriteOption.NONE);
+        writeOwnClaim(location);
         location.member().flush();
         claimedMembers.add(location.member());
         done = true;
@@ -306,6 +310,12 @@ public final class OwnershipClaimManager {
       throw failure;
     }
     return Optional.empty();
+  }
+
+  private void writeOwnClaim(ClaimLocation location) throws IOException {
+    OwnershipRecord claim = newRecord(slot, OwnershipRecord.State.HELD);
+    location.write(claim, WriteOption.NONE);
+    acknowledged.add(location.member(), claim);
   }
 
   /** Starts a periodic task that renews this node's claim and checks for other owners. */
@@ -333,6 +343,7 @@ public final class OwnershipClaimManager {
    */
   private void renew() {
     long _ = renewalCount.incrementAndGet();
+    cluster.reportStranded(acknowledged.ifStranded(members.current()));
     for (ClaimLocation location : locations()) {
       if (location.leg().isFaulty()) {
         // What happens to a faulty member's disk does not concern this array.
@@ -397,7 +408,7 @@ public final class OwnershipClaimManager {
       // An unknown claim in this node's slot is not overwritten yet. Such a claim is left over on a
       // member that has only just been added.
       if (!unknown) {
-        location.write(newRecord(slot, OwnershipRecord.State.HELD), WriteOption.NONE);
+        writeOwnClaim(location);
         claimedMembers.add(location.member());
       }
       failingMembers.remove(location.member());

@@ -1,0 +1,54 @@
+package io.mirrorctl.dlm.simulation;
+
+import io.mirrorctl.planted.PlantedBug;
+import java.io.IOException;
+import org.junit.jupiter.api.Tag;
+import org.junit.jupiter.api.Test;
+
+/** Planted bugs in the handover of an array, which {@link StrandedNodeSimulationTest} detects. */
+@Tag("slow")
+class PlantedStrandedNodeBugsTest {
+  private static final String HANDOVER = "dlm/cluster/StrandedNodeHandover";
+  private static final String SCHEDULES = "dlm.simulation.StrandedNodeSimulationTest#";
+  private static final String HALTED = "the stranded node has halted";
+
+  @Test
+  void theNodeNeverMakesWay() throws IOException, ReflectiveOperationException {
+    PlantedBug.of(
+            "a stranded node keeps the array from a node that reaches a copy",
+            HANDOVER,
+            "haltUnlessRecovered(array.get());",
+            "")
+        .assertFoundBy(SCHEDULES + "aNodeThatReachesTheCopyTakesTheArrayOnce", "I18");
+  }
+
+  @Test
+  void anyDiskIsAccepted() throws IOException, ReflectiveOperationException {
+    PlantedBug.of(
+            "a stranded node makes way for a node that has an older copy of its disk",
+            HANDOVER,
+            ".anyMatch(offer::isProvedBy);",
+            ".anyMatch(claim -> true);")
+        .assertFoundBy(SCHEDULES + "aNodeDoesNotMakeWayForAnOlderCopyOfItsDisk", HALTED);
+  }
+
+  @Test
+  void otherNodesAreIgnored() throws IOException, ReflectiveOperationException {
+    PlantedBug.of(
+            "a stranded node makes way although another node keeps the array",
+            HANDOVER,
+            "offers.keySet().containsAll(slots.peekActiveSlots())",
+            "true")
+        .assertFoundBy(SCHEDULES + "aNodeDoesNotMakeWayWhileAnotherOneWouldStay", HALTED);
+  }
+
+  @Test
+  void unstoppableRequestsAreIgnored() throws IOException, ReflectiveOperationException {
+    PlantedBug.of(
+            "a stranded node makes way although no fence can stop its requests",
+            HANDOVER,
+            "array.sessions(number).isEmpty()",
+            "false")
+        .assertFoundBy(SCHEDULES + "aNodeWhoseRequestsNoServerCanStopKeepsTheArray", HALTED);
+  }
+}
