@@ -78,9 +78,9 @@ public interface ClusterPort {
   default void serverUnreachable() {}
 
   /**
-   * Reports whether this node is stranded, which means that it has long been unable to renew its
-   * ownership record on any in-sync member. The array calls this method every few seconds. This
-   * method returns immediately.
+   * Reports whether this node is stranded, which means that it has long been unable to read or
+   * renew its ownership record on any in-sync member. The array calls this method every few
+   * seconds. This method returns immediately.
    *
    * @param lastClaims the record that each in-sync member acknowledged last, by device UUID; empty
    *     if this node is not stranded

@@ -3,9 +3,11 @@ package io.mirrorctl.dlm.simulation;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.SuppressLogging;
+import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.format.MemberMetadata;
 import io.mirrorctl.core.simulation.SimDisk;
+import io.mirrorctl.core.simulation.SimFault;
 import io.mirrorctl.dlm.cluster.ClusterArray;
 import java.io.IOException;
 import java.time.Duration;
@@ -140,6 +142,18 @@ class StrandedNodeSimulationTest {
     world.hosts().forEach(host -> host.connectivity().restore(copy()));
     world.hosts().forEach(this::assertServes);
     assertThat(host(0).array()).containsSame(array);
+  }
+
+  @Test
+  void aNodeWhoseDiskRejectsAllWritesKeepsTheArray() throws IOException {
+    start(2);
+    kill(host(1));
+    var wholeDisk = new SectorRange(0, copy().storage().sizeBytes() / 512);
+    copy().inject(SimFault.writes(wholeDisk, IoFailure.NO_SPACE));
+    simulation.run(HANDOVER); // Earlier attempts to join would use up the free slots.
+    host(1).restart();
+
+    assertStays(host(0));
   }
 
   @Test

@@ -35,7 +35,15 @@ final class AcknowledgedClaims {
     byMember.put(member, new Acknowledged(claim, env.millis()));
   }
 
-  /** Returns the last records on the in-sync members, or nothing if one of them is recent. */
+  /**
+   * Records that the member still serves reads. A full or write-protected disk rejects the writes
+   * of a joining node too, so making way would only end the reads of this node's clients.
+   */
+  void onRead(Member member) {
+    byMember.computeIfPresent(member, (_, last) -> new Acknowledged(last.claim(), env.millis()));
+  }
+
+  /** Returns the last records on the in-sync members, or nothing if one has responded recently. */
   ImmutableMap<UUID, OwnershipRecord> ifStranded(MemberSet set) {
     byMember.keySet().removeIf(member -> set.find(member).isEmpty());
     var claims = ImmutableMap.<UUID, OwnershipRecord>builder();

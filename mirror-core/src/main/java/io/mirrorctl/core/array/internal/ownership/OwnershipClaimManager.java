@@ -383,6 +383,7 @@ public final class OwnershipClaimManager {
     try {
       long readStartMillis = liveness.now();
       List<OwnershipClaimReadResult> reads = location.read();
+      acknowledged.onRead(location.member());
       OwnershipClaimReadResult own = reads.get(slot);
       List<ForeignClaim> others = findForeignClaims(location, readStartMillis, reads);
       if (liveness.isForeign(own) && claimedMembers.contains(location.member())) {
