@@ -57,8 +57,8 @@ class PlantedStopBugsTest {
             PlantedBug.of(
                 "a disk is failed early although another node reaches it",
                 "dlm/cluster/LostConnectionHandler",
-                "inUse && held.propose(new ClusterMessage.Probe(number)).isEmpty()",
-                "inUse"),
+                "held.propose(new ClusterMessage.Probe(number)).isEmpty()",
+                "true"),
             "aServerThatAnotherNodeReachesIsNotFailed",
             "all disks stay in sync"),
         Arguments.of(
