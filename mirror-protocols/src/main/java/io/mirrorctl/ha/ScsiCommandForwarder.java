@@ -13,6 +13,7 @@ import io.mirrorctl.scsi.ScsiTarget;
 import io.mirrorctl.scsi.protocol.ScsiResult;
 import io.mirrorctl.scsi.state.NexusSession;
 import java.io.IOException;
+import java.lang.ref.WeakReference;
 import java.nio.ByteBuffer;
 import java.util.List;
 import java.util.Optional;
@@ -46,8 +47,11 @@ public final class ScsiCommandForwarder
   private volatile @Nullable Connection connection;
   private volatile long downSince;
 
-  /** The sender of the last connection that was lost, whose writes may not have expired yet. */
-  private volatile @Nullable ForwardedCommandSender lostSender;
+  /**
+   * The sender of the last connection that was lost. Only the writes that have yet to expire keep
+   * it reachable, so that the connection's buffers are freed afterwards.
+   */
+  private volatile WeakReference<ForwardedCommandSender> lostSender = new WeakReference<>(null);
 
   /** One interlink connection, with the commands that are forwarded over it in both directions. */
   private record Connection(
@@ -99,7 +103,8 @@ public final class ScsiCommandForwarder
   /** Returns what the commands that this head has forwarded are waiting for. */
   public List<ForwardedCommandWait> waits() {
     return Stream.concat(
-            Stream.ofNullable(lostSender), Stream.ofNullable(connection).map(Connection::sender))
+            Stream.ofNullable(lostSender.get()),
+            Stream.ofNullable(connection).map(Connection::sender))
         .distinct()
         .flatMap(ForwardedCommandSender::waits)
         .toList();
@@ -161,7 +166,7 @@ public final class ScsiCommandForwarder
     downSince = env.ticker().read();
     connection = null;
     if (previous != null) {
-      lostSender = previous.sender;
+      lostSender = new WeakReference<>(previous.sender);
       previous.sender.onLinkDown();
       previous.executor.onLinkDown();
     }
