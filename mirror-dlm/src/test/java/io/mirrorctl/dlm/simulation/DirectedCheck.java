@@ -75,7 +75,7 @@ record DirectedCheck(String id, String test, String symptom) {
           new DirectedCheck(
               "stopped",
               "dlm.simulation.HungDiskSimulationTest#aDiskIsNotReAddedWhileAStoppingNodeHasWritesInFlightToIt",
-              "I11"),
+              "to be completed exceptionally"),
           new DirectedCheck(
               "kept",
               "dlm.simulation.HungDiskSimulationTest#theLastDiskIsAwaitedWhenEachDiskHangsForADifferentNode",
