@@ -1,6 +1,7 @@
 package io.mirrorctl.dlm.cluster;
 
 import io.mirrorctl.core.array.ArrayControl;
+import io.mirrorctl.core.env.BackgroundTasks;
 import io.mirrorctl.core.env.Backoff;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.Timeouts;
@@ -85,7 +86,7 @@ final class MemberDiskPathProber {
                 pollUntilDone(answer, POLL_INTERVAL, check);
               }
             });
-    var _ = answer.whenComplete((_, _) -> poll.cancel(false));
+    BackgroundTasks.onCompletion(answer, (_, _) -> poll.cancel(false));
   }
 
   private CompletableFuture<Reachability> startProbe(ArrayControl array, int number) {
