@@ -155,6 +155,13 @@ public sealed interface NodeRequest<A> {
   @JsonTypeName("discover")
   record Discover() implements Query<KnownServerAddresses> {}
 
+  /**
+   * Lists the short names of the cluster's disks without waiting for ZooKeeper. Nodes of earlier
+   * releases reject this request.
+   */
+  @JsonTypeName("disk-names")
+  record DiskNames() implements Query<ShortDiskNames> {}
+
   /** Stops an array. The response is sent once the array's disks have been closed. */
   @JsonTypeName("stop")
   record Stop(String array) implements NodeRequest<Nothing> {

@@ -7,6 +7,7 @@ import io.mirrorctl.node.answer.ByteSize;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.ArrayDetail;
 import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.ShortDiskNames;
 import java.io.IOException;
 import java.util.Optional;
 import java.util.OptionalLong;
@@ -25,7 +26,10 @@ public final class ArrayCommands {
     protected ExitCode run(Console console) throws IOException, InterruptedException {
       ArrayDetail array = send(console, new NodeRequest.Detail(array()));
       console.print(
-          ArrayStatusFormatter.detail(array, TargetStatusFormatter.lun(array.name(), targets())));
+          ArrayStatusFormatter.detail(
+              array,
+              TargetStatusFormatter.lun(array.name(), targets()),
+              sendIfSupported(new NodeRequest.DiskNames()).orElse(ShortDiskNames.NONE)));
       return ExitCode.DONE;
     }
   }

@@ -8,6 +8,7 @@ import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.answer.ReportedState.OfMember;
 import io.mirrorctl.node.answer.ReportedState.OfSlot;
 import io.mirrorctl.node.daemon.ArrayDetail;
+import io.mirrorctl.node.daemon.ShortDiskNames;
 import io.mirrorctl.node.daemon.SyncState;
 import java.util.List;
 import java.util.Locale;
@@ -25,6 +26,12 @@ final class ArrayStatusFormatter {
    * @param extra additional information about the array
    */
   static CommandOutputReport detail(ArrayDetail array, CommandOutputReport extra) {
+    return detail(array, extra, ShortDiskNames.NONE);
+  }
+
+  /** Returns the full report for an array, whose text shows the short names of the disks. */
+  static CommandOutputReport detail(
+      ArrayDetail array, CommandOutputReport extra, ShortDiskNames names) {
     CommandOutputReport.Builder report =
         CommandOutputReport.builder()
             .field("name", "Array", array.name())
@@ -53,7 +60,7 @@ final class ArrayStatusFormatter {
         .data("notices", array.notices())
         .addAll(extra)
         .line("")
-        .table("members", array.members().stream().map(ArrayStatusFormatter::member).toList())
+        .table("members", array.members().stream().map(member -> member(member, names)).toList())
         .items("slots", array.slots().stream().map(ArrayStatusFormatter::slot).toList())
         .build();
   }
@@ -157,12 +164,17 @@ final class ArrayStatusFormatter {
                     .collect(Collectors.joining(", ")));
   }
 
-  private static CommandOutputReport member(ArrayDetail.Member member) {
+  private static CommandOutputReport member(ArrayDetail.Member member, ShortDiskNames names) {
+    String disk =
+        names
+            .find(member.path())
+            .map(name -> "%s (%s)".formatted(name, member.path()))
+            .orElse(member.path());
     return CommandOutputReport.builder()
         .field("index", "Role", member.index(), member.index() < 0 ? "-" : "" + member.index())
         .field("state", "State", member.state(), stateOf(member))
         .field("readErrors", "Read errors", member.readErrors())
-        .field("path", "Disk", member.path())
+        .field("path", "Disk", member.path(), disk)
         .data("badBytes", member.badBytes())
         .data("wrongBlocks", member.wrongBlocks())
         .data("writeMostly", member.writeMostly())

@@ -175,6 +175,7 @@ class RememberedArraysTest {
       run(0, n1, "create", "own", disk("c"), "--bitmap", "internal", "--start");
       assertThat(n1.execute(new NodeRequest.Discover()).sharedArrays()).containsExactly("vol");
       eventually(() -> run(0, n2, "status").out().contains("[UU]"));
+      eventually(() -> run(0, n1, "detail", "vol").out().contains("n2:sdb"));
       try (NodeDaemon n3 = start(NodeConfig.of(CommandRig.cluster(zookeeper, "n3")))) {
         assertThat(n3.execute(new NodeRequest.Status()))
             .extracting(ArraySummary::name)

@@ -141,6 +141,7 @@ public final class NodeRequestDispatcher {
       case NodeRequest.Placement r ->
           new ArrayPlacementFinder(slots.membership(), arrays, remembered, health).find(r);
       case NodeRequest.Discover _ -> addressRegistry.topology(remembered.sharedNames());
+      case NodeRequest.DiskNames _ -> health.diskNames();
       case NodeRequest.Detail r -> detail(arrays.find(r.array()));
       case NodeRequest.Status r ->
           r.setNames() ? status() : status().stream().map(ArraySummary::withoutSetName).toList();

@@ -8,6 +8,7 @@ import io.mirrorctl.core.readd.UnusedDisk;
 import io.mirrorctl.node.daemon.Problem;
 import io.mirrorctl.node.daemon.ProblemCode;
 import io.mirrorctl.node.daemon.Severity;
+import io.mirrorctl.node.daemon.ShortDiskNames;
 import java.time.Instant;
 import java.util.Arrays;
 import java.util.List;
@@ -90,6 +91,14 @@ final class HealthFinding {
   HealthFinding age(long millis) {
     ageMillis = Math.max(0, millis);
     return this;
+  }
+
+  /** Returns a copy whose message and command use the short names of disks. */
+  HealthFinding withShortNames(ShortDiskNames names) {
+    var copy = new HealthFinding(key.code(), key.array(), key.subject(), names.shorten(message));
+    // Other programs and the configuration files that advice refers to need the URLs.
+    copy.command = command.map(text -> text.startsWith("mirrorctl ") ? names.shorten(text) : text);
+    return copy.severity(severity).advice(advice).planned(planned).age(ageMillis);
   }
 
   Key key() {

@@ -16,11 +16,13 @@ import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.Problem;
 import io.mirrorctl.node.daemon.ProblemCode;
+import io.mirrorctl.node.daemon.ShortDiskNames;
 import io.mirrorctl.node.daemon.WantedArray;
 import io.mirrorctl.node.daemon.arrays.NotRunningArray;
 import io.mirrorctl.node.daemon.arrays.RunningArray;
 import io.mirrorctl.node.daemon.arrays.RunningArrayRegistry;
 import io.mirrorctl.node.daemon.events.EventFeed;
+import io.mirrorctl.node.daemon.inventory.ShortDiskNameReader;
 import io.mirrorctl.node.daemon.iscsi.IscsiFrontEnd;
 import io.mirrorctl.node.targets.TargetRegistry;
 import java.io.IOException;
@@ -80,6 +82,7 @@ public final class NodeHealthMonitor implements AutoCloseable {
   private final AsyncProbeResultCache<List<HealthFinding>> ensemble;
   private final AsyncProbeResultCache<ClusterHealthExchange.PeerReports> peerReports;
   private final AsyncProbeResultCache<List<HealthFinding>> attachments;
+  private final AsyncProbeResultCache<ShortDiskNames> diskNames;
   private volatile Await.Task<List<Problem>> attachmentQuery = List::of;
   private volatile BooleanSupplier knowsItsArrays = () -> true;
   private volatile long startedMillis;
@@ -97,6 +100,7 @@ public final class NodeHealthMonitor implements AutoCloseable {
       Optional<ClusterMembership> membership,
       RunningArrayRegistry arrays,
       IscsiFrontEnd iscsi,
+      ShortDiskNameReader diskNameReader,
       EventFeed events,
       Env env) {
     this.name = config.name();
@@ -138,6 +142,13 @@ public final class NodeHealthMonitor implements AutoCloseable {
     this.attachments =
         new AsyncProbeResultCache<>(
             "the attachments", List.of(), Duration.ZERO, this::findAttachmentProblems, env);
+    this.diskNames =
+        new AsyncProbeResultCache<>(
+            "the names of the disks",
+            ShortDiskNames.NONE,
+            Duration.ZERO,
+            diskNameReader::read,
+            env);
     boolean hasSeveralServers =
         config
             .cluster()
@@ -214,7 +225,7 @@ public final class NodeHealthMonitor implements AutoCloseable {
   }
 
   private boolean runCheckCycle() {
-    Stream.of(resources, ensemble, attachments, peerReports)
+    Stream.of(resources, ensemble, attachments, diskNames, peerReports)
         .forEach(AsyncProbeResultCache::refresh);
     var _ = current();
     tracker.flushAnnouncements();
@@ -294,6 +305,11 @@ public final class NodeHealthMonitor implements AutoCloseable {
   /** Returns the most recently known list of the cluster's offline nodes. */
   public List<OfflineNode> offlineNodes() {
     return peerReports.latest().away();
+  }
+
+  /** Returns the most recently known short names of the cluster's disks. */
+  public ShortDiskNames diskNames() {
+    return diskNames.latest();
   }
 
   /** Returns the latest snapshot of this node's cluster membership. */
@@ -413,7 +429,8 @@ public final class NodeHealthMonitor implements AutoCloseable {
     DiskSpaceAndCertExpiryCheck.findProblems(hosts, env.wallClock().instant(), found::add);
     Stream.of(cluster, targets, resources, attachments)
         .forEach(probe -> probe.overdue().ifPresent(found::add));
-    return found;
+    ShortDiskNames names = diskNames();
+    return found.stream().map(finding -> finding.withShortNames(names)).toList();
   }
 
   private HealthFinding notRunningFinding(NotRunningArray array) {

@@ -48,6 +48,7 @@ import io.mirrorctl.node.daemon.events.EventFeed;
 import io.mirrorctl.node.daemon.health.NodeHealthMonitor;
 import io.mirrorctl.node.daemon.inventory.NodeAddressRegistry;
 import io.mirrorctl.node.daemon.inventory.RememberedArrays;
+import io.mirrorctl.node.daemon.inventory.ShortDiskNameReader;
 import io.mirrorctl.node.daemon.iscsi.IscsiFrontEnd;
 import io.mirrorctl.node.daemon.nbd.NbdFrontEnd;
 import io.mirrorctl.node.daemon.status.HttpEndpoint;
@@ -153,7 +154,15 @@ public final class NodeDaemon implements Closeable {
     this.waitReports =
         new LockAndWaitReportCollector(
             slots, arrays, peerDiskLocator, iscsi::forwardedCommands, env);
-    this.health = new NodeHealthMonitor(config, membership, arrays, iscsi, events, env);
+    this.health =
+        new NodeHealthMonitor(
+            config,
+            membership,
+            arrays,
+            iscsi,
+            new ShortDiskNameReader(addressRegistry, membership),
+            events,
+            env);
     this.status =
         new NodeStatusPublisher(
             config, slots, arrays, remembered, iscsi, waitReports, health, events, env);

@@ -111,6 +111,13 @@ public final class Metric {
   static final RequestMetrics ARRAY_REQUESTS =
       new RequestMetrics("array", "by clients (NBD, iSCSI)", "array");
 
+  static final Metric DISK_NAME =
+      gauge(
+          "disk_name",
+          "1 for each disk, with the name that commands accept for it, such as h1:sdb.",
+          "array",
+          "disk",
+          "name");
   static final Metric DISK_READ_ERRORS =
       counter(
           "disk_read_errors",

@@ -163,6 +163,8 @@ final class NodeMetrics {
     MEMBER_STATES.forEach(state -> counts.put(state, 0));
     for (ArrayStatus.MemberStatus member : status.members()) {
       counts.merge(member.state().word(), 1, Integer::sum);
+      String name = health.diskNames().find(member.disk()).orElse(member.disk());
+      samples.add(Metric.DISK_NAME, 1, array, member.disk(), name);
       samples.add(Metric.DISK_READ_ERRORS, member.readErrors(), array, member.disk());
       arrays
           .disk(member.disk())

@@ -133,7 +133,8 @@ final class StatusPageCollector {
             .filter(event -> !event.event().equals(HIDDEN_EVENT))
             .limit(MAX_EVENTS)
             .map(event ->
-                new StatusPageModel.RecentEvent(event.time(), event.severity(), event.sentence()))
+                new StatusPageModel.RecentEvent(
+                    event.time(), event.severity(), health.diskNames().shorten(event.sentence())))
             .toList());
   }
 
@@ -149,6 +150,9 @@ final class StatusPageCollector {
         requestRates.of(array.clientDevice()),
         detail.members().stream()
             .map(disk -> arrays.disk(disk.path()).map(requestRates::of).orElse(List.of()))
+            .toList(),
+        detail.members().stream()
+            .map(disk -> health.diskNames().find(disk.path()).orElse(disk.path()))
             .toList(),
         latestDirtyMaps(array),
         windows,

@@ -42,6 +42,7 @@ record StatusPageModel(
    *
    * @param traffic the recent traffic of its clients
    * @param disks the recent traffic of its disks, in the order of the members in {@code detail}
+   * @param names the names under which the disks are shown, in the same order
    * @param maps the dirty maps of the slots in use
    * @param windows the ranges that other nodes are copying
    * @param state the state that {@code status} shows
@@ -50,6 +51,7 @@ record StatusPageModel(
       ArrayDetail detail,
       List<Traffic> traffic,
       List<List<Traffic>> disks,
+      List<String> names,
       List<DirtyChunkMap> maps,
       List<Window> windows,
       String state) {}
