@@ -49,10 +49,11 @@ final class AttachmentStateTracker {
   synchronized void update(SupervisorWorkerChannel.Message report) {
     switch (report.type()) {
       case CONNECTED -> {
+        int previous = node;
         node = Integer.parseInt(report.text());
-        if (!loggedReasons.isEmpty()) {
+        if (!loggedReasons.isEmpty() || node != previous) {
           LOG.log(
-              System.Logger.Level.WARNING,
+              loggedReasons.isEmpty() ? System.Logger.Level.INFO : System.Logger.Level.WARNING,
               "{0}: I/O continues through {1}",
               array,
               nodes.get(node).address());

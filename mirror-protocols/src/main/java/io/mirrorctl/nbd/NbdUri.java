@@ -32,11 +32,20 @@ import java.util.Set;
  *     host
  * @param multiConn whether the user asserts ({@code x-multi-conn=1}) that all connections see the
  *     same data, although the server does not advertise this
+ * @param localSocket a private Unix socket ({@code x-local-socket=PATH}) at which the same server
+ *     may also listen. If it does, the client connects there instead, without TLS. The address
+ *     still identifies the server. Earlier releases ignore this parameter
  */
 public record NbdUri(
-    boolean tls, Endpoint address, String export, Optional<String> tlsHostname, boolean multiConn) {
+    boolean tls,
+    Endpoint address,
+    String export,
+    Optional<String> tlsHostname,
+    boolean multiConn,
+    Optional<Path> localSocket) {
 
   private static final String MULTI_CONN = "x-multi-conn";
+  private static final String LOCAL_SOCKET = "x-local-socket";
 
   private static final Set<String> SCHEMES = Set.of("nbd", "nbds", "nbd+unix", "nbds+unix");
 
@@ -45,7 +54,7 @@ public record NbdUri(
    * connections see the same data.
    */
   public NbdUri(boolean tls, Endpoint address, String export, Optional<String> tlsHostname) {
-    this(tls, address, export, tlsHostname, false);
+    this(tls, address, export, tlsHostname, false, Optional.empty());
   }
 
   /**
@@ -53,7 +62,18 @@ public record NbdUri(
    * connections see the same data.
    */
   public NbdUri withMultiConn() {
-    return new NbdUri(tls, address, export, tlsHostname, true);
+    return new NbdUri(tls, address, export, tlsHostname, true, localSocket);
+  }
+
+  /** Returns a copy of this URI with the given {@link #localSocket}. */
+  public NbdUri withLocalSocket(Path socket) {
+    return new NbdUri(tls, address, export, tlsHostname, multiConn, Optional.of(socket));
+  }
+
+  /** Returns a copy of this URI that does or does not require TLS. */
+  public NbdUri withTls(boolean required) {
+    return new NbdUri(
+        required, address, export, tlsHostname.filter(_ -> required), multiConn, localSocket);
   }
 
   /** Returns whether the text begins with an NBD scheme, and therefore is not a file name. */
@@ -98,6 +118,11 @@ public record NbdUri(
     }
     if (multiConn) {
       text.append(separator).append(MULTI_CONN).append("=1");
+      separator = '&';
+    }
+    if (localSocket.isPresent()) {
+      text.append(separator).append(LOCAL_SOCKET).append('=');
+      text.append(encode(localSocket.get().toString(), "/:@"));
     }
     return text.toString();
   }
@@ -150,7 +175,20 @@ public record NbdUri(
       Map<String, String> parameters = parameters();
       Endpoint address = scheme.endsWith("+unix") ? unix(parameters) : tcp(parameters);
       return new NbdUri(
-          tls, address, export(), tlsHostname(tls, parameters), multiConn(parameters));
+          tls,
+          address,
+          export(),
+          tlsHostname(tls, parameters),
+          multiConn(parameters),
+          localSocket(parameters));
+    }
+
+    private Optional<Path> localSocket(Map<String, String> parameters) {
+      String value = parameters.get(LOCAL_SOCKET);
+      if (value != null && (!value.startsWith("/") || value.contains("\0"))) {
+        throw invalid(LOCAL_SOCKET + " must be an absolute path");
+      }
+      return Optional.ofNullable(value).map(Path::of);
     }
 
     private boolean multiConn(Map<String, String> parameters) {

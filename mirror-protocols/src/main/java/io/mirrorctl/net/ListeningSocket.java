@@ -35,7 +35,10 @@ public final class ListeningSocket implements Closeable {
 
   private static final Backoff ACCEPT_BACKOFF =
       new Backoff(Duration.ofMillis(100), Duration.ofSeconds(1));
-  private static final int BACKLOG = 64;
+
+  /** The length of the accept queue. All attachments of a host may connect at the same moment. */
+  private static final int BACKLOG = 512;
+
   private static final int SOCKET_BUFFER = 1 << 20;
 
   private final ServerSocketChannel socket;

@@ -24,7 +24,7 @@ import java.util.function.Consumer;
 /**
  * Finds a node that admits this client and can reach the array's disks.
  *
- * <p>Threading: one search at a time.
+ * <p>Threading: one search at a time. Any thread may call the other methods.
  */
 public final class UsableNodeFinder {
   private static final Backoff BACKOFF = new Backoff(Duration.ofMillis(50), Duration.ofMillis(500));
@@ -39,6 +39,7 @@ public final class UsableNodeFinder {
   private final NbdClientConfig client;
   private final Env env;
   private final ArrayUuidVerifier uuidVerifier = new ArrayUuidVerifier();
+  private final LocalNodeReturnPolicy returnPolicy = new LocalNodeReturnPolicy();
   private Duration delay = Duration.ZERO;
   private long foundMillis;
 
@@ -124,7 +125,14 @@ public final class UsableNodeFinder {
     }
   }
 
-  /** Queries the array's size on a node. Any thread may call this method. */
+  /** Starts to monitor the node to which the attachment has just connected. */
+  NodeMonitor monitor(int node, NodeMonitor.Listener listener) {
+    var monitor = new NodeMonitor(config.nodes(), node, client, returnPolicy, listener, env);
+    monitor.start();
+    return monitor;
+  }
+
+  /** Queries the array's size on a node. */
   long querySize(int node) throws IOException {
     return NbdExportInfoQuery.sizeBytes(config.nodes().get(node), client, env);
   }

@@ -12,7 +12,9 @@ import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.KnownServerAddresses;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.control.NodeClient;
+import io.mirrorctl.node.daemon.nbd.LocalNbdSocket;
 import java.io.IOException;
+import java.nio.file.Path;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
@@ -71,8 +73,13 @@ record AttachNodeList(List<NbdUri> nodes, NbdClientTls tls) {
     Optional<KnownServerAddresses> topology = topology(node, array);
     boolean tls = topology.filter(KnownServerAddresses::requiresTls).isPresent();
     List<NbdUri> nodes = new ArrayList<>();
-    localAddresses.forEach(address ->
-        nodes.add(new NbdUri(tls, uri(address, array).address(), array, Optional.empty())));
+    // A node of an earlier release has no such socket, but opens it once it has been upgraded.
+    Path socket = LocalNbdSocket.pathFor(node.socket().toAbsolutePath());
+    for (String address : localAddresses) {
+      NbdUri uri = uri(address, array).withTls(tls);
+      nodes.add(
+          uri.address().equals(new Endpoint.Unix(socket)) ? uri : uri.withLocalSocket(socket));
+    }
     // On another node, the name of an array that is not shared would refer to different data.
     topology
         .filter(known -> known.sharedArrays().contains(array))
@@ -103,7 +110,8 @@ record AttachNodeList(List<NbdUri> nodes, NbdClientTls tls) {
   static NbdUri uri(String address, String array) {
     if (NbdUri.hasNbdScheme(address)) {
       NbdUri uri = NbdUri.parse(address);
-      return new NbdUri(uri.tls(), uri.address(), array, uri.tlsHostname());
+      return new NbdUri(
+          uri.tls(), uri.address(), array, uri.tlsHostname(), false, uri.localSocket());
     }
     Endpoint endpoint = Endpoint.parse(address);
     if (endpoint instanceof Endpoint.Tcp(String host, int port) && host.isEmpty()) {

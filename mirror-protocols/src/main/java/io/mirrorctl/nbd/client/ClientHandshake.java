@@ -47,6 +47,8 @@ final class ClientHandshake {
    */
   private static final int MAX_REPLIES = 64;
 
+  private static final int OPT_TEST_READ = 0x4d52_0022;
+
   private final HandshakeOptionChannel server;
   private final NbdUri uri;
   private final NbdClientTls tls;
@@ -66,7 +68,7 @@ final class ClientHandshake {
     this.uri = uri;
     this.tls = tls;
     server.greet();
-    if (uri.tls()) {
+    if (socket.needsTls(uri)) {
       server.startTls(tls, uri);
     }
   }
@@ -153,11 +155,7 @@ final class ClientHandshake {
    * releases, which send no report.
    */
   String hostReport() throws IOException {
-    byte[] export = uri.export().getBytes(UTF_8);
-    Reply reply =
-        server.request(
-            NbdProtocolConstants.OPT_HOST_REPORT,
-            ByteBuffer.allocate(4 + export.length).putInt(export.length).put(export).array());
+    Reply reply = server.request(NbdProtocolConstants.OPT_HOST_REPORT, encodeString(uri.export()));
     if (reply.type() != NbdProtocolConstants.REP_HOST_REPORT) {
       return "";
     }
@@ -170,11 +168,7 @@ final class ClientHandshake {
    * disconnects. Returns the problem that the server reports, or empty if there is none.
    */
   Optional<String> checkPath() throws IOException {
-    byte[] export = uri.export().getBytes(UTF_8);
-    Reply reply =
-        server.request(
-            NbdProtocolConstants.OPT_CHECK_PATH,
-            ByteBuffer.allocate(4 + export.length).putInt(export.length).put(export).array());
+    Reply reply = server.request(NbdProtocolConstants.OPT_CHECK_PATH, encodeString(uri.export()));
     Optional<String> fault = Optional.empty();
     if (reply.type() == NbdProtocolConstants.REP_PATH_FAULT) {
       fault =
@@ -196,6 +190,30 @@ final class ClientHandshake {
         requestExport(NbdProtocolConstants.OPT_INFO, false, OptionalInt.empty());
     server.abort();
     return export;
+  }
+
+  /** Queries the current properties of the export. May be called repeatedly. */
+  NegotiatedExport pollExport(Deadline deadline) throws IOException {
+    server.setDeadline(deadline);
+    return requestExport(NbdProtocolConstants.OPT_INFO, false, OptionalInt.empty());
+  }
+
+  /**
+   * Asks the server to read a sector of the export, which servers of earlier releases do not do.
+   *
+   * @throws DeviceException if the read fails
+   */
+  void testRead(Deadline deadline) throws IOException {
+    server.setDeadline(deadline);
+    Reply reply = server.request(OPT_TEST_READ, encodeString(uri.export()));
+    if (reply.type() != NbdProtocolConstants.REP_ERR_UNSUP && !reply.isAck()) {
+      throw reply.toException(IoFailure.GONE, "the server cannot read the export");
+    }
+  }
+
+  private static byte[] encodeString(String string) {
+    byte[] text = string.getBytes(UTF_8);
+    return ByteBuffer.allocate(4 + text.length).putInt(text.length).put(text).array();
   }
 
   /**

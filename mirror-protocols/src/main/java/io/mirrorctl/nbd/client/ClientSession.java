@@ -118,7 +118,7 @@ final class ClientSession {
   static ClientSession open(Setup setup, Optional<NegotiatedExport> previous, Deadline deadline)
       throws IOException {
     NbdClientConfig config = setup.config();
-    ClientSocket socket = ClientSocket.connect(setup.uri().address(), deadline);
+    ClientSocket socket = ClientSocket.connect(setup.uri(), deadline);
     List<ClientSocket> sockets = new ArrayList<>(List.of(socket));
     boolean opened = false;
     try {
@@ -159,7 +159,7 @@ final class ClientSession {
    */
   static Optional<ClientSession> probe(Setup setup, boolean allowUntracked, Deadline deadline)
       throws IOException {
-    ClientSocket socket = ClientSocket.connect(setup.uri().address(), deadline);
+    ClientSocket socket = ClientSocket.connect(setup.uri(), deadline);
     boolean opened = false;
     try {
       var reader =
@@ -207,7 +207,7 @@ final class ClientSession {
       ClientSocket socket = null;
       boolean same = false;
       try {
-        socket = ClientSocket.connect(setup.uri().address(), attemptDeadline);
+        socket = ClientSocket.connect(setup.uri(), attemptDeadline);
         same =
             setup
                 .startHandshake(socket, attemptDeadline)

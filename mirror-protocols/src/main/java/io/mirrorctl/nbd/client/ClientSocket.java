@@ -5,6 +5,7 @@ import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.net.PeerSocket.Keepalive;
 import io.mirrorctl.net.TcpRetransmissionCounter;
@@ -26,12 +27,16 @@ import java.nio.channels.SelectionKey;
 import java.nio.channels.Selector;
 import java.nio.channels.SocketChannel;
 import java.nio.channels.UnsupportedAddressTypeException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.nio.file.attribute.UserPrincipal;
 import java.time.Duration;
 import java.util.List;
 import java.util.Optional;
 import java.util.concurrent.FutureTask;
 import java.util.concurrent.TimeoutException;
 import javax.net.ssl.SSLEngine;
+import jdk.net.ExtendedSocketOptions;
 import tlschannel.ClientTlsChannel;
 import tlschannel.NeedsReadException;
 import tlschannel.NeedsWriteException;
@@ -70,6 +75,7 @@ final class ClientSocket implements Closeable {
   private final Selector selector;
   private final SelectionKey key;
   private TlsChannel tls;
+  private boolean usesLocalSocket;
 
   private ClientSocket(SocketChannel channel, Selector selector, SelectionKey key) {
     this.channel = channel;
@@ -78,6 +84,52 @@ final class ClientSocket implements Closeable {
   }
 
   // ---- connecting  --------------------------------------------------------------------------
+
+  /**
+   * Connects to the server of an export, through its {@linkplain NbdUri#localSocket local socket}
+   * if possible.
+   *
+   * @throws DeviceException of kind {@link IoFailure#TIMEOUT} if the deadline has passed
+   */
+  static ClientSocket connect(NbdUri uri, Deadline deadline) throws IOException {
+    Optional<ClientSocket> local =
+        uri.localSocket().flatMap(path -> connectLocally(path, deadline));
+    return local.isPresent() ? local.get() : connect(uri.address(), deadline);
+  }
+
+  /**
+   * Connects to a local socket. The result is empty if no trusted server listens there, for example
+   * because the server runs an earlier release.
+   */
+  private static Optional<ClientSocket> connectLocally(Path path, Deadline deadline) {
+    ClientSocket socket = null;
+    try {
+      socket = connect(new Endpoint.Unix(path), deadline);
+      // No certificate authenticates this server. The owner of the directory that contains the
+      // socket's private directory could replace the server's control socket anyway.
+      UserPrincipal user = socket.channel.getOption(ExtendedSocketOptions.SO_PEERCRED).user();
+      if (user.getName().equals("root") || user.equals(Files.getOwner(path.resolveSibling("..")))) {
+        socket.usesLocalSocket = true;
+        return Optional.of(socket);
+      }
+    } catch (IOException e) {
+      // The attempt at the server's address reports any real fault.
+    }
+    if (socket != null) {
+      socket.abort();
+    }
+    return Optional.empty();
+  }
+
+  /** Returns whether this connection, which leads to the given export, must start TLS. */
+  boolean needsTls(NbdUri uri) {
+    return uri.tls() && !usesLocalSocket;
+  }
+
+  /** Returns whether this connection uses a Unix socket. */
+  boolean isUnixSocket() {
+    return !channel.supportedOptions().contains(StandardSocketOptions.TCP_NODELAY);
+  }
 
   /**
    * Connects to a server, trying each address of its host in turn.

@@ -21,7 +21,7 @@ public final class NbdExportInfoQuery {
    */
   public static long sizeBytes(NbdUri uri, NbdClientConfig config, Env env) throws IOException {
     Deadline deadline = Deadline.in(config.connectTimeout(), env.ticker());
-    try (ClientSocket socket = ClientSocket.connect(uri.address(), deadline)) {
+    try (ClientSocket socket = ClientSocket.connect(uri, deadline)) {
       return new ClientHandshake(socket, uri, config.tls(), deadline).describe().usableBytes();
     } catch (IOException e) {
       throw connectFailure(uri, e);
@@ -37,10 +37,10 @@ public final class NbdExportInfoQuery {
   public static boolean isNeverWritten(NbdUri uri, NbdClientConfig config, Env env)
       throws IOException {
     Deadline deadline = Deadline.in(config.connectTimeout(), env.ticker());
-    try (ClientSocket socket = ClientSocket.connect(uri.address(), deadline)) {
+    try (ClientSocket socket = ClientSocket.connect(uri, deadline)) {
       var server = new HandshakeOptionChannel(socket, deadline);
       server.greet();
-      if (uri.tls()) {
+      if (socket.needsTls(uri)) {
         server.startTls(config.tls(), uri);
       }
       int option = NbdProtocolConstants.OPT_NEVER_WRITTEN;

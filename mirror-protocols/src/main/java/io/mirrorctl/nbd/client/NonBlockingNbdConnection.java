@@ -13,6 +13,7 @@ import io.mirrorctl.net.ProtocolViolation;
 import java.io.Closeable;
 import java.io.EOFException;
 import java.io.IOException;
+import java.io.InterruptedIOException;
 import java.nio.ByteBuffer;
 import java.nio.channels.SocketChannel;
 import java.time.Duration;
@@ -99,7 +100,7 @@ public final class NonBlockingNbdConnection implements Closeable {
             .withOtherNodes(otherNodes.stream().map(node -> node.address().toString()).toList());
     ClientSocket socket = null;
     try {
-      socket = ClientSocket.connect(uri.address(), deadline);
+      socket = ClientSocket.connect(uri, deadline);
       NegotiatedExport export =
           new ClientHandshake(socket, uri, config.tls(), deadline)
               .negotiate(self, session, Map.of());
@@ -130,12 +131,22 @@ public final class NonBlockingNbdConnection implements Closeable {
     return socket.channel();
   }
 
+  /** Returns whether the {@link #channel} is a Unix socket. */
+  public boolean isUnixSocket() {
+    return socket.isUnixSocket();
+  }
+
   public void read(long offset, ByteBuffer into, Completion completion) {
     enqueue(NbdRequest.read(offset, into), completion);
   }
 
   public void write(long offset, ByteBuffer from, Completion completion) {
-    enqueue(NbdRequest.write(offset, from, false, export), completion);
+    write(offset, from, false, completion);
+  }
+
+  /** Queues a write, which carries the FUA flag if it must be {@code durable} when it completes. */
+  public void write(long offset, ByteBuffer from, boolean durable, Completion completion) {
+    enqueue(NbdRequest.write(offset, from, durable, export), completion);
   }
 
   public void writeZeroes(long offset, int length, boolean keepAllocated, Completion completion) {
@@ -218,11 +229,14 @@ public final class NonBlockingNbdConnection implements Closeable {
     return !pending.isEmpty() && lastReceiveNanos - nanos < 0;
   }
 
-  /** Blocks until all queued requests have completed. */
+  /** Blocks until all queued requests have completed, or until the thread is interrupted. */
   public void drain(Duration timeout) throws IOException {
     while (!pending.isEmpty()) {
       boolean _ = send();
       int _ = socket.await(100);
+      if (Thread.currentThread().isInterrupted()) {
+        throw new InterruptedIOException("interrupted while waiting for the server");
+      }
       receive();
       checkTimeout(timeout);
     }

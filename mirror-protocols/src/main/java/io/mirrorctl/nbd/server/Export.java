@@ -3,21 +3,27 @@ package io.mirrorctl.nbd.server;
 import com.google.common.base.Ticker;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.BlockSizes;
+import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.DeviceFeature;
+import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.env.Backoff;
 import io.mirrorctl.nbd.DiskClientIdentity;
 import io.mirrorctl.nbd.NbdProtocolConstants;
 import io.mirrorctl.nbd.SessionId;
+import java.io.IOException;
 import java.lang.System.Logger.Level;
+import java.nio.ByteBuffer;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Optional;
 import java.util.Set;
+import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.locks.Condition;
 import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.BooleanSupplier;
+import java.util.random.RandomGenerator;
 import org.jspecify.annotations.Nullable;
 
 /**
@@ -52,6 +58,9 @@ final class Export {
   private final AttachedClient attachedClient;
   private final ExportWriteAccessLock writerLock;
   private final BooleanSupplier neverWritten;
+
+  /** Whether {@link #testRead} is waiting for the device. */
+  private final AtomicBoolean testing = new AtomicBoolean();
 
   /** Guards the following fields. */
   private final ReentrantLock lock = new ReentrantLock();
@@ -104,6 +113,23 @@ final class Export {
   /** Returns whether there is proof that the device has never been written. May block. */
   boolean isNeverWritten() {
     return neverWritten.getAsBoolean();
+  }
+
+  /**
+   * Reads a random sector, because a particular sector may be slow. Only one such read runs at a
+   * time, so that a stalled device cannot tie up the server's connections.
+   */
+  void testRead(RandomGenerator random) throws IOException {
+    if (testing.getAndSet(true)) {
+      throw new DeviceException(IoFailure.BUSY, "an earlier test read has not completed");
+    }
+    try {
+      int sector = Math.max(512, device.blockSizes().minimum());
+      long offset = random.nextLong(Math.max(1, device.sizeBytes() / sector)) * sector;
+      device.read(offset, ByteBuffer.allocate(sector));
+    } finally {
+      testing.set(false);
+    }
   }
 
   String description() {

@@ -1,5 +1,7 @@
 package io.mirrorctl.node.daemon.nbd;
 
+import static java.util.Objects.requireNonNull;
+
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.nbd.server.NbdExports;
 import io.mirrorctl.nbd.server.NbdServer;
@@ -18,19 +20,27 @@ import java.util.Optional;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A Unix domain socket that lets {@code attach} reach a node that has no NBD address. The socket is
+ * The Unix domain socket through which attachments reach the node on their own host. The socket is
  * created next to the control socket. Like the control socket, this socket is accessible only to
- * the node's user and root.
+ * the node's user and root, so it needs no TLS.
  */
-final class LocalNbdSocket implements Closeable {
+public final class LocalNbdSocket implements Closeable {
   private static final System.Logger LOG = System.getLogger(LocalNbdSocket.class.getName());
 
   private volatile Optional<NbdServer> server = Optional.empty();
   private @Nullable Path directory;
 
-  /** Starts listening. Nothing else depends on this socket, so a failure is only logged. */
+  LocalNbdSocket() {}
+
+  /** Returns the path of the socket of the node that has the given control socket. */
+  public static Path pathFor(Path controlSocket) {
+    return controlSocket.resolveSibling(controlSocket.getFileName() + ".d").resolve("nbd");
+  }
+
+  /** Starts listening. Attachments can also use the NBD addresses, so a failure is only logged. */
   synchronized void open(Path controlSocket, NbdExports exports, Env env) {
-    Path path = controlSocket.resolveSibling(controlSocket.getFileName() + ".d");
+    Path socket = pathFor(controlSocket);
+    Path path = requireNonNull(socket.getParent());
     var ownerOnly = PosixFilePermissions.fromString("rwx------");
     try {
       Files.createDirectories(path, PosixFilePermissions.asFileAttribute(ownerOnly));
@@ -41,14 +51,12 @@ final class LocalNbdSocket implements Closeable {
       }
       directory = path;
       server =
-          Optional.of(
-              NbdServer.start(
-                  NbdServerConfig.on(new Endpoint.Unix(path.resolve("nbd"))), exports, env));
+          Optional.of(NbdServer.start(NbdServerConfig.on(new Endpoint.Unix(socket)), exports, env));
     } catch (IOException e) {
       LOG.log(
           Level.WARNING,
-          "cannot create the local NBD socket ({0}); to attach an array through this node, start"
-              + " the node with --nbd ADDR",
+          "cannot create the local NBD socket ({0}); attachments can reach this node only at an"
+              + " address that --nbd specifies",
           e.getMessage());
     }
   }

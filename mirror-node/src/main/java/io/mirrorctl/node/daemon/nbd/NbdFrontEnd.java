@@ -47,8 +47,8 @@ public final class NbdFrontEnd implements ProtocolFrontEnd {
   /**
    * Creates the front end.
    *
-   * @param controlSocket the node's control socket. A node without NBD addresses opens a private
-   *     NBD socket in the same directory
+   * @param controlSocket the node's control socket, next to which it opens its {@link
+   *     LocalNbdSocket}
    * @param attachLocks creates the lock that lets only one host attach an array
    * @param nodeNames returns the name of a node of the cluster
    * @param onServing receives the {@link #addresses} as soon as clients can connect
@@ -71,6 +71,11 @@ public final class NbdFrontEnd implements ProtocolFrontEnd {
     this.env = env;
   }
 
+  /** Returns the exports, which all NBD servers of the node share. */
+  public NbdExports exports() {
+    return exports;
+  }
+
   /** Returns the guard that keeps NBD clients from writing to arrays that are iSCSI LUNs. */
   public LunNbdWriteGuard writeGuard() {
     return writeGuard;
@@ -78,9 +83,9 @@ public final class NbdFrontEnd implements ProtocolFrontEnd {
 
   @Override
   public void serve(BooleanSupplier cancelled) throws IOException {
-    if (config.nbd().isEmpty()) {
-      controlSocket.ifPresent(path -> localSocket.open(path, exports, env));
-    } else {
+    // The local socket opens first and closes last, so that attachments never settle for TCP.
+    controlSocket.ifPresent(path -> localSocket.open(path, exports, env));
+    if (!config.nbd().isEmpty()) {
       var _ = listen(config.nbd().toArray(Endpoint[]::new));
     }
     onServing.accept(addresses());
@@ -187,8 +192,8 @@ public final class NbdFrontEnd implements ProtocolFrontEnd {
   @Override
   public void disconnectClients() throws IOException {
     try (Closer closer = Closer.create()) {
-      servers.reversed().forEach(closer::register);
       closer.register(localSocket);
+      servers.reversed().forEach(closer::register);
     }
   }
 }
