@@ -9,12 +9,13 @@ import java.util.concurrent.locks.ReentrantLock;
  * A buffered channel between the TLS layer and a socket. The TLS layer reads and writes one record
  * at a time, whereas this channel transfers many records per system call. Each read buffers all the
  * data that has arrived, but returns only one TLS record. Written data stays in the buffer until
- * {@link #flush} is called.
+ * {@link #flush} is called. The buffers grow with the traffic, so an idle connection stays small.
  *
  * <p>Threading: one thread reads and one thread flushes. The TLS layer ensures that only one thread
  * writes at a time.
  */
 final class TlsRecordChannel implements ByteChannel {
+  /** The initial size of the receive buffer, which exceeds the size of any valid record. */
   static final int BUFFER_BYTES = 64 << 10;
 
   /**
@@ -36,37 +37,39 @@ final class TlsRecordChannel implements ByteChannel {
     BUFFERED_ONLY
   }
 
-  private final PeerSocket socket;
+  private final BlockingByteStream socket;
   private volatile boolean handshakeComplete;
+  private volatile boolean closed;
+
+  /** The size to which each buffer may grow. */
+  private volatile int maxBufferBytes;
 
   // State of the reading thread.
   private ByteBuffer receiveBuffer = ByteBuffer.allocateDirect(BUFFER_BYTES).limit(0);
   private ReadMode readMode = ReadMode.WAIT;
+  private boolean endOfStream;
 
   /** The number of bytes in the current TLS record that the caller has not read yet. */
   private int recordRemaining;
 
   // State of the flushing thread.
-  private ByteBuffer sendBuffer = ByteBuffer.allocateDirect(BUFFER_BYTES).limit(0);
+  private ByteBuffer sendBuffer = ByteBuffer.allocate(0);
 
   /** Guards {@link #pendingOutput}. No thread holds this lock when it waits for the peer. */
   private final ReentrantLock lock = new ReentrantLock();
 
   /** Outgoing data that is queued until the current send buffer has been sent. */
-  private ByteBuffer pendingOutput = ByteBuffer.allocateDirect(BUFFER_BYTES);
+  private ByteBuffer pendingOutput = ByteBuffer.allocate(0);
 
-  TlsRecordChannel(PeerSocket socket) {
+  TlsRecordChannel(BlockingByteStream socket, int maxBufferBytes) {
     this.socket = socket;
+    this.maxBufferBytes = maxBufferBytes;
   }
 
-  /**
-   * Switches to larger buffers. This method must be called before the first write that follows the
-   * handshake.
-   */
+  /** Makes room for receiving and sending the given number of bytes with one system call. */
   void enlargeBuffers(int bytes) {
     receiveBuffer = ByteBuffer.allocateDirect(bytes).put(receiveBuffer).flip();
-    sendBuffer = ByteBuffer.allocateDirect(bytes).limit(0);
-    pendingOutput = ByteBuffer.allocateDirect(bytes);
+    maxBufferBytes = Math.max(maxBufferBytes, bytes);
   }
 
   void setReadMode(ReadMode value) {
@@ -76,6 +79,16 @@ final class TlsRecordChannel implements ByteChannel {
   /** Returns whether {@link #read} has data to return. */
   boolean hasRecord() throws IOException {
     return recordRemaining > 0 || nextRecord() > 0;
+  }
+
+  /** Returns whether {@link #read} has data to return without reading from the socket. */
+  boolean hasBufferedRecord() throws ProtocolViolation {
+    return recordRemaining > 0 || completeRecordLength() > 0;
+  }
+
+  /** Returns whether a read from the socket has found the end of the stream. */
+  boolean isAtEndOfStream() {
+    return endOfStream;
   }
 
   /**
@@ -106,6 +119,7 @@ final class TlsRecordChannel implements ByteChannel {
         recordRemaining = completeRecordLength()) {
       int count = fill();
       if (count <= 0) {
+        endOfStream |= count < 0;
         return count;
       }
     }
@@ -133,7 +147,12 @@ final class TlsRecordChannel implements ByteChannel {
     if (readMode == ReadMode.BUFFERED_ONLY) {
       return 0;
     }
-    receiveBuffer.compact();
+    if (receiveBuffer.limit() == receiveBuffer.capacity()
+        && receiveBuffer.capacity() < maxBufferBytes) {
+      receiveBuffer = ByteBuffer.allocateDirect(maxBufferBytes).put(receiveBuffer);
+    } else {
+      receiveBuffer.compact();
+    }
     try {
       if (readMode == ReadMode.WAIT) {
         return socket.read(receiveBuffer);
@@ -160,15 +179,22 @@ final class TlsRecordChannel implements ByteChannel {
    */
   @Override
   public int write(ByteBuffer from) throws IOException {
+    int count = from.remaining();
     if (!handshakeComplete) {
-      return socket.write(from);
+      socket.write(from);
+      return count;
     }
     lock.lock();
     try {
-      int count = from.remaining();
-      if (count > pendingOutput.remaining()) {
+      int needed = pendingOutput.position() + count;
+      if (needed > maxBufferBytes) {
         throw new ProtocolViolation(
             "TLS: the peer requests new keys but does not read the responses");
+      }
+      if (needed > pendingOutput.capacity()) {
+        pendingOutput =
+            ByteBuffer.allocateDirect(Math.min(4 * needed, maxBufferBytes))
+                .put(pendingOutput.flip());
       }
       pendingOutput.put(from);
       return count;
@@ -211,7 +237,7 @@ final class TlsRecordChannel implements ByteChannel {
 
   @Override
   public boolean isOpen() {
-    return socket.isOpen();
+    return !closed;
   }
 
   @Override
@@ -219,6 +245,7 @@ final class TlsRecordChannel implements ByteChannel {
     try {
       flush();
     } finally {
+      closed = true;
       socket.close();
     }
   }

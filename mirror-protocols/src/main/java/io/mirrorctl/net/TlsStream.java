@@ -4,6 +4,8 @@ import io.mirrorctl.net.TlsRecordChannel.ReadMode;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.nio.channels.ClosedChannelException;
+import java.util.Arrays;
+import java.util.Comparator;
 import javax.net.ssl.SSLContext;
 import javax.net.ssl.SSLEngine;
 import javax.net.ssl.SSLException;
@@ -23,11 +25,24 @@ public final class TlsStream extends BlockingByteStream {
   /** Extra buffer space for record overhead and for responses that TLS generates automatically. */
   private static final int SPARE_BYTES = 16 << 10;
 
+  /** The number of bytes of a long write that are encrypted before they are sent. */
+  private static final int BATCH_BYTES = 256 << 10;
+
+  /** The size of an encrypted batch, even if the peer has negotiated the smallest records. */
+  private static final int MAX_BUFFER_BYTES = BATCH_BYTES + BATCH_BYTES / 4;
+
+  /**
+   * The cipher suite that is used if the peer supports it. It needs a third less CPU time than
+   * Java's first choice, AES-256, and is as strong as the key exchange.
+   */
+  private static final String PREFERRED_SUITE = "TLS_AES_128_GCM_SHA256";
+
+  private final BlockingByteStream plain;
   private final TlsRecordChannel records;
   private final TlsChannel tls;
 
-  /** The maximum number of bytes that are encrypted before they are sent. */
-  private int maxBatchBytes = TlsRecordChannel.BUFFER_BYTES - SPARE_BYTES;
+  /** The maximum number of bytes that {@link #writeNow} accepts. */
+  private int maxWriteNowBytes = TlsRecordChannel.BUFFER_BYTES - SPARE_BYTES;
 
   /**
    * Whether the last read filled its destination buffer. If it did, the TLS layer might still hold
@@ -35,8 +50,12 @@ public final class TlsStream extends BlockingByteStream {
    */
   private boolean lastReadFilledBuffer;
 
-  private TlsStream(PeerSocket socket, TlsRecordChannel records, TlsChannel tls) {
-    super(socket);
+  /** Whether the peer has announced that it sends no more data. */
+  private boolean peerClosed;
+
+  private TlsStream(BlockingByteStream plain, TlsRecordChannel records, TlsChannel tls) {
+    super(plain.socket());
+    this.plain = plain;
     this.records = records;
     this.tls = tls;
     records.markHandshakeComplete();
@@ -51,17 +70,23 @@ public final class TlsStream extends BlockingByteStream {
    */
   public static TlsStream accept(PeerSocket socket, SSLContext context, SSLEngine engine)
       throws IOException {
-    var records = new TlsRecordChannel(socket);
+    BlockingByteStream plain = plain(socket);
+    var records = new TlsRecordChannel(plain, MAX_BUFFER_BYTES);
     ServerTlsChannel.Builder builder =
         ServerTlsChannel.newBuilder(records, context).withEngineFactory(_ -> engine);
-    return handshake(socket, engine, records, withHeapBuffers(builder).build());
+    return handshake(plain, engine, records, withHeapBuffers(builder).build());
   }
 
   /** Performs the handshake as the client; see {@link #accept}. */
   public static TlsStream connect(PeerSocket socket, SSLEngine engine) throws IOException {
-    var records = new TlsRecordChannel(socket);
+    return connect(plain(socket), engine);
+  }
+
+  /** Performs the handshake as the client, on top of an unencrypted stream. */
+  public static TlsStream connect(BlockingByteStream plain, SSLEngine engine) throws IOException {
+    var records = new TlsRecordChannel(plain, MAX_BUFFER_BYTES);
     ClientTlsChannel.Builder builder = ClientTlsChannel.newBuilder(records, engine);
-    return handshake(socket, engine, records, withHeapBuffers(builder).build());
+    return handshake(plain, engine, records, withHeapBuffers(builder).build());
   }
 
   /**
@@ -76,25 +101,25 @@ public final class TlsStream extends BlockingByteStream {
   }
 
   private static TlsStream handshake(
-      PeerSocket socket, SSLEngine engine, TlsRecordChannel records, TlsChannel channel)
+      BlockingByteStream plain, SSLEngine engine, TlsRecordChannel records, TlsChannel channel)
       throws IOException {
+    String[] suites = engine.getEnabledCipherSuites();
+    Arrays.sort(suites, Comparator.comparing(suite -> !suite.equals(PREFERRED_SUITE)));
+    engine.setEnabledCipherSuites(suites);
     try {
       channel.handshake();
     } catch (SSLException e) {
-      sendAlert(socket, engine);
+      sendAlert(plain, engine);
       throw e;
     }
-    return new TlsStream(socket, records, channel);
+    return new TlsStream(plain, records, channel);
   }
 
-  private static void sendAlert(PeerSocket socket, SSLEngine engine) {
+  private static void sendAlert(BlockingByteStream plain, SSLEngine engine) {
     try {
       ByteBuffer alert = ByteBuffer.allocate(engine.getSession().getPacketBufferSize());
       engine.wrap(ByteBuffer.allocate(0), alert);
-      alert.flip();
-      while (alert.hasRemaining()) {
-        socket.write(alert);
-      }
+      plain.write(alert.flip());
     } catch (IOException e) {
       // The peer will see the connection close instead.
     }
@@ -107,7 +132,7 @@ public final class TlsStream extends BlockingByteStream {
    */
   public void enlargeBuffers(int bytes) {
     records.enlargeBuffers(bytes + SPARE_BYTES);
-    maxBatchBytes = bytes;
+    maxWriteNowBytes = bytes;
   }
 
   @Override
@@ -124,6 +149,19 @@ public final class TlsStream extends BlockingByteStream {
   @Override
   public int readNow(ByteBuffer into) throws IOException {
     return readInMode(ReadMode.POLL_ONCE, into);
+  }
+
+  /** Returns whether all data that the peer will ever send has been read. */
+  public boolean isAtEndOfStream() {
+    return peerClosed || records.isAtEndOfStream();
+  }
+
+  /**
+   * Returns whether a read might return data, or find the end of the stream, even if nothing more
+   * arrives at the socket.
+   */
+  public boolean mayHaveBufferedInput() throws ProtocolViolation {
+    return lastReadFilledBuffer || isAtEndOfStream() || records.hasBufferedRecord();
   }
 
   private int readInMode(ReadMode mode, ByteBuffer into) throws IOException {
@@ -146,6 +184,7 @@ public final class TlsStream extends BlockingByteStream {
 
   private int readRecord(ByteBuffer into) throws IOException {
     int count = tls.read(into);
+    peerClosed |= count < 0;
     lastReadFilledBuffer = !into.hasRemaining();
     return count;
   }
@@ -156,11 +195,23 @@ public final class TlsStream extends BlockingByteStream {
     for (int i = 0; i < count; i++) {
       bytes += from[i].remaining();
     }
-    if (bytes > maxBatchBytes || !records.flushNow()) {
-      return false;
+    return bytes <= maxWriteNowBytes && writeUntilFull(from, count);
+  }
+
+  /**
+   * Writes until the socket is full, however long the data is, and returns whether all data has
+   * been sent. If not, the caller must call this method again, even if the buffers have been
+   * consumed.
+   */
+  public boolean writeUntilFull(ByteBuffer[] from, int count) throws IOException {
+    int first = 0;
+    while (records.flushNow()) {
+      if (first == count) {
+        return true;
+      }
+      first = encrypt(from, first, count);
     }
-    int _ = encrypt(from, 0, count);
-    return records.flushNow();
+    return false;
   }
 
   @Override
@@ -185,6 +236,7 @@ public final class TlsStream extends BlockingByteStream {
    * starts.
    */
   private int encrypt(ByteBuffer[] from, int first, int count) throws IOException {
+    int maxBatchBytes = Math.max(BATCH_BYTES, maxWriteNowBytes);
     int end = first;
     int bytes = 0;
     while (end < count && bytes < maxBatchBytes) {
@@ -203,6 +255,11 @@ public final class TlsStream extends BlockingByteStream {
       last.limit(limit);
     }
     return excess > 0 ? end - 1 : end;
+  }
+
+  @Override
+  public void abort() {
+    plain.abort();
   }
 
   /** Notifies the peer and closes the stream. Blocks if the peer is slow. */

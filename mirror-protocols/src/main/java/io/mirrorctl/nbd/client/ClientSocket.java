@@ -6,9 +6,11 @@ import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.nbd.NbdUri;
+import io.mirrorctl.net.BlockingByteStream;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.net.PeerSocket.Keepalive;
 import io.mirrorctl.net.TcpRetransmissionCounter;
+import io.mirrorctl.net.TlsStream;
 import java.io.Closeable;
 import java.io.IOException;
 import java.io.InterruptedIOException;
@@ -31,16 +33,13 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.nio.file.attribute.UserPrincipal;
 import java.time.Duration;
+import java.util.Arrays;
 import java.util.List;
 import java.util.Optional;
 import java.util.concurrent.FutureTask;
 import java.util.concurrent.TimeoutException;
 import javax.net.ssl.SSLEngine;
 import jdk.net.ExtendedSocketOptions;
-import tlschannel.ClientTlsChannel;
-import tlschannel.NeedsReadException;
-import tlschannel.NeedsWriteException;
-import tlschannel.TlsChannel;
 
 /**
  * A plain or TLS connection to a server. The connection is always in non-blocking mode.
@@ -74,7 +73,7 @@ final class ClientSocket implements Closeable {
   private final SocketChannel channel;
   private final Selector selector;
   private final SelectionKey key;
-  private TlsChannel tls;
+  private TlsStream tls;
   private boolean usesLocalSocket;
 
   private ClientSocket(SocketChannel channel, Selector selector, SelectionKey key) {
@@ -386,16 +385,54 @@ final class ClientSocket implements Closeable {
 
   /** Performs the TLS handshake, after which all data goes through TLS. */
   void startTls(SSLEngine engine, Deadline deadline) throws IOException {
-    tls = ClientTlsChannel.newBuilder(channel, engine).build();
-    while (true) {
-      try {
-        tls.handshake();
-        return;
-      } catch (NeedsReadException e) {
-        awaitReadable(deadline, "starting TLS");
-      } catch (NeedsWriteException e) {
-        awaitWritable(deadline, "starting TLS");
+    tls = TlsStream.connect(new PlainStream(deadline), engine);
+  }
+
+  /** The stream below TLS. It waits for the socket only during the TLS handshake. */
+  private final class PlainStream extends BlockingByteStream {
+    private final Deadline handshakeDeadline;
+
+    PlainStream(Deadline handshakeDeadline) {
+      this.handshakeDeadline = handshakeDeadline;
+    }
+
+    @Override
+    public int read(ByteBuffer into) throws IOException {
+      int count;
+      while ((count = channel.read(into)) == 0) {
+        awaitReadable(handshakeDeadline, "starting TLS");
       }
+      return count;
+    }
+
+    @Override
+    public int readNow(ByteBuffer into) throws IOException {
+      return channel.read(into);
+    }
+
+    @Override
+    public void write(ByteBuffer from) throws IOException {
+      while (!writePlain(new ByteBuffer[] {from})) {
+        if (tls != null) {
+          throw new IOException("the socket is too full to end TLS cleanly");
+        }
+        awaitWritable(handshakeDeadline, "starting TLS");
+      }
+    }
+
+    @Override
+    public boolean writeNow(ByteBuffer[] from, int count) throws IOException {
+      return writePlain(Arrays.copyOf(from, count));
+    }
+
+    @Override
+    public void abort() {
+      closeQuietly(channel);
+    }
+
+    @Override
+    public void close() {
+      closeQuietly(channel);
     }
   }
 
@@ -409,19 +446,13 @@ final class ClientSocket implements Closeable {
     if (tls == null) {
       return channel.read(into);
     }
-    try {
-      return tls.read(into);
-    } catch (NeedsReadException e) {
-      return 0;
-    } catch (NeedsWriteException e) {
-      setWriteInterest(true);
-      return 0;
-    }
+    int count = tls.readNow(into);
+    return count == 0 && tls.isAtEndOfStream() ? -1 : count;
   }
 
   /** Returns whether the TLS layer may have buffered input that {@link #await} cannot detect. */
-  boolean mayHaveBufferedInput() {
-    return tls != null;
+  boolean mayHaveBufferedInput() throws IOException {
+    return tls != null && tls.mayHaveBufferedInput();
   }
 
   /**
@@ -431,17 +462,15 @@ final class ClientSocket implements Closeable {
    *     writable
    */
   boolean write(ByteBuffer[] from) throws IOException {
-    if (tls != null) {
-      try {
-        tls.write(from);
-      } catch (NeedsReadException | NeedsWriteException e) {
-        return false;
-      }
-      if (anyRemaining(from)) {
-        throw new ClosedChannelException();
-      }
-      return true;
+    if (tls == null) {
+      return writePlain(from);
     }
+    synchronized (this) { // Another thread may be closing the socket, which also writes.
+      return tls.writeUntilFull(from, from.length);
+    }
+  }
+
+  private boolean writePlain(ByteBuffer[] from) throws IOException {
     while (anyRemaining(from)) {
       if (channel.write(from) == 0) {
         return false;
@@ -553,7 +582,9 @@ final class ClientSocket implements Closeable {
   @Override
   public void close() {
     if (tls != null) {
-      closeQuietly(tls);
+      synchronized (this) {
+        tls.close();
+      }
     }
     closeBoth(channel, selector);
   }

@@ -122,6 +122,11 @@ public final class NonBlockingNbdConnection implements Closeable {
     return export.blockSizes();
   }
 
+  /** Returns whether the server accepts the FUA flag. Otherwise, a write cannot be durable. */
+  public boolean supportsDurableWrites() {
+    return export.has(NbdProtocolConstants.FLAG_SEND_FUA);
+  }
+
   public String description() {
     return export.description();
   }
