@@ -205,6 +205,11 @@ public final class FuseChannel implements KernelBlockRequestChannel {
   }
 
   @Override
+  public boolean isReceiveStarted(KernelRequest request) {
+    return memory.getInt(log.messageStart(request)) != 0;
+  }
+
+  @Override
   public boolean reply(KernelRequest request) {
     reply.position(REPLY_HEADER_BYTES);
     if (request.errno == 0 && request.kind == KernelRequest.Kind.WRITE) {

@@ -23,6 +23,11 @@ interface KernelBlockRequestChannel {
   /** Starts or continues to receive a request. */
   ReceiveResult receive(KernelRequest request);
 
+  /** Returns whether the slot may hold any part of a message from the kernel. */
+  default boolean isReceiveStarted(KernelRequest request) {
+    return true;
+  }
+
   /** Starts or continues to send a reply. Returns false if the channel is full. */
   boolean reply(KernelRequest request);
 

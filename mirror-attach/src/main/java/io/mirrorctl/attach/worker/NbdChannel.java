@@ -103,6 +103,11 @@ final class NbdChannel implements KernelBlockRequestChannel {
   }
 
   @Override
+  public boolean isReceiveStarted(KernelRequest request) {
+    return transferred(request) > 0;
+  }
+
+  @Override
   public boolean reply(KernelRequest request) {
     int message = log.messageStart(request);
     wire.putInt(message + REPLY, NbdProtocolConstants.SIMPLE_REPLY_MAGIC)
