@@ -13,7 +13,8 @@ import java.util.List;
 import org.jspecify.annotations.Nullable;
 
 /**
- * Flushes the array on request, and also in the background when the request log is half full.
+ * Flushes the array on request, and also in the background when the request log is half full or
+ * should shrink.
  *
  * <p>A node that might have lost writes fails only one flush; the next flush succeeds. If two
  * flushes ran concurrently, one could succeed even though writes were lost. This class therefore
@@ -32,6 +33,8 @@ final class FlushCoordinator {
   }
 
   private final UnflushedWriteQueue changes;
+  private final RequestLogResizer resizer;
+  private final SyncedWritePredictor predictor;
   private final int nodeCount;
   private final Env env;
 
@@ -44,12 +47,20 @@ final class FlushCoordinator {
   private final List<Waiter> currentWaiters = new ArrayList<>();
   private boolean inFlight;
   private int failures;
+  private boolean backgroundRequested;
   private boolean backgroundSuspended;
   private boolean outOfSpace;
   private @Nullable DeviceException replayReason;
   private Duration timeout = Timeouts.NODE_REQUEST;
 
-  FlushCoordinator(UnflushedWriteQueue changes, int nodeCount, Env env) {
+  FlushCoordinator(
+      UnflushedWriteQueue changes,
+      RequestLogResizer resizer,
+      SyncedWritePredictor predictor,
+      int nodeCount,
+      Env env) {
+    this.resizer = resizer;
+    this.predictor = predictor;
     this.changes = changes;
     this.nodeCount = nodeCount;
     this.env = env;
@@ -57,6 +68,11 @@ final class FlushCoordinator {
 
   void request(Waiter waiter) {
     nextWaiters.add(waiter);
+  }
+
+  /** Requests a flush for which nothing waits, unless a flush is already in flight. */
+  void requestInBackground() {
+    backgroundRequested |= !inFlight;
   }
 
   /**
@@ -68,10 +84,7 @@ final class FlushCoordinator {
     if (replayReason != null) {
       throw replayReason;
     }
-    while (!inFlight
-        && (isRequested()
-            || changes.hasWriteThrough()
-            || (changes.isHalfFull() && !backgroundSuspended))) {
+    while (!inFlight && (isRequested() || changes.hasWriteThrough() || isBackgroundFlushDue())) {
       if (currentWaiters.isEmpty() && !nextWaiters.isEmpty()) {
         currentWaiters.addAll(nextWaiters);
         nextWaiters.clear();
@@ -80,6 +93,7 @@ final class FlushCoordinator {
       if (changes.isReplaying()) {
         return;
       }
+      backgroundRequested = false;
       List<KernelRequest> covered = changes.flushable();
       if (covered.isEmpty()) { // Without a connection, there is never anything to flush.
         finish(!changes.hasRefused());
@@ -87,6 +101,11 @@ final class FlushCoordinator {
         send(requireNonNull(node), covered);
       }
     }
+  }
+
+  private boolean isBackgroundFlushDue() {
+    return !backgroundSuspended
+        && (backgroundRequested || changes.appliedPages() >= resizer.targetCapacity() / 2);
   }
 
   private void send(NodeConnection node, List<KernelRequest> covered) {
@@ -98,6 +117,7 @@ final class FlushCoordinator {
       outOfSpace = error != null && error.failure() == IoFailure.NO_SPACE;
       if (error == null) {
         timeout = doubledTimeout(Duration.ofMillis(env.millis() - start));
+        predictor.onSynced(env.millis() - start);
         backgroundSuspended = false;
         changes.retire(covered);
         finish(coversAll);
@@ -151,6 +171,10 @@ final class FlushCoordinator {
 
   boolean isRequested() {
     return !currentWaiters.isEmpty() || !nextWaiters.isEmpty();
+  }
+
+  boolean isIdle() {
+    return !inFlight && !isRequested() && replayReason == null;
   }
 
   boolean isOutOfSpace() {

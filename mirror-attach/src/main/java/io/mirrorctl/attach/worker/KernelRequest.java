@@ -73,6 +73,12 @@ final class KernelRequest {
    */
   boolean replayed;
 
+  /** Whether a flush is expected to follow this write, and the write has not been sent yet. */
+  boolean flushExpected;
+
+  /** Whether the current attempt to execute this write uses FUA. */
+  boolean durable;
+
   long firstRefusalMillis = NEVER;
 
   /** The number of times that this request has outlasted its timeout; see {@link StallPolicy}. */

@@ -10,9 +10,16 @@ import java.nio.ByteBuffer;
 interface NodeConnection {
   int maxRequestBytes();
 
+  boolean supportsDurableWrites();
+
   void read(long offset, ByteBuffer into, NonBlockingNbdConnection.Completion completion);
 
-  void write(long offset, ByteBuffer from, NonBlockingNbdConnection.Completion completion);
+  /** Writes data. A durable write (FUA) completes only when its data is on stable storage. */
+  void write(
+      long offset,
+      ByteBuffer from,
+      boolean durable,
+      NonBlockingNbdConnection.Completion completion);
 
   void writeZeroes(
       long offset,
@@ -30,14 +37,22 @@ interface NodeConnection {
     }
 
     @Override
+    public boolean supportsDurableWrites() {
+      return connection.supportsDurableWrites();
+    }
+
+    @Override
     public void read(long offset, ByteBuffer into, NonBlockingNbdConnection.Completion completion) {
       connection.read(offset, into, completion);
     }
 
     @Override
     public void write(
-        long offset, ByteBuffer from, NonBlockingNbdConnection.Completion completion) {
-      connection.write(offset, from, completion);
+        long offset,
+        ByteBuffer from,
+        boolean durable,
+        NonBlockingNbdConnection.Completion completion) {
+      connection.write(offset, from, durable, completion);
     }
 
     @Override

@@ -1,6 +1,7 @@
 package io.mirrorctl.attach.worker;
 
 import java.util.ArrayList;
+import java.util.Collections;
 import java.util.Comparator;
 import java.util.List;
 
@@ -20,23 +21,30 @@ final class OverlappingRequestIndex {
   private static final Comparator<KernelRequest> OLDEST_FIRST =
       Comparator.comparingLong(request -> request.sequence);
 
-  private final List<List<KernelRequest>> buckets = new ArrayList<>(BUCKETS);
+  private static final List<KernelRequest> EMPTY = List.of();
 
-  OverlappingRequestIndex() {
-    for (int i = 0; i < BUCKETS; i++) {
-      buckets.add(new ArrayList<>(0));
-    }
-  }
+  /** The empty buckets share one list, which keeps the index of an idle device small. */
+  private final List<List<KernelRequest>> buckets =
+      new ArrayList<>(Collections.nCopies(BUCKETS, EMPTY));
 
   void add(KernelRequest request) {
     for (int i = bucketCount(request) - 1; i >= 0; i--) {
-      buckets.get(bucket(request.offset, i)).add(request);
+      int bucket = bucket(request.offset, i);
+      if (buckets.get(bucket).isEmpty()) {
+        buckets.set(bucket, new ArrayList<>(2));
+      }
+      buckets.get(bucket).add(request);
     }
   }
 
+  /** Removes a request, which must be in the index. */
   void remove(KernelRequest request) {
     for (int i = bucketCount(request) - 1; i >= 0; i--) {
-      buckets.get(bucket(request.offset, i)).remove(request);
+      int bucket = bucket(request.offset, i);
+      buckets.get(bucket).remove(request);
+      if (buckets.get(bucket).isEmpty()) {
+        buckets.set(bucket, EMPTY);
+      }
     }
   }
 

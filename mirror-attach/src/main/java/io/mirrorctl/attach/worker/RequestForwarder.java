@@ -64,6 +64,8 @@ final class RequestForwarder {
   private final Env env;
   private final KernelReplyQueue replies;
   private final UnflushedWriteQueue changes;
+  private final RequestLogResizer resizer;
+  private final SyncedWritePredictor predictor = new SyncedWritePredictor();
   private final FlushCoordinator flushes;
   private final Queue<KernelRequest> queued = new ArrayDeque<>();
   private final Set<KernelRequest> inFlight = new LinkedHashSet<>();
@@ -92,9 +94,19 @@ final class RequestForwarder {
     this.env = env;
     this.replies = new KernelReplyQueue(log, kernel);
     this.changes = new UnflushedWriteQueue(log, replies, queued::add);
-    this.flushes = new FlushCoordinator(changes, nodes, env);
+    List<KernelRequest> recovered = log.recover();
+    this.resizer = new RequestLogResizer(log, env);
+    this.flushes = new FlushCoordinator(changes, resizer, predictor, nodes, env);
     this.arrayBytes = log.deviceBytes();
-    log.recover().forEach(this::recover);
+    recovered.forEach(this::recover);
+  }
+
+  /**
+   * Sets the action that makes the I/O thread call {@link #advance}. Another thread runs the action
+   * after it has resized the request log, but never after the log has been closed.
+   */
+  void setWakeUp(Runnable wakeUp) {
+    resizer.setWakeUp(wakeUp);
   }
 
   private void recover(KernelRequest request) {
@@ -121,6 +133,7 @@ final class RequestForwarder {
    */
   void advance(boolean readable) throws DeviceException {
     replies.send();
+    resizeLog();
     if (lastReceiveResult != KernelBlockRequestChannel.ReceiveResult.CLOSED
         && (readable || lastReceiveResult != KernelBlockRequestChannel.ReceiveResult.NOTHING)) {
       receiveBatch();
@@ -137,6 +150,7 @@ final class RequestForwarder {
       delayed.clear();
     }
     if (lastReceiveResult == KernelBlockRequestChannel.ReceiveResult.NO_ROOM) {
+      resizer.onNoRoom();
       reclaimLogSpace();
     }
     flushes.dispatch(node);
@@ -145,6 +159,20 @@ final class RequestForwarder {
         && inFlight.size() < MAX_IN_FLIGHT
         && bytesInFlight < MAX_BYTES_IN_FLIGHT) {
       start(queued.remove());
+    }
+  }
+
+  private void resizeLog() {
+    resizer.finishResize();
+    if (resizer.review()) {
+      flushes.requestInBackground();
+    }
+    if (resizer.isWaitingToShrink() && (incoming == null || !kernel.isReceiveStarted(incoming))) {
+      if (incoming != null) { // The empty slot might be in the part that will be freed.
+        log.transition(incoming, KernelRequest.State.FREE);
+        incoming = null;
+      }
+      resizer.tryShrink();
     }
   }
 
@@ -164,6 +192,12 @@ final class RequestForwarder {
       }
       bytes += incoming.dataBytes();
       log.commit(incoming);
+      resizer.onReceived(incoming);
+      if (incoming.kind == KernelRequest.Kind.WRITE
+          && incoming.page > resizer.targetCapacity() / 4 * 3) {
+        // Gaps can make writes reach the reserve before the log is half full.
+        flushes.requestInBackground();
+      }
       accept(incoming);
       incoming = null;
     }
@@ -171,10 +205,12 @@ final class RequestForwarder {
 
   private void accept(KernelRequest request) {
     if (request.kind == KernelRequest.Kind.FLUSH) {
+      predictor.onFlushRequested();
       flush(success -> replies.finish(request, success));
     } else if (request.length == 0 || request.length > log.deviceBytes() - request.offset) {
       replies.finish(request, request.length == 0);
     } else if (request.modifiesData()) {
+      request.flushExpected = predictor.onChange() && request.kind == KernelRequest.Kind.WRITE;
       changes.add(request);
     } else {
       queued.add(request);
@@ -197,6 +233,11 @@ final class RequestForwarder {
       return;
     }
     request.progress = KernelRequest.Progress.IN_FLIGHT;
+    request.durable =
+        request.flushExpected
+            && requireNonNull(node).supportsDurableWrites()
+            && changes.allowsDurableWrite(request);
+    request.flushExpected = false;
     request.completedBytes = 0;
     request.generation = changes.generation();
     inFlight.add(request);
@@ -229,7 +270,8 @@ final class RequestForwarder {
     request.sentMillis = now;
     switch (request.kind) {
       case READ -> node.read(offset, log.data(request, offset, length), completion);
-      case WRITE -> node.write(offset, log.data(request, offset, length), completion);
+      case WRITE ->
+          node.write(offset, log.data(request, offset, length), request.durable, completion);
       default ->
           node.writeZeroes(offset, length, request.kind == KernelRequest.Kind.ZERO, completion);
     }
@@ -271,7 +313,10 @@ final class RequestForwarder {
 
   private void onSuccess(KernelRequest request) {
     endAttempt(request);
-    if (request.modifiesData()) {
+    if (request.durable) {
+      predictor.onSynced(env.millis() - request.sentMillis);
+      changes.onDurable(request);
+    } else if (request.modifiesData()) {
       changes.onApplied(request);
     } else if (request.generation != changes.generation()) {
       queued.add(request);
@@ -286,6 +331,9 @@ final class RequestForwarder {
     if (error.failure() == IoFailure.NO_SPACE && request.end() <= arrayBytes) {
       awaitingSpace.add(request);
       retryLater(request);
+    } else if (request.durable) {
+      // Perhaps only the sync has failed. A failed flush is retried on every node.
+      queued.add(request);
     } else if (request.isAcknowledged()) {
       request.firstRefusalMillis = Math.min(request.firstRefusalMillis, env.millis());
       if (env.millis() - request.firstRefusalMillis < RETRY_TIMEOUT_MILLIS) {
@@ -397,6 +445,16 @@ final class RequestForwarder {
   /** Returns the result of the last attempt to receive a request. */
   KernelBlockRequestChannel.ReceiveResult lastReceiveResult() {
     return lastReceiveResult;
+  }
+
+  /** Returns whether no request or flush is in progress, so that no timeout can expire. */
+  boolean isIdle() {
+    return inFlight.isEmpty()
+        && queued.isEmpty()
+        && delayed.isEmpty()
+        && flushes.isIdle()
+        && replies.isEmpty()
+        && lastReceiveResult != KernelBlockRequestChannel.ReceiveResult.NO_ROOM;
   }
 
   boolean hasUnsentReplies() {

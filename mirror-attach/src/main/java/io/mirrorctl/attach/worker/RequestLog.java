@@ -1,8 +1,8 @@
 package io.mirrorctl.attach.worker;
 
+import java.io.Closeable;
 import java.io.IOException;
 import java.lang.foreign.MemorySegment;
-import java.lang.invoke.MethodHandles;
 import java.lang.invoke.VarHandle;
 import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
@@ -26,31 +26,18 @@ import org.jspecify.annotations.Nullable;
  *
  * <p>The last slots and pages of the log are a reserve that never holds acknowledged writes. The
  * reserve keeps the device working even if the rest of the log is full of writes that the array has
- * refused.
+ * refused. {@link RequestLogResizer} changes the size of the part before the reserve.
  *
  * <p>Threading: only one thread, in one process, may use the log at a time.
  */
 @SuppressWarnings("EnumOrdinal") // RequestLogTest pins the stored values.
-public final class RequestLog {
+public final class RequestLog implements Closeable {
   static final int PAGE_BYTES = 4096;
-
-  /**
-   * The maximum number of data pages that can hold acknowledged writes. The same limit applies to
-   * slots.
-   */
-  static final int CAPACITY = 8192;
-
-  private static final int TOTAL_CAPACITY = CAPACITY + 1024;
-  private static final int SLOT_BYTES = 160;
-  private static final int DATA_START = PAGE_BYTES + TOTAL_CAPACITY * SLOT_BYTES;
-  static final int BYTES = DATA_START + TOTAL_CAPACITY * PAGE_BYTES;
-
-  /** The magic number in the first eight bytes of the log: "mctllog1" in little-endian order. */
-  private static final long MAGIC = 0x31676f6c6c74636dL;
 
   // Offsets in the header.
   private static final int DEVICE_BYTES = 8;
   private static final int REVOKED = 16;
+  private static final int CAPACITY = 20;
 
   // Offsets in a slot.
   private static final int STATE = 0;
@@ -62,35 +49,38 @@ public final class RequestLog {
   private static final int LENGTH = 32;
   private static final int MESSAGE = 40;
 
+  private final RequestLogLayout layout;
+  private final RequestLogMemory mapping;
   private final ByteBuffer memory;
   private final long address;
   private final Runnable afterTransition;
-  private final BitSet usedSlots = new BitSet(TOTAL_CAPACITY);
-  private final BitSet usedPages = new BitSet(TOTAL_CAPACITY);
+  private final BitSet usedSlots = new BitSet();
+  private final BitSet usedPages = new BitSet();
+  private int capacity;
+  private int lastRequestedPages;
   private long lastSequence;
 
-  /**
-   * Creates a request log that is backed by the given memory, which must already contain a log
-   * header.
-   *
-   * @param afterTransition lets a simulation kill the worker after any change of a slot's state
-   */
-  RequestLog(ByteBuffer memory, Runnable afterTransition) throws IOException {
-    this.memory = memory.order(ByteOrder.nativeOrder());
+  private RequestLog(RequestLogLayout layout, RequestLogMemory mapping, Runnable afterTransition) {
+    this.layout = layout;
+    this.mapping = mapping;
+    this.memory = mapping.buffer();
     this.address = LibcFunction.address(memory);
     this.afterTransition = afterTransition;
-    if (memory.capacity() != BYTES || memory.getLong(0) != MAGIC) {
-      throw new IOException(
-          "the request log has an unknown layout; reinstall the release that was running when the array was attached");
-    }
   }
 
   /** Creates an empty log, which exists as long as the returned file is open. */
   public static NativeFileDescriptor create(long deviceBytes) throws IOException {
+    return create(deviceBytes, RequestLogLayout.ELASTIC);
+  }
+
+  static NativeFileDescriptor create(long deviceBytes, RequestLogLayout layout) throws IOException {
     NativeFileDescriptor log = NativeFileDescriptor.inMemory("mirrorctl-requests");
     try (FileChannel file = FileChannel.open(log.path(), StandardOpenOption.WRITE)) {
-      file.write(header(deviceBytes));
-      file.write(ByteBuffer.allocate(1), BYTES - 1);
+      file.write(
+          LibcFunction.struct(PAGE_BYTES)
+              .putLong(0, layout.magic)
+              .putLong(DEVICE_BYTES, deviceBytes));
+      file.write(ByteBuffer.allocate(1), layout.bytes() - 1);
       return log;
     } catch (IOException e) {
       log.close();
@@ -98,8 +88,9 @@ public final class RequestLog {
     }
   }
 
-  static ByteBuffer header(long deviceBytes) {
-    return LibcFunction.struct(PAGE_BYTES).putLong(0, MAGIC).putLong(DEVICE_BYTES, deviceBytes);
+  /** Checks that this release can serve a log. Another worker might still be using the log. */
+  static void checkLayout(Path path) throws IOException {
+    open(path).close();
   }
 
   /**
@@ -107,37 +98,33 @@ public final class RequestLog {
    * log.
    */
   static RequestLog open(Path path) throws IOException {
+    return open(path, RequestLogBudget.HOST, () -> {});
+  }
+
+  /**
+   * Maps a request log like {@link #open(Path)}, with the given budget.
+   *
+   * @param afterTransition lets a simulation kill the worker after any change of a slot's state or
+   *     of the capacity
+   */
+  static RequestLog open(Path path, RequestLogBudget budget, Runnable afterTransition)
+      throws IOException {
     try (var file = FileChannel.open(path, StandardOpenOption.READ, StandardOpenOption.WRITE)) {
-      var log = new RequestLog(file.map(FileChannel.MapMode.READ_WRITE, 0, file.size()), () -> {});
-      log.populate();
-      return log;
+      ByteBuffer magic = ByteBuffer.allocate(Long.BYTES).order(ByteOrder.nativeOrder());
+      file.read(magic);
+      var layout = RequestLogLayout.of(magic.getLong(0), file.size());
+      return new RequestLog(layout, new RequestLogMemory(file, layout, budget), afterTransition);
     } catch (NoSuchFileException e) {
       throw new IOException("the request log %s is missing".formatted(path), e);
     }
   }
 
-  /**
-   * Locks the log in memory and touches every page, to prevent later page faults. Without this
-   * step, a page fault could occur while the kernel is copying a request into the log. If the
-   * process received SIGKILL during that page fault, the kernel would fail the request.
-   */
-  private void populate() {
-    if (LibcFunction.MLOCK.call(address, BYTES, 0) < 0) {
-      System.getLogger(RequestLog.class.getName())
-          .log(
-              System.Logger.Level.WARNING,
-              "cannot lock the request log in memory, so killing the worker may cause an I/O error if this host swaps; grant CAP_IPC_LOCK");
-    }
-    VarHandle ints = MethodHandles.byteBufferViewVarHandle(int[].class, ByteOrder.nativeOrder());
-    for (int at = 0; at < BYTES; at += PAGE_BYTES) {
-      boolean _ = ints.compareAndSet(memory, at, 0, 0);
-    }
-  }
-
   /** Takes over the log and returns the requests that it holds, oldest first. */
   List<KernelRequest> recover() {
+    capacity = Math.clamp(memory.getInt(CAPACITY), layout.minCapacity, layout.maxCapacity);
+    mapping.resize(capacity, () -> {});
     List<KernelRequest> found = new ArrayList<>();
-    for (int slot = 0; slot < TOTAL_CAPACITY; slot++) {
+    for (int slot = 0; slot < totalCapacity(); slot++) {
       if (memory.getInt(slotStart(slot) + STATE) != KernelRequest.State.FREE.ordinal()) {
         KernelRequest request = load(slot);
         usedSlots.set(slot);
@@ -168,11 +155,11 @@ public final class RequestLog {
   /** Returns a zeroed slot for the kernel's next message, or null if no slot is free. */
   @Nullable KernelRequest allocate() {
     int slot = usedSlots.nextClearBit(0);
-    if (slot == TOTAL_CAPACITY) {
+    if (slot == totalCapacity()) {
       return null;
     }
     usedSlots.set(slot);
-    for (int at = 0; at < SLOT_BYTES; at += Long.BYTES) {
+    for (int at = 0; at < RequestLogLayout.SLOT_BYTES; at += Long.BYTES) {
       memory.putLong(slotStart(slot) + at, 0);
     }
     var request = new KernelRequest(slot);
@@ -186,8 +173,9 @@ public final class RequestLog {
    */
   boolean assignPages(KernelRequest request, int bytes) {
     int pages = Math.ceilDiv(bytes, PAGE_BYTES);
+    lastRequestedPages = pages;
     int first = usedPages.nextClearBit(0);
-    while (first + pages <= TOTAL_CAPACITY) {
+    while (first + pages <= totalCapacity()) {
       int lastUsedPage = usedPages.previousSetBit(first + pages - 1);
       if (lastUsedPage < first) {
         request.page = first;
@@ -217,16 +205,53 @@ public final class RequestLog {
     VarHandle.releaseFence();
     memory.putInt(at + STATE, state.ordinal());
     VarHandle.releaseFence();
-    request.state = state;
     if (state == KernelRequest.State.FREE) {
       usedSlots.clear(request.slot);
-      usedPages.clear(request.page, request.page + request.pages());
+      if (request.state != KernelRequest.State.RECEIVING) {
+        usedPages.clear(request.page, request.page + request.pages());
+      }
     }
+    request.state = state;
     afterTransition.run();
   }
 
   boolean isInReserve(KernelRequest request) {
-    return request.slot >= CAPACITY || request.page + request.pages() > CAPACITY;
+    return request.slot >= capacity || request.page + request.pages() > capacity;
+  }
+
+  /** Returns the number of data pages, and also of slots, that can hold acknowledged writes. */
+  int capacity() {
+    return capacity;
+  }
+
+  private int totalCapacity() {
+    return capacity + layout.reserve;
+  }
+
+  /** Returns the number of pages that the last call of {@link #assignPages} tried to find. */
+  int lastRequestedPages() {
+    return lastRequestedPages;
+  }
+
+  /** Returns whether a smaller capacity covers all requests that have been completely received. */
+  boolean fitsInto(int smaller) {
+    return usedSlots.length() <= smaller && usedPages.length() <= smaller;
+  }
+
+  /** Changes the capacity. The memory must be populated, and all requests must fit into it. */
+  void setCapacity(int pages) {
+    memory.putInt(CAPACITY, pages);
+    VarHandle.releaseFence();
+    capacity = pages;
+    afterTransition.run();
+  }
+
+  RequestLogLayout layout() {
+    return layout;
+  }
+
+  RequestLogMemory mapping() {
+    return mapping;
   }
 
   /**
@@ -267,11 +292,11 @@ public final class RequestLog {
   }
 
   int dataStart(KernelRequest request) {
-    return DATA_START + request.page * PAGE_BYTES;
+    return layout.pageStart(request.page);
   }
 
-  private static int slotStart(int slot) {
-    return PAGE_BYTES + slot * SLOT_BYTES;
+  private int slotStart(int slot) {
+    return layout.slotStart(slot);
   }
 
   /** Returns the largest size that the array has had. */
@@ -293,5 +318,14 @@ public final class RequestLog {
 
   void revoke() {
     memory.putInt(REVOKED, 1);
+  }
+
+  /**
+   * Unmaps the log without changing it, and returns its share of the budget. The connection to the
+   * node must no longer transfer data of the log.
+   */
+  @Override
+  public void close() {
+    mapping.close();
   }
 }

@@ -11,7 +11,7 @@ import java.util.function.Consumer;
  * zeroing request.
  *
  * <p>Replaying the unflushed changes in order never overwrites newer data, no matter when a worker
- * is killed. Three rules make the replay safe:
+ * is killed. Four rules make the replay safe:
  *
  * <ol>
  *   <li>Overlapping changes are applied one at a time, oldest first. This order ensures that when a
@@ -21,6 +21,8 @@ import java.util.function.Consumer;
  *   <li>If the array refuses a write, newer changes do not have to wait for that write. Instead,
  *       where a newer change overlaps the refused write, the newer data replaces the refused
  *       write's data in the log.
+ *   <li>A write that is sent with FUA leaves the log when it completes. A write is therefore never
+ *       sent with FUA while an older change in the log overlaps it.
  * </ol>
  */
 final class UnflushedWriteQueue {
@@ -84,6 +86,23 @@ final class UnflushedWriteQueue {
       }
     }
     return true;
+  }
+
+  /** Returns whether a write that is about to start may be sent with FUA. */
+  boolean allowsDurableWrite(KernelRequest write) {
+    // If other writes are unflushed, the next flush needs a round trip anyway.
+    return appliedPages == 0 && !overlapsOlderChange(write);
+  }
+
+  private boolean overlapsOlderChange(KernelRequest write) {
+    List<KernelRequest> others = index.overlapping(write);
+    return !others.isEmpty() && others.getFirst().sequence < write.sequence;
+  }
+
+  /** Records that the node has executed a write with FUA. */
+  void onDurable(KernelRequest write) {
+    remove(write, true);
+    releaseWaiters(write);
   }
 
   private void releaseWaiters(KernelRequest change) {
@@ -232,7 +251,8 @@ final class UnflushedWriteQueue {
     return !writeThrough.isEmpty();
   }
 
-  boolean isHalfFull() {
-    return appliedPages >= RequestLog.CAPACITY / 2;
+  /** Returns the number of data pages that the next flush would free. */
+  int appliedPages() {
+    return appliedPages;
   }
 }

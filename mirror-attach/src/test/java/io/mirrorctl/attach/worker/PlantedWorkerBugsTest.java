@@ -113,7 +113,47 @@ class PlantedWorkerBugsTest {
                 "nowMillis >= confirmedUntilMillis",
                 "false"),
             "RequestForwarderTest#theLogAloneAnswersReadsOnlyShortlyAfterAReplyFromTheNode",
-            "to be false"));
+            "to be false"),
+        Arguments.of(
+            bug(
+                "worker-fua-unflushed: a write with FUA ignores older unflushed writes",
+                    "UnflushedWriteQueue",
+                "appliedPages == 0 && !overlapsOlderChange(write)", "true"),
+            "WorkerKillTest#noSyncedWriteIsLostOrReverted",
+            "but was"),
+        Arguments.of(
+            bug(
+                "worker-fua-overlap: a write with FUA overlaps a refused write",
+                    "UnflushedWriteQueue",
+                "!overlapsOlderChange(write)", "true"),
+            "SyncedWriteTest#aRefusedWriteDoesNotUndoASyncedWrite",
+            "to start with"),
+        Arguments.of(
+            bug(
+                "worker-fua-flag: a write is retired although it had no FUA flag",
+                    "RequestForwarder",
+                "request.durable, completion", "false, completion"),
+            "WorkerKillTest#noSyncedWriteIsLostOrReverted",
+            "but was"),
+        Arguments.of(
+            bug(
+                "worker-capacity: a new worker does not learn that the log has grown", "RequestLog",
+                "memory.putInt(CAPACITY, pages);", ""),
+            "ElasticRequestLogTest#aNewWorkerFindsTheWritesOfAGrownLog",
+            "to contain only"),
+        Arguments.of(
+            bug(
+                "worker-shrink-unflushed: the log frees unflushed writes", "RequestLogResizer",
+                "log.fitsInto(target)", "true"),
+            "ElasticRequestLogTest#unflushedWritesKeepTheirMemory",
+            "to contain only"),
+        Arguments.of(
+            bug(
+                "worker-shrink-receiving: the log frees a partly received request",
+                    "RequestForwarder",
+                "!kernel.isReceiveStarted(incoming)", "true"),
+            "ElasticRequestLogTest#aPartlyReceivedWriteKeepsItsMemory",
+            "stream is corrupt"));
   }
 
   private static PlantedBug bug(String name, String file, String right, String wrong) {

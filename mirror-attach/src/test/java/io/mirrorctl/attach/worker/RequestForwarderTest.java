@@ -7,6 +7,8 @@ import io.mirrorctl.nbd.NbdProtocolConstants;
 import java.time.Duration;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
 
 /** Checks what applications see when nodes and disks fail. */
 class RequestForwarderTest {
@@ -17,11 +19,16 @@ class RequestForwarderTest {
   private static final int LONG_TIME = 3000;
 
   private final VolatileCacheNodes nodes = new VolatileCacheNodes(32 * BLOCK);
-  private final SimulatedDevice device = new SimulatedDevice(nodes, 1);
+  private SimulatedDevice device = new SimulatedDevice(nodes, 1);
 
   @AfterEach
   void close() {
     device.close();
+  }
+
+  private void useLayout(RequestLogLayout layout) {
+    device.close();
+    device = new SimulatedDevice(nodes, 1, layout, new RequestLogBudget(0));
   }
 
   private byte[] durable() {
@@ -346,22 +353,25 @@ class RequestForwarderTest {
     assertFlushLeaves(3, 2, 0, 1);
   }
 
-  @Test
-  void writesAreDurableImmediatelyWhileTheLogIsFullOfRefusedOnes() {
-    resize(32 * MIB + 1);
+  @ParameterizedTest
+  @CsvSource({"FIXED, 32", "ELASTIC, 2"})
+  void writesAreDurableImmediatelyWhileTheLogIsFullOfRefusedOnes(RequestLogLayout layout, int mib) {
+    useLayout(layout);
+    resize(mib * MIB + 1);
     nodes.loseWrites(3); // This suspends background flushes.
-    device.write(0, 32 * MIB, 1);
+    device.write(0, mib * MIB, 1);
     device.run(LONG_TIME);
     nodes.refuseBelow(BLOCK);
     nodes.die();
-    device.write(32 * MIB, 1, 2);
+    device.write(mib * MIB, 1, 2);
 
     assertThat(durable()[0]).isZero();
-    assertThat(durable()[32 * MIB]).isEqualTo((byte) 2);
+    assertThat(durable()[mib * MIB]).isEqualTo((byte) 2);
   }
 
   @Test
   void theLogIsFlushedWhenItIsHalfFullOrHasNoGap() {
+    useLayout(RequestLogLayout.FIXED);
     resize(32 * MIB);
     device.write(0, 15 * MIB, 1);
     device.run(100);

@@ -6,6 +6,8 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import java.io.IOException;
 import java.nio.ByteBuffer;
+import java.nio.ByteOrder;
+import java.nio.channels.FileChannel;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.nio.file.StandardOpenOption;
@@ -20,8 +22,9 @@ class RequestLogTest {
     assertThatThrownBy(() -> RequestLog.open(directory.resolve("log")))
         .hasMessageContaining("is missing");
     try (NativeFileDescriptor log = RequestLog.create(4096)) {
-      Files.writeString(log.path(), "mctllog2", StandardOpenOption.WRITE);
+      Files.writeString(log.path(), "mctllog9", StandardOpenOption.WRITE);
       assertThatThrownBy(() -> RequestLog.open(log.path())).hasMessageContaining("unknown layout");
+      assertThatThrownBy(() -> RequestLog.checkLayout(log.path())).isInstanceOf(IOException.class);
     }
   }
 
@@ -38,9 +41,12 @@ class RequestLogTest {
    * version.
    */
   @Test
-  void theFirstLayoutIsStillRead() throws IOException {
+  void theFirstLayoutIsStillRead(@TempDir Path directory) throws IOException {
     ByteBuffer memory =
-        LibcFunction.struct(39_227_392).put(0, "mctllog1".getBytes(UTF_8)).putLong(8, 1 << 20);
+        ByteBuffer.allocate(39_227_392)
+            .order(ByteOrder.nativeOrder())
+            .put(0, "mctllog1".getBytes(UTF_8))
+            .putLong(8, 1 << 20);
     memory
         .position(4096 + 160)
         .putInt(4)
@@ -50,7 +56,10 @@ class RequestLogTest {
         .putLong(7)
         .putLong(1024)
         .putLong(512);
-    var log = new RequestLog(memory.put(1_478_656 + 2 * 4096, (byte) 42).clear(), () -> {});
+    var log =
+        RequestLog.open(
+            Files.write(
+                directory.resolve("log"), memory.put(1_478_656 + 2 * 4096, (byte) 42).array()));
 
     KernelRequest write = log.recover().getFirst();
 
@@ -62,5 +71,27 @@ class RequestLogTest {
         .hasToString("[READ, WRITE, FLUSH, ZERO, DISCARD]");
     assertThat(List.of(KernelRequest.State.values()))
         .hasToString("[FREE, RECEIVING, PENDING, ACKNOWLEDGING, ACKNOWLEDGED, REPLYING]");
+    log.close();
+  }
+
+  /** Earlier releases refuse any other magic number or size than those of the first layout. */
+  @Test
+  void newLogsHaveTheSecondLayout() throws IOException {
+    try (NativeFileDescriptor created = RequestLog.create(1 << 20);
+        var file =
+            FileChannel.open(created.path(), StandardOpenOption.READ, StandardOpenOption.WRITE)) {
+      ByteBuffer memory =
+          file.map(FileChannel.MapMode.READ_WRITE, 0, file.size()).order(ByteOrder.nativeOrder());
+      assertThat(memory.capacity()).isEqualTo(141_643_776);
+      assertThat(UTF_8.decode(memory.slice(0, 8)).toString()).isEqualTo("mctllog2");
+      memory.putInt(20, 4096).put(5_328_896 + 3000 * 4096, (byte) 42);
+      memory.position(4096 + 4000 * 160).putInt(4).putInt(1).putInt(3000).putInt(0);
+      memory.putLong(7).putLong(1024).putLong(512);
+
+      try (var log = RequestLog.open(created.path())) {
+        assertThat(log.data(log.recover().getFirst(), 1024, 512).get()).isEqualTo((byte) 42);
+        assertThat(log.capacity()).isEqualTo(4096);
+      }
+    }
   }
 }

@@ -6,8 +6,10 @@ import static org.assertj.core.api.Assertions.assertThat;
 import io.mirrorctl.nbd.NbdProtocolConstants;
 import java.nio.ByteBuffer;
 import java.util.ArrayDeque;
+import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.HashMap;
+import java.util.List;
 import java.util.Map;
 import java.util.Queue;
 import java.util.Random;
@@ -39,6 +41,11 @@ final class SimulatedDevice implements AutoCloseable {
   private IntSupplier chunk = () -> Integer.MAX_VALUE;
 
   SimulatedDevice(VolatileCacheNodes nodes, long seed) {
+    this(nodes, seed, RequestLogLayout.ELASTIC, new RequestLogBudget(1 << 16));
+  }
+
+  SimulatedDevice(
+      VolatileCacheNodes nodes, long seed, RequestLogLayout layout, RequestLogBudget budget) {
     ByteBuffer pair = LibcFunction.struct(8);
     assertThat(
             LibcFunction.SOCKETPAIR.call(
@@ -46,7 +53,7 @@ final class SimulatedDevice implements AutoCloseable {
         .isZero();
     client = new NativeFileDescriptor(pair.getInt(0));
     server = new NativeFileDescriptor(pair.getInt(4));
-    worker = new SimulatedWorker(nodes, log -> new NbdChannel(server, log), seed);
+    worker = new SimulatedWorker(nodes, log -> new NbdChannel(server, log), seed, layout, budget);
   }
 
   /** Makes requests and replies cross the socket in pieces. */
@@ -56,6 +63,11 @@ final class SimulatedDevice implements AutoCloseable {
             LibcFunction.SETSOCKOPT.call(
                 server.descriptor(), SOL_SOCKET, SO_SNDBUF, LibcFunction.address(header), 4))
         .isZero();
+  }
+
+  /** Limits the bytes that each system call of the client transfers. */
+  void limitTransfers(int bytes) {
+    chunk = () -> bytes;
   }
 
   Call start(int command, int block, int blocks, int value) {
@@ -127,6 +139,18 @@ final class SimulatedDevice implements AutoCloseable {
     assertThat(succeeds(start(NbdProtocolConstants.CMD_WRITE, block, blocks, value))).isTrue();
   }
 
+  /** Writes single blocks concurrently, each of which takes a slot and a page of the log. */
+  void writeEach(int first, int blocks, int value) {
+    List<Call> calls = new ArrayList<>();
+    for (int block = first; block < first + blocks; block++) {
+      calls.add(start(NbdProtocolConstants.CMD_WRITE, block, 1, value));
+      if (calls.size() == 32 || block == first + blocks - 1) {
+        calls.forEach(call -> assertThat(succeeds(call)).isTrue());
+        calls.clear();
+      }
+    }
+  }
+
   boolean flush() {
     return succeeds(start(NbdProtocolConstants.CMD_FLUSH, 0, 0, 0));
   }
@@ -155,6 +179,7 @@ final class SimulatedDevice implements AutoCloseable {
 
   @Override
   public void close() {
+    worker.close();
     client.close();
     server.close();
   }

@@ -8,6 +8,7 @@ import io.mirrorctl.nbd.client.NonBlockingNbdConnection;
 import java.io.IOException;
 import java.io.UncheckedIOException;
 import java.nio.ByteBuffer;
+import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Random;
@@ -16,9 +17,9 @@ import java.util.function.Function;
 /**
  * Runs the real data path and log against {@link VolatileCacheNodes} in simulated time. The node
  * executes and answers requests in an order that a seed determines. A kill discards everything but
- * the log's memory.
+ * the log's memory file.
  */
-final class SimulatedWorker {
+final class SimulatedWorker implements AutoCloseable {
   private static final class Killed extends RuntimeException {
     private static final long serialVersionUID = 1L;
   }
@@ -30,7 +31,8 @@ final class SimulatedWorker {
   private final VolatileCacheNodes nodes;
   private final Function<RequestLog, KernelBlockRequestChannel> channels;
   private final Random random;
-  private final ByteBuffer memory = ByteBuffer.allocateDirect(RequestLog.BYTES);
+  private final RequestLogBudget budget;
+  private final List<Runnable> backgroundTasks = new ArrayList<>();
   private final List<Operation> network = new ArrayList<>();
   private final List<Operation> heldReplies = new ArrayList<>();
   private final Env env;
@@ -38,11 +40,16 @@ final class SimulatedWorker {
   private boolean connected;
   private boolean alive;
 
+  final NativeFileDescriptor file;
   RequestLog log;
   RequestForwarder forwarder;
   boolean reachable = true;
   boolean holdReadReplies;
+  boolean holdBackgroundTasks;
   int maxRequestBytes = 1 << 20;
+
+  /** The time that passes in a step in which the node has nothing to do. */
+  long idleStepNanos = 100_000_000;
 
   /**
    * If positive, the worker is killed with a probability of one in this number after each
@@ -50,12 +57,26 @@ final class SimulatedWorker {
    */
   int killOneIn;
 
+  /** Whether the worker is often killed just before or after it resizes the memory of the log. */
+  boolean killWhileResizing;
+
   int kills;
+  int killsWhileResizing;
 
   SimulatedWorker(
       VolatileCacheNodes nodes,
       Function<RequestLog, KernelBlockRequestChannel> channels,
       long seed) {
+    this(nodes, channels, seed, RequestLogLayout.ELASTIC, new RequestLogBudget(1 << 16));
+  }
+
+  SimulatedWorker(
+      VolatileCacheNodes nodes,
+      Function<RequestLog, KernelBlockRequestChannel> channels,
+      long seed,
+      RequestLogLayout layout,
+      RequestLogBudget budget) {
+    this.budget = budget;
     this.nodes = nodes;
     this.channels = channels;
     this.random = new Random(seed);
@@ -67,14 +88,21 @@ final class SimulatedWorker {
             return nanos;
           }
         };
-    this.env = new Env(ticker, real.wallClock(), random, real.io(), real.timer());
-    memory.duplicate().put(RequestLog.header(nodes.durable().length));
+    this.env = new Env(ticker, real.wallClock(), random, backgroundTasks::add, real.timer());
+    try {
+      file = RequestLog.create(nodes.durable().length, layout);
+    } catch (IOException e) {
+      throw new UncheckedIOException(e);
+    }
     start();
   }
 
   private void start() {
+    if (log != null) {
+      log.close();
+    }
     try {
-      log = new RequestLog(memory, this::maybeKill);
+      log = RequestLog.open(file.path(), budget, this::maybeKill);
     } catch (IOException e) {
       throw new UncheckedIOException(e);
     }
@@ -85,6 +113,7 @@ final class SimulatedWorker {
   void kill() {
     alive = false;
     kills++;
+    backgroundTasks.clear();
     disconnect();
   }
 
@@ -98,6 +127,30 @@ final class SimulatedWorker {
     if (killOneIn > 0 && random.nextInt(killOneIn) == 0) {
       throw new Killed();
     }
+  }
+
+  private void runBackgroundTask() {
+    maybeKillWhileResizing();
+    backgroundTasks.removeFirst().run();
+    maybeKillWhileResizing();
+  }
+
+  private void maybeKillWhileResizing() {
+    if (killWhileResizing && random.nextInt(4) == 0) {
+      killsWhileResizing++;
+      throw new Killed();
+    }
+  }
+
+  /** Lets time pass without running the worker. */
+  void sleep(Duration time) {
+    nanos += time.toNanos();
+  }
+
+  @Override
+  public void close() {
+    log.close();
+    file.close();
   }
 
   synchronized void resized(long bytes) {
@@ -115,6 +168,9 @@ final class SimulatedWorker {
         start();
       }
       runIteration();
+      if (!backgroundTasks.isEmpty() && !holdBackgroundTasks && random.nextBoolean()) {
+        runBackgroundTask();
+      }
     } catch (Killed e) {
       kill();
       if (random.nextBoolean()) {
@@ -139,7 +195,7 @@ final class SimulatedWorker {
         heldReplies.clear();
       }
       if (network.isEmpty()) {
-        nanos += 100_000_000;
+        nanos += idleStepNanos;
       } else {
         network.remove(random.nextInt(network.size())).run();
       }
@@ -172,6 +228,11 @@ final class SimulatedWorker {
     }
 
     @Override
+    public boolean isReceiveStarted(KernelRequest request) {
+      return real.isReceiveStarted(request);
+    }
+
+    @Override
     public boolean isReplyStarted(KernelRequest request) {
       return real.isReplyStarted(request);
     }
@@ -189,14 +250,25 @@ final class SimulatedWorker {
     }
 
     @Override
+    public boolean supportsDurableWrites() {
+      return nodes.supportsDurableWrites;
+    }
+
+    @Override
     public void read(long offset, ByteBuffer into, NonBlockingNbdConnection.Completion completion) {
       submit(() -> nodes.read(offset, into), completion, heldReplies);
     }
 
     @Override
     public void write(
-        long offset, ByteBuffer from, NonBlockingNbdConnection.Completion completion) {
-      submit(() -> nodes.write(offset, from), completion, network);
+        long offset,
+        ByteBuffer from,
+        boolean durable,
+        NonBlockingNbdConnection.Completion completion) {
+      submit(
+          durable ? () -> nodes.writeDurably(offset, from) : () -> nodes.write(offset, from),
+          completion,
+          network);
     }
 
     @Override
@@ -205,7 +277,7 @@ final class SimulatedWorker {
         int length,
         boolean keepAllocated,
         NonBlockingNbdConnection.Completion completion) {
-      write(offset, ByteBuffer.allocate(length), completion);
+      write(offset, ByteBuffer.allocate(length), false, completion);
     }
 
     @Override

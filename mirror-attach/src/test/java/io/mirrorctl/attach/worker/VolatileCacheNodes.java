@@ -44,6 +44,11 @@ final class VolatileCacheNodes {
   Duration flushTime = Duration.ZERO;
   int connections;
   int flushes;
+  int durableWrites;
+  boolean supportsDurableWrites = true;
+
+  /** The number of further writes with FUA that reach the cache but fail to sync. */
+  int failingSyncs;
 
   VolatileCacheNodes(int bytes) {
     durable = new byte[bytes];
@@ -103,6 +108,16 @@ final class VolatileCacheNodes {
     failIf(fatalWrites-- > 0, IoFailure.GONE);
     failIf(refusedWrites-- > 0, IoFailure.MEDIUM);
     from.get(content, (int) offset, from.remaining());
+  }
+
+  synchronized void writeDurably(long offset, ByteBuffer from) throws DeviceException {
+    int length = from.remaining();
+    write(offset, from);
+    failIf(failingSyncs-- > 0, IoFailure.MEDIUM);
+    if (supportsDurableWrites) {
+      System.arraycopy(content, (int) offset, durable, (int) offset, length);
+      durableWrites++;
+    }
   }
 
   synchronized void flush(Duration timeout) throws DeviceException {
