@@ -302,7 +302,13 @@ class AttachWorkerIT {
   void aFlushWaitsWhileNoWorkerCanReadTheLogAndFailsAfterAForcedDetach() throws Exception {
     write("notrunc").run();
     String log =
-        Tool.of("find", "/proc/%d/fd".formatted(supervisor.pid()), "-lname", "*mirrorctl-requests*")
+        Tool.of(
+                "find",
+                "/proc/%d/fd".formatted(supervisor.pid()),
+                "-lname",
+                "*mirrorctl-requests*",
+                "-print",
+                "-quit")
             .runUnchecked()
             .out()
             .strip();

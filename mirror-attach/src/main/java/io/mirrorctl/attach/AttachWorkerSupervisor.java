@@ -1,46 +1,35 @@
 package io.mirrorctl.attach;
 
-import static java.util.Objects.requireNonNull;
-
 import com.google.errorprone.annotations.concurrent.GuardedBy;
-import io.mirrorctl.attach.worker.NativeFileDescriptor;
+import io.mirrorctl.attach.worker.DeviceDescriptors;
 import io.mirrorctl.attach.worker.SupervisorWorkerChannel;
 import io.mirrorctl.attach.worker.WorkerConfig;
 import io.mirrorctl.core.env.Await;
-import io.mirrorctl.core.env.Backoff;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.nbd.ExclusiveClientAttachLock;
 import java.io.Closeable;
+import java.io.EOFException;
 import java.io.IOException;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.Future;
+import java.util.concurrent.atomic.AtomicInteger;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A supervisor that keeps one worker process running for an attached device.
+ * Keeps one attached device served by the {@link SharedWorker}.
  *
- * <p>The kernel sends the device's requests through a file descriptor. The supervisor process keeps
- * that descriptor open, so requests wait while no worker is running. The descriptor is the
- * supervisor's standard input, because Java passes only the standard streams to a child process.
+ * <p>The kernel sends the device's requests through a file descriptor. This object keeps that
+ * descriptor open, so requests wait while no worker serves them. It passes the device to each new
+ * worker, and passes it again if the worker stops serving it because of an error. Each time, it
+ * opens a new <i>session</i>, which is a channel that carries only this device's messages.
  *
- * <p>A new worker must not serve requests until the previous worker has exited. That also applies
- * to a worker that was killed because it hung (see {@link WorkerWatchdog}). A reload replaces the
- * worker with one that runs the currently installed version of mirrorctl. The new worker is started
- * before the old one is stopped. If the new worker fails to start, the old worker keeps serving the
- * device.
- *
- * <p>Threading: any thread.
+ * <p>Threading: any thread. The device has a thread of its own, which receives the reports.
  */
 final class AttachWorkerSupervisor implements Closeable {
-  private static final System.Logger LOG = System.getLogger(AttachWorkerSupervisor.class.getName());
-
-  private static final Backoff RESTART_BACKOFF =
-      new Backoff(Duration.ofMillis(50), Duration.ofSeconds(2));
-
-  /** If a worker exits after running for at least this long, it is restarted without a delay. */
-  private static final long STABLE_MILLIS = 2_000;
+  /** The number of failures after which {@link #start} gives up. A worker may just be killed. */
+  private static final int MAX_START_FAILURES = 3;
 
   /** Callbacks to the code that manages the block device. */
   interface Device {
@@ -54,48 +43,84 @@ final class AttachWorkerSupervisor implements Closeable {
     List<Path> directories() throws IOException;
   }
 
-  private final WorkerConfig config;
-  private final Path socket;
+  private final SharedWorker shared;
   private final AttachmentStateTracker state;
   private final Device device;
   private final Env env;
-  private final CompletableFuture<Boolean> firstReport = new CompletableFuture<>();
-  private final CompletableFuture<Boolean> detachRequested = new CompletableFuture<>();
+  private final AtomicInteger startFailures = new AtomicInteger();
 
-  /**
-   * Completes when no more workers are needed. The future's value is the result of the final flush.
-   */
+  /** Completes when a worker is ready to serve the device for the first time. */
+  private final CompletableFuture<Boolean> firstReady = new CompletableFuture<>();
+
+  /** Completes when a worker may connect to a node. */
+  private final CompletableFuture<Boolean> mayServe = new CompletableFuture<>();
+
+  private final CompletableFuture<Boolean> firstReport = new CompletableFuture<>();
+
+  /** Completes when no more sessions are needed. The value is the result of the final flush. */
   private final CompletableFuture<Boolean> finished = new CompletableFuture<>();
 
-  private volatile @Nullable WorkerProcess current;
+  /** Completes when the last session has ended. */
+  private final CompletableFuture<Boolean> ended = new CompletableFuture<>();
 
-  /**
-   * The replacement worker, which has been started and takes over when the current worker exits.
-   */
+  private volatile WorkerConfig config;
+
+  /** The device's descriptors; null before the start and after the close. */
   @GuardedBy("this")
-  private @Nullable WorkerProcess standby;
+  private @Nullable DeviceDescriptors descriptors;
+
+  /** The current session, once it has been told to serve. */
+  @GuardedBy("this")
+  private @Nullable SupervisorWorkerChannel serving;
+
+  @GuardedBy("this")
+  private boolean detachRequested;
 
   AttachWorkerSupervisor(
-      WorkerConfig config, Path directory, AttachmentStateTracker state, Device device, Env env) {
+      SharedWorker shared,
+      WorkerConfig config,
+      AttachmentStateTracker state,
+      Device device,
+      Env env) {
+    this.shared = shared;
     this.config = config;
-    this.socket = directory.resolve(WorkerProcess.SOCKET);
     this.state = state;
     this.device = device;
     this.env = env;
   }
 
+  AttachWorkerSupervisor(
+      WorkerConfig config, Path directory, AttachmentStateTracker state, Device device, Env env) {
+    this(
+        new SharedWorker(directory.resolve(WorkerProcess.SOCKET), env), config, state, device, env);
+  }
+
+  void start(io.mirrorctl.attach.worker.NativeFileDescriptor kernel, Runnable beforeServing)
+      throws IOException {
+    start(
+        DeviceDescriptors.create(
+            kernel,
+            io.mirrorctl.attach.worker.NativeFileDescriptor.open(config.log()),
+            config.fuse()),
+        beforeServing);
+  }
+
+  void reload() {
+    shared.reload();
+  }
+
   /**
-   * Takes ownership of the descriptor on which the kernel sends requests, and starts the first
-   * worker.
+   * Takes ownership of the descriptors of a new device, and waits until a worker serves it. If no
+   * worker can, this object is closed.
    *
    * @param beforeServing runs when the worker is ready to connect to a node
    */
-  void start(NativeFileDescriptor kernel, Runnable beforeServing) throws IOException {
-    kernel.moveTo(NativeFileDescriptor.STANDARD_INPUT);
+  void start(DeviceDescriptors descriptors, Runnable beforeServing) throws IOException {
+    register(descriptors);
     try {
-      current = startWorker(WorkerProcess.installedCommand(socket));
+      boolean _ = Await.join(firstReady);
       beforeServing.run();
-      env.io().execute(this::supervise);
+      mayServe.complete(true);
       boolean _ = Await.join(firstReport);
     } catch (IOException e) {
       close();
@@ -103,145 +128,242 @@ final class AttachWorkerSupervisor implements Closeable {
     }
   }
 
-  private synchronized WorkerProcess startWorker(List<String> command) throws IOException {
-    List<Path> directories = device.directories();
-    WorkerProcess worker = WorkerProcess.start(command, socket, config, env);
-    for (Path file : worker.files()) {
-      if (directories.stream().anyMatch(file::startsWith)) {
-        worker.close();
-        throw new IOException(
-            "the worker process needs %s, which is stored on the array that the worker would serve; move that file to another file system"
-                .formatted(file));
-      }
-    }
-    return worker;
+  /**
+   * Takes ownership of the descriptors of a device that an earlier supervisor has left. This method
+   * does not wait. The device's requests wait for as long as no worker can serve them.
+   */
+  void adopt(DeviceDescriptors descriptors) {
+    firstReady.complete(true);
+    mayServe.complete(true);
+    firstReport.complete(true);
+    state.onRestarting("the supervisor process has been restarted");
+    register(descriptors);
   }
 
-  private WorkerProcess currentWorker() {
-    return requireNonNull(current, "no worker has been started");
+  private synchronized void register(DeviceDescriptors descriptors) {
+    if (finished.isDone()) {
+      descriptors.close();
+      return;
+    }
+    this.descriptors = descriptors;
+    shared.add(this);
+    env.ioWhenPossible(this::supervise);
+  }
+
+  /** Changes the settings, which take effect with the next reload or restart of the worker. */
+  void reconfigure(WorkerConfig config) {
+    this.config = config;
   }
 
   private void supervise() {
     Duration delay = Duration.ZERO;
     try {
-      while (!finished.isDone()) {
+      do {
+        CompletableFuture<WorkerProcess> worker = shared.current();
+        var _ = CompletableFuture.anyOf(worker, finished).join();
         long start = env.millis();
-        int status =
-            currentWorker()
-                .serve(state.node(), detachRequested, this::handle, state::onRestarting, env);
-        if (!firstReport.isDone()) {
-          firstReport.completeExceptionally(
-              new IOException("the process exited with status " + status));
-          return;
+        if (!finished.isDone()) {
+          runSession(worker.join());
         }
-        if (env.millis() - start >= STABLE_MILLIS) {
-          delay = Duration.ZERO;
-        }
-        if (status != 0 && !finished.isDone()) {
-          state.onRestarting(
-              "the worker process exited with status %d and is being restarted".formatted(status));
-        }
-        delay = replaceWorker(delay);
+        // The session of a device that keeps failing is delayed, unless the worker is being
+        // replaced.
+        boolean stable = env.millis() - start >= SharedWorker.STABLE_MILLIS;
+        delay =
+            shared.current().isDone()
+                ? SharedWorker.RESTART_BACKOFF.after(stable ? Duration.ZERO : delay)
+                : Duration.ZERO;
+      } while (!Await.completesWithin(finished, delay));
+    } catch (InterruptedException e) {
+      Thread.currentThread().interrupt();
+    } finally {
+      ended.complete(true);
+    }
+  }
+
+  /** Runs one session, and returns when the worker has stopped serving the device. */
+  private void runSession(WorkerProcess worker) {
+    try (SupervisorWorkerChannel session = prepare(worker)) {
+      firstReady.complete(true);
+      var _ = mayServe.join();
+      serve(session);
+      while (true) {
+        SupervisorWorkerChannel.Message report = session.receive();
+        worker.handleReport(() -> handle(report));
       }
-    } catch (InterruptedException | RuntimeException | Error e) {
-      finished.complete(false);
-      firstReport.completeExceptionally(e);
-      state.onRestarting(
-          "the worker process cannot be restarted (%s); %s"
-              .formatted(e, ExclusiveClientAttachLock.PERMANENT_REFUSAL));
+    } catch (EOFException e) {
+      // The worker has ended the session, or has exited.
+      countStartFailure("the process has exited");
+    } catch (IOException e) {
+      onStartFailed(String.valueOf(e.getMessage()));
+    } catch (RuntimeException | OutOfMemoryError e) {
+      onStartFailed(e.toString());
+    } finally {
+      synchronized (this) {
+        serving = null;
+      }
+    }
+  }
+
+  private synchronized void serve(SupervisorWorkerChannel session) {
+    serving = session;
+    if (finished.isDone()) {
+      session.endOutput();
+      return;
+    }
+    session.send(SupervisorWorkerChannel.Type.SERVE, Integer.toString(state.node()));
+    if (detachRequested) {
+      session.send(SupervisorWorkerChannel.Type.DETACH, "");
     }
   }
 
   /**
-   * Starts a replacement worker, and retries until a worker starts. Successive attempts alternate
-   * between the installed version of mirrorctl and the version that the previous worker ran.
+   * Opens a session, and waits until the worker is ready to serve the device. The worker does not
+   * touch the device yet.
    *
-   * @return the delay before the next restart
+   * @throws EOFException if the worker has exited, or if this object has been closed
    */
-  private Duration replaceWorker(Duration firstDelay) throws InterruptedException {
-    Duration delay = firstDelay;
-    for (boolean installed = false;
-        !promoteStandby() && !Await.completesWithin(finished, delay);
-        installed = !installed) {
-      delay = RESTART_BACKOFF.after(delay);
-      try {
-        prepareStandby(
-            installed ? WorkerProcess.installedCommand(socket) : currentWorker().command());
-      } catch (IOException | OutOfMemoryError e) {
-        state.onRestarting("the worker process failed to start: " + e.getMessage());
+  private SupervisorWorkerChannel prepare(WorkerProcess worker) throws IOException {
+    SupervisorWorkerChannel session = openSession(worker);
+    try {
+      session.send(SupervisorWorkerChannel.Type.CONFIGURE, config.encode());
+      SupervisorWorkerChannel.Message reply;
+      do {
+        reply = session.receive();
+      } while (reply.type() == SupervisorWorkerChannel.Type.ALIVE);
+      if (reply.type() != SupervisorWorkerChannel.Type.READY) {
+        throw new IOException(reply.text());
+      }
+      checkNotOnDevice(reply.text().lines().map(Path::of).toList());
+      return session;
+    } catch (IOException | RuntimeException e) {
+      session.close();
+      throw e;
+    }
+  }
+
+  private synchronized SupervisorWorkerChannel openSession(WorkerProcess worker)
+      throws IOException {
+    if (descriptors == null) {
+      throw new EOFException();
+    }
+    return worker.add(descriptors);
+  }
+
+  private void checkNotOnDevice(List<Path> files) throws IOException {
+    List<Path> directories = device.directories();
+    for (Path file : files) {
+      if (directories.stream().anyMatch(file::startsWith)) {
+        throw new IOException(
+            "the worker process needs %s, which is stored on the array that the worker would serve; move that file to another file system"
+                .formatted(file));
       }
     }
-    return delay;
   }
 
-  private synchronized void prepareStandby(List<String> command) throws IOException {
-    if (standby == null) {
-      standby = startWorker(command);
+  /**
+   * Verifies that a new worker could take over the device. A device that is not being served has
+   * nothing to lose, so it does not prevent a reload of the others.
+   */
+  void checkTakeover(WorkerProcess next) throws IOException {
+    try {
+      prepare(next).close();
+    } catch (IOException e) {
+      if (isServed()) {
+        throw e instanceof EOFException ? new IOException("the new worker has exited", e) : e;
+      }
     }
   }
 
-  private synchronized boolean promoteStandby() {
-    if (standby == null) {
-      return false;
-    }
-    current = standby;
-    standby = null;
-    return true;
+  private synchronized boolean isServed() {
+    return serving != null && !finished.isDone();
   }
 
   private void handle(SupervisorWorkerChannel.Message report) {
     switch (report.type()) {
       case SIZE -> env.ioWhenPossible(() -> device.resize(Long.parseLong(report.text())));
-      case CLOSED -> device.onClosed();
+      case CLOSED -> env.ioWhenPossible(device::onClosed);
       case DETACHED -> finished.complete(Boolean.parseBoolean(report.text()));
+      case LOCKED ->
+          onRestarting(
+              "the worker process of the previous supervisor has not exited; find it with pgrep -af attach-worker, and reboot this host if it cannot be killed");
+      case UNABLE -> {
+        countStartFailure(report.text());
+        onRestarting("the worker has failed and is being restarted: " + report.text());
+        return;
+      }
       default -> state.update(report);
     }
     firstReport.complete(true);
   }
 
-  /**
-   * Replaces the current worker with one that runs the installed version of mirrorctl, provided
-   * that the new worker starts successfully.
-   */
-  synchronized void reload() {
-    if (!firstReport.isDone() || finished.isDone()) {
-      return;
+  /** Reports that no worker could be started, or that the worker cannot take over this device. */
+  void onStartFailed(String reason) {
+    countStartFailure(reason);
+    onRestarting("the worker process failed to start: " + reason);
+  }
+
+  private void countStartFailure(String reason) {
+    if (!firstReport.isDone() && startFailures.incrementAndGet() >= MAX_START_FAILURES) {
+      failStart(reason);
     }
-    try {
-      WorkerProcess next = startWorker(WorkerProcess.installedCommand(socket));
-      if (standby != null) {
-        standby.close();
-      }
-      standby = next;
-      state.onReloaded("");
-      currentWorker().stop();
-      LOG.log(System.Logger.Level.INFO, "switched to a worker of the installed version");
-    } catch (IOException e) {
-      state.onReloaded(
-          "the reload failed, so the previous version is still running: " + e.getMessage());
+  }
+
+  private void failStart(String reason) {
+    var failure = new IOException(reason);
+    firstReady.completeExceptionally(failure);
+    firstReport.completeExceptionally(failure);
+  }
+
+  /** Reports why the device's requests wait for a worker. */
+  void onRestarting(String reason) {
+    if (firstReport.state() == Future.State.SUCCESS && !finished.isDone()) {
+      state.onRestarting(reason);
     }
+  }
+
+  /** Reports the result of a reload; see {@link AttachmentStateTracker#onReloaded}. */
+  void onReloaded(String failure) {
+    state.onReloaded(failure);
   }
 
   /**
    * Flushes and releases the array, waiting for a node if necessary. Returns false on data loss.
    */
   boolean detach() {
-    detachRequested.complete(true);
-    return current == null || finished.join();
+    synchronized (this) {
+      if (descriptors == null) {
+        // Nothing can have been written unless the start has succeeded.
+        return firstReport.state() != Future.State.SUCCESS || finished.getNow(false);
+      }
+      detachRequested = true;
+      if (serving != null) {
+        serving.send(SupervisorWorkerChannel.Type.DETACH, "");
+      }
+    }
+    return finished.join();
   }
 
   /**
-   * Stops the worker and closes the descriptor on which the kernel sends requests. All remaining
-   * requests then fail.
+   * Waits until the worker has stopped serving the device, and closes the descriptors. All
+   * remaining requests then fail, unless another process has the descriptors open.
    */
   @Override
-  public synchronized void close() throws IOException {
-    finished.complete(false);
-    do {
-      if (current != null) {
-        current.close();
+  public void close() {
+    DeviceDescriptors owned;
+    synchronized (this) {
+      finished.complete(false);
+      failStart("the device has been closed");
+      mayServe.complete(false);
+      if (serving != null) {
+        serving.endOutput();
       }
-    } while (promoteStandby());
-    NativeFileDescriptor.open(Path.of("/dev/null")).moveTo(NativeFileDescriptor.STANDARD_INPUT);
+      owned = descriptors;
+      descriptors = null;
+    }
+    if (owned != null) {
+      shared.remove(this);
+      var _ = ended.join();
+      owned.close();
+    }
   }
 }

@@ -3,109 +3,129 @@ package io.mirrorctl.attach;
 import static java.nio.charset.StandardCharsets.UTF_8;
 
 import com.google.common.base.Splitter;
+import com.google.errorprone.annotations.concurrent.GuardedBy;
 import io.mirrorctl.attach.worker.AttachWorkerMain;
+import io.mirrorctl.attach.worker.DeviceDescriptors;
+import io.mirrorctl.attach.worker.NativeFileDescriptor;
 import io.mirrorctl.attach.worker.SupervisorWorkerChannel;
-import io.mirrorctl.attach.worker.WorkerConfig;
-import io.mirrorctl.core.env.Await;
+import io.mirrorctl.attach.worker.UnixSocket;
 import io.mirrorctl.core.env.BackgroundTasks;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.daemon.process.JavaCommandLine;
 import java.io.EOFException;
+import java.io.File;
 import java.io.IOException;
-import java.io.UncheckedIOException;
-import java.net.StandardProtocolFamily;
-import java.net.UnixDomainSocketAddress;
-import java.nio.channels.ServerSocketChannel;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.List;
-import java.util.concurrent.CompletableFuture;
+import java.util.Map;
 import java.util.concurrent.Future;
 import java.util.concurrent.TimeUnit;
 import java.util.function.Consumer;
+import java.util.stream.Stream;
 
 /**
- * The supervisor's handle for a worker process. The worker inherits the supervisor's standard
- * input.
+ * The supervisor's handle for a worker process.
+ *
+ * <p>Threading: any thread.
  */
 final class WorkerProcess {
-  /**
-   * The name of the socket to which a new worker connects. The socket is in the attachment's
-   * directory.
-   */
+  /** The name of the socket to which a new worker connects. */
   static final String SOCKET = "ctl";
 
   /**
    * The timeout for starting a worker. The timeout is long because, in a source checkout, the
    * launcher script might have to build the program first.
    */
-  private static final Duration START_TIMEOUT = Duration.ofMinutes(2);
+  static final Duration START_TIMEOUT = Duration.ofMinutes(2);
 
   private static final Duration STOP_TIMEOUT = Duration.ofSeconds(5);
 
-  private final Process process;
-  private final SupervisorWorkerChannel channel;
-  private final List<Path> files;
-  private final List<String> command;
+  private static final String EARLIER_RELEASE_ADVICE =
+      "; to switch to an earlier release, detach the arrays and attach them again";
 
-  /** Whether the worker answers pings. Workers of earlier releases do not, and are not watched. */
-  private final boolean answersPings;
+  private final Process process;
+  private final SupervisorWorkerChannel control;
+  private final List<String> command;
+  private final WorkerWatchdog watchdog;
+  private final Env env;
+
+  /** The number of reasons for which the watchdog is suspended. */
+  @GuardedBy("this")
+  private int suspensions;
 
   private WorkerProcess(
-      Process process, SupervisorWorkerChannel channel, List<Path> files, boolean answersPings)
+      Process process, SupervisorWorkerChannel control, Consumer<String> onHang, Env env)
       throws IOException {
-    this.answersPings = answersPings;
     this.process = process;
-    this.channel = channel;
-    this.files = files;
+    this.control = control;
+    this.watchdog = new WorkerWatchdog(new Watched(), onHang);
+    this.env = env;
     String line =
         new String(Files.readAllBytes(Path.of("/proc/" + process.pid(), "cmdline")), UTF_8);
-    this.command = Splitter.on('\0').omitEmptyStrings().splitToList(line);
-    if (command.isEmpty()) {
+    List<String> words = Splitter.on('\0').omitEmptyStrings().splitToList(line);
+    if (words.isEmpty()) {
       throw new EOFException();
     }
+    this.command = words.subList(0, words.size() - 1);
   }
 
   /**
    * Returns a command that starts a worker. The worker runs whichever version of mirrorctl is
    * installed at the time the command is executed.
    */
-  static List<String> installedCommand(Path socket) {
+  static List<String> installedCommand() {
     String launcher = System.getenv("MIRRORCTL_LAUNCHER");
     return launcher != null
-        ? List.of(launcher, AttachWorkerMain.COMMAND, socket.toString())
+        ? List.of(launcher, AttachWorkerMain.COMMAND)
         : JavaCommandLine.command(
             AttachmentProcessLauncher.javaOptions(AttachWorkerMain.JAVA_OPTIONS),
-            List.of(AttachWorkerMain.COMMAND, socket.toString()));
+            List.of(AttachWorkerMain.COMMAND));
   }
 
   /**
-   * Starts a worker and waits until it is ready. The worker handles no request before {@link
-   * #serve} is called.
+   * Starts a worker and waits until it is ready to receive devices.
+   *
+   * @param command the command, to which the path of the socket is appended
+   * @param onHang receives the reason why requests wait for a worker that hangs
    */
-  static WorkerProcess start(List<String> command, Path socket, WorkerConfig config, Env env)
+  static WorkerProcess start(List<String> command, Path socket, Consumer<String> onHang, Env env)
       throws IOException {
     Files.deleteIfExists(socket);
-    try (var listener = ServerSocketChannel.open(StandardProtocolFamily.UNIX)) {
-      listener.bind(UnixDomainSocketAddress.of(socket));
+    try (UnixSocket listener = UnixSocket.listen(socket)) {
       Process process =
-          ExternalProgramRunner.builder(command)
+          ExternalProgramRunner.builder(
+                  Stream.concat(command.stream(), Stream.of(socket.toString())).toList())
               .redirectErrorStream(false)
               .inheritIO()
+              .redirectInput(new File("/dev/null"))
               .redirectOutput(ProcessBuilder.Redirect.DISCARD)
               .start();
-      var ready = Await.start(env.io(), () -> handshake(process, listener, config));
-      BackgroundTasks.onSuccess(process.onExit(), _ -> stopAccepting(listener));
+      Runnable stopAccepting = listener::close;
+      BackgroundTasks.onSuccess(process.onExit(), _ -> stopAccepting.run());
       Future<?> timeout = env.after(START_TIMEOUT, () -> kill(process.toHandle()));
+      SupervisorWorkerChannel control = null;
       try {
-        return Await.join(ready);
+        control = new SupervisorWorkerChannel(listener.accept());
+        handshake(control);
+        return new WorkerProcess(process, control, onHang, env);
       } catch (IOException e) {
+        if (control != null) {
+          control.close();
+        }
         kill(process.toHandle());
         int status = process.onExit().join().exitValue();
-        throw e.getMessage() != null
-            ? e
-            : new IOException("%s exited with status %d".formatted(command.getFirst(), status), e);
+        if (!(e instanceof EOFException)) {
+          throw e;
+        }
+        throw new IOException(
+            "%s exited with status %d%s"
+                .formatted(
+                    command.getFirst(),
+                    status,
+                    control != null && status == 1 ? EARLIER_RELEASE_ADVICE : ""),
+            e);
       } finally {
         timeout.cancel(false);
       }
@@ -114,32 +134,13 @@ final class WorkerProcess {
     }
   }
 
-  private static void stopAccepting(ServerSocketChannel listener) {
-    try {
-      listener.close();
-    } catch (IOException e) {
-      throw new UncheckedIOException(e);
-    }
-  }
-
-  private static WorkerProcess handshake(
-      Process process, ServerSocketChannel listener, WorkerConfig config) throws IOException {
-    var channel = new SupervisorWorkerChannel(listener.accept());
-    try {
-      channel.send(SupervisorWorkerChannel.Type.CONFIGURE, config.encode());
-      SupervisorWorkerChannel.Message reply = channel.receive();
-      boolean answersPings = reply.type() == SupervisorWorkerChannel.Type.ALIVE;
-      if (answersPings) {
-        reply = channel.receive();
-      }
-      if (reply.type() != SupervisorWorkerChannel.Type.READY) {
-        throw new IOException(reply.text());
-      }
-      return new WorkerProcess(
-          process, channel, reply.text().lines().map(Path::of).toList(), answersPings);
-    } catch (IOException e) {
-      channel.close();
-      throw e;
+  private static void handshake(SupervisorWorkerChannel control) throws IOException {
+    control.send(SupervisorWorkerChannel.Type.SHARE, "");
+    // A worker of an earlier release skips the first message, and exits when it gets this one.
+    control.send(SupervisorWorkerChannel.Type.PING, "");
+    SupervisorWorkerChannel.Message reply = control.receive();
+    if (reply.type() != SupervisorWorkerChannel.Type.ALIVE) {
+      throw new IOException(reply.text());
     }
   }
 
@@ -153,9 +154,13 @@ final class WorkerProcess {
     descendants.forEach(ProcessHandle::destroyForcibly);
   }
 
-  /** Returns the files that the worker needs in order to run. */
-  List<Path> files() {
-    return files;
+  long pid() {
+    return process.pid();
+  }
+
+  /** Kills this worker. */
+  void kill() {
+    kill(process.toHandle());
   }
 
   /**
@@ -167,45 +172,63 @@ final class WorkerProcess {
   }
 
   /**
-   * Tells the worker to serve requests, and forwards the worker's reports to {@code reports} until
-   * the worker exits. A worker that hangs is killed. Returns the worker's exit status.
+   * Passes a device to the worker, and returns the device's channel. The worker closes its copies
+   * of the descriptors when the channel ends.
    *
-   * @param onHang receives the reason why requests wait for a worker that hangs
+   * @throws EOFException if the worker has exited
    */
-  int serve(
-      int preferredNode,
-      CompletableFuture<?> detachRequested,
-      Consumer<SupervisorWorkerChannel.Message> reports,
-      Consumer<String> onHang,
-      Env env) {
-    channel.send(SupervisorWorkerChannel.Type.SERVE, Integer.toString(preferredNode));
-    BackgroundTasks.onSuccess(
-        detachRequested, _ -> channel.send(SupervisorWorkerChannel.Type.DETACH, ""));
-    var watchdog = new WorkerWatchdog(new Watched(), onHang);
-    if (answersPings) {
-      env.ioWhenPossible(() -> watch(watchdog, env));
+  SupervisorWorkerChannel add(DeviceDescriptors descriptors) throws IOException {
+    Map<String, NativeFileDescriptor> named = descriptors.byName();
+    List<NativeFileDescriptor> ends = NativeFileDescriptor.socketPair();
+    try (NativeFileDescriptor workerEnd = ends.getLast()) {
+      control.send(
+          new SupervisorWorkerChannel.Message(
+              SupervisorWorkerChannel.Type.ADD,
+              String.join("\n", named.keySet()),
+              Stream.concat(Stream.of(workerEnd), named.values().stream()).toList()));
+      return new SupervisorWorkerChannel(new UnixSocket(ends.getFirst()));
+    } catch (IOException e) {
+      ends.getFirst().close();
+      throw e;
     }
+  }
+
+  /**
+   * Watches the worker until it is about to exit. A worker that hangs is killed. The caller must
+   * then call {@link #close}.
+   */
+  void watch() {
+    env.ioWhenPossible(this::runWatchdog);
     try {
       while (true) {
-        SupervisorWorkerChannel.Message message = channel.receive();
-        if (message.type() == SupervisorWorkerChannel.Type.ALIVE) {
+        if (control.receive().type() == SupervisorWorkerChannel.Type.ALIVE) {
           watchdog.onAnswer();
-        } else {
-          watchdog.setSuspended(true); // Handling a report can block, for example on the log.
-          reports.accept(message);
-          watchdog.setSuspended(false);
         }
       }
     } catch (IOException e) {
       // The worker has exited or is about to.
-    } finally {
-      close();
-      watchdog.setSuspended(true);
     }
-    return process.exitValue();
   }
 
-  private void watch(WorkerWatchdog watchdog, Env env) {
+  /**
+   * Handles a report while the watchdog is suspended. Handling a report can block, for example on
+   * the log, and the worker's next report may then block as well.
+   */
+  void handleReport(Runnable handler) {
+    addSuspensions(1);
+    try {
+      handler.run();
+    } finally {
+      addSuspensions(-1);
+    }
+  }
+
+  private synchronized void addSuspensions(int count) {
+    suspensions += count;
+    watchdog.setSuspended(suspensions > 0);
+  }
+
+  private void runWatchdog() {
     try {
       while (process.isAlive()) {
         watchdog.check();
@@ -224,7 +247,8 @@ final class WorkerProcess {
 
     @Override
     public void ping() {
-      channel.send(SupervisorWorkerChannel.Type.PING, "");
+      // Messages that a hung worker has not read may have filled the socket.
+      env.ioWhenPossible(() -> control.send(SupervisorWorkerChannel.Type.PING, ""));
     }
 
     @Override
@@ -234,7 +258,7 @@ final class WorkerProcess {
 
     @Override
     public void kill() {
-      WorkerProcess.kill(process.toHandle());
+      WorkerProcess.this.kill();
     }
   }
 
@@ -243,20 +267,26 @@ final class WorkerProcess {
    * killed if it does not comply.
    */
   void stop() {
-    channel.send(SupervisorWorkerChannel.Type.STOP, "");
+    control.endOutput();
     process
         .onExit()
         .completeOnTimeout(process, STOP_TIMEOUT.toMillis(), TimeUnit.MILLISECONDS)
         .join();
     if (process.isAlive()) {
-      kill(process.toHandle());
+      kill();
       process.onExit().join();
     }
   }
 
-  /** Stops the worker and discards its unread reports. */
+  /** Stops the worker and its watchdog. */
   void close() {
     stop();
-    channel.close();
+    addSuspensions(1);
+    control.close();
+  }
+
+  /** Returns the exit status of a worker that has been stopped. */
+  int exitStatus() {
+    return process.exitValue();
   }
 }

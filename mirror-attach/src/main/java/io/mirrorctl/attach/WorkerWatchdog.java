@@ -13,7 +13,7 @@ import java.util.function.Consumer;
 
 /**
  * Kills a worker that no longer answers pings, so that the supervisor can replace it. A worker
- * answers from its I/O thread, also while its requests wait for a node.
+ * answers when the I/O threads of all its devices run, also while their requests wait for a node.
  *
  * <p>The watchdog counts its own checks instead of reading a clock. If the whole host is paused or
  * suspended, the pause therefore counts as one check.
@@ -83,7 +83,7 @@ final class WorkerWatchdog {
     if (killed) {
       reportHang(++checks >= EXIT_CHECKS);
     } else if (!awaitingAnswer) {
-      // Only one ping is outstanding, so pings cannot fill the socket and block this thread.
+      // Only one ping is outstanding, so an answer always belongs to the last ping.
       awaitingAnswer = true;
       checks = 0;
       idleChecks = 0;

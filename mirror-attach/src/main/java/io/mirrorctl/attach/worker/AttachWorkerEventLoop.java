@@ -10,7 +10,6 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.nbd.ExclusiveClientAttachLock;
 import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.nbd.client.NonBlockingNbdConnection;
-import io.mirrorctl.net.Endpoint;
 import java.io.EOFException;
 import java.io.IOException;
 import java.util.List;
@@ -20,51 +19,69 @@ import java.util.concurrent.ConcurrentLinkedQueue;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The worker's I/O thread. The loop drives the {@link RequestForwarder}, reconnects when the
+ * The I/O thread of one device. The loop drives the {@link RequestForwarder}, reconnects when the
  * connection to the node is lost, and reports to the supervisor. Blocking work runs on other
  * threads, which pass their results back as tasks.
  */
-final class AttachWorkerEventLoop {
+final class AttachWorkerEventLoop implements AutoCloseable {
   private static final System.Logger LOG = System.getLogger(AttachWorkerEventLoop.class.getName());
 
   private static final int TICK_MILLIS = 250;
-  private static final long SIZE_INTERVAL_MILLIS = 2_000;
+  private static final int IDLE_TICK_MILLIS = 2_000;
 
+  private final NativeFileDescriptor requests;
   private final RequestLog log;
   private final RequestForwarder forwarder;
   private final UsableNodeFinder nodeFinder;
   private final SupervisorWorkerChannel supervisor;
   private final List<NbdUri> nodes;
   private final Env env;
-  private final DescriptorPoller poller = new DescriptorPoller();
+  private final DescriptorPoller poller;
   private final Queue<Runnable> tasks = new ConcurrentLinkedQueue<>();
 
   /** Completes when the first connection attempt has ended. */
   private final CompletableFuture<Boolean> firstAttempt = new CompletableFuture<>();
 
+  /** Completes when the loop has stopped using the request log and the kernel's descriptor. */
+  private final CompletableFuture<Boolean> ended = new CompletableFuture<>();
+
+  /** Whether the loop is waiting for events, which proves that it does not hang. */
+  private volatile boolean waiting;
+
+  private volatile CompletableFuture<Boolean> lastPing = new CompletableFuture<>();
+
+  private @Nullable NodeSearch search;
+  private @Nullable NodeMonitor monitor;
   private @Nullable NonBlockingNbdConnection connection;
   private int node;
   private int socket;
   private long nextTickMillis = Long.MIN_VALUE;
-  private long nextSizeMillis = Long.MIN_VALUE;
   private SupervisorWorkerChannel.@Nullable Message lastReport;
   private long refusedBytes;
   private boolean closeReported;
+  private volatile boolean detaching;
   private boolean stopped;
 
   AttachWorkerEventLoop(
-      WorkerConfig config, RequestLog log, SupervisorWorkerChannel supervisor, Env env)
+      WorkerConfig config,
+      DeviceDescriptors descriptors,
+      RequestLog log,
+      SupervisorWorkerChannel supervisor,
+      Env env)
       throws IOException {
+    this.requests = descriptors.kernel();
     KernelBlockRequestChannel kernel =
         config.fuse()
-            ? new FuseChannel(NativeFileDescriptor.STANDARD_INPUT, log, config.geometry())
-            : new NbdChannel(NativeFileDescriptor.STANDARD_INPUT, log);
+            ? new FuseChannel(requests, log, config.geometry())
+            : new NbdChannel(requests, log);
     this.log = log;
     this.nodes = config.nodes();
     this.forwarder = new RequestForwarder(log, kernel, nodes.size(), env);
     this.nodeFinder = new UsableNodeFinder(config, env);
     this.supervisor = supervisor;
     this.env = env;
+    this.poller = new DescriptorPoller();
+    forwarder.setWakeUp(poller::wakeUp);
   }
 
   /** Serves the device until {@link #stop} is called. */
@@ -83,6 +100,7 @@ final class AttachWorkerEventLoop {
 
   private void runIteration() throws IOException {
     boolean sentAll = true;
+    int waitMillis = TICK_MILLIS;
     try {
       if (connection != null && poller.isReadable(DescriptorPoller.NODE)) {
         connection.receive();
@@ -94,20 +112,23 @@ final class AttachWorkerEventLoop {
       sentAll = connection == null || connection.send();
       if (env.millis() >= nextTickMillis) {
         tick();
+        waitMillis = forwarder.isIdle() ? IDLE_TICK_MILLIS : TICK_MILLIS;
       }
     } catch (IOException e) {
       onConnectionLost(e);
     }
     poller.watch(
         DescriptorPoller.KERNEL,
-        NativeFileDescriptor.STANDARD_INPUT.descriptor(),
+        requests.descriptor(),
         forwarder.lastReceiveResult() == KernelBlockRequestChannel.ReceiveResult.NOTHING,
         forwarder.hasUnsentReplies());
     poller.watch(DescriptorPoller.NODE, socket, connection != null, connection != null && !sentAll);
+    waiting = true;
     poller.await(
         stopped || forwarder.lastReceiveResult() == KernelBlockRequestChannel.ReceiveResult.REQUEST
             ? 0
-            : TICK_MILLIS);
+            : waitMillis);
+    waiting = false;
   }
 
   private void tick() throws IOException {
@@ -120,42 +141,56 @@ final class AttachWorkerEventLoop {
     if (connection != null) {
       connection.checkTimeout(forwarder.timeout());
       reportConnection();
-      if (env.millis() >= nextSizeMillis) {
-        querySize(connection, node);
-      }
     }
   }
 
-  private void querySize(NonBlockingNbdConnection current, int index) {
-    nextSizeMillis = Long.MAX_VALUE;
-    long startNanos = env.ticker().read();
-    env.ioWhenPossible(() -> {
-      try {
-        long bytes = nodeFinder.querySize(index);
-        post(() -> {
-          if (connection == current) {
-            forwarder.onResized(bytes);
-            reportSize();
-          }
-        });
-      } catch (IOException e) {
-        // Other failures are ignored, because the size query is repeated periodically.
-        if (DeviceException.kindOf(e) == IoFailure.TIMEOUT) {
-          post(() -> leaveIfHung(current, startNanos));
-        }
-      } finally {
-        post(() -> nextSizeMillis = env.millis() + SIZE_INTERVAL_MILLIS);
-      }
-    });
-  }
+  /** Passes the monitor's findings to the loop, unless their connection has ended. */
+  private final class MonitorListener implements NodeMonitor.Listener {
+    private final NonBlockingNbdConnection monitored;
 
-  /**
-   * Fails over without waiting for the request timeout if the node's process hangs. A node that
-   * only waits for its disks or for the cluster still answers the size query.
-   */
-  private void leaveIfHung(NonBlockingNbdConnection queried, long queryStartNanos) {
-    if (connection == queried && nodes.size() > 1 && queried.isSilentSince(queryStartNanos)) {
-      onConnectionLost(new DeviceException(IoFailure.GONE, "the node does not respond"));
+    MonitorListener(NonBlockingNbdConnection monitored) {
+      this.monitored = monitored;
+    }
+
+    private void postIfCurrent(Runnable task) {
+      post(() -> {
+        if (connection == monitored) {
+          task.run();
+        }
+      });
+    }
+
+    @Override
+    public void onSize(long bytes) {
+      postIfCurrent(() -> {
+        forwarder.onResized(bytes);
+        reportSize();
+      });
+    }
+
+    /**
+     * Fails over without waiting for the request timeout if the node's process hangs. A node that
+     * only waits for its disks or for the cluster still answers the size query.
+     */
+    @Override
+    public void onUnresponsive(long queryStartNanos) {
+      postIfCurrent(() -> {
+        if (nodes.size() > 1 && monitored.isSilentSince(queryStartNanos)) {
+          onConnectionLost(new DeviceException(IoFailure.GONE, "the node does not respond"));
+        }
+      });
+    }
+
+    @Override
+    public void onLocalNodeReady(int local) {
+      postIfCurrent(() ->
+          forwarder.flush(flushed ->
+              postIfCurrent(() -> {
+                if (flushed && !detaching) {
+                  disconnect(new EOFException("the attachment returns to the local node"));
+                  startSearch(local);
+                }
+              })));
     }
   }
 
@@ -174,10 +209,15 @@ final class AttachWorkerEventLoop {
     }
   }
 
-  private void onConnectionLost(IOException cause) {
+  private void disconnect(IOException cause) {
+    requireNonNull(monitor).close();
     requireNonNull(connection).close();
     connection = null;
     forwarder.onDisconnected(cause);
+  }
+
+  private void onConnectionLost(IOException cause) {
+    disconnect(cause);
     report(
         forwarder.isOutOfSpace()
             ? SupervisorWorkerChannel.Type.NO_SPACE
@@ -188,32 +228,38 @@ final class AttachWorkerEventLoop {
 
   private void startSearch(int first) {
     long bytes = log.deviceBytes();
+    var started = new NodeSearch();
+    search = started;
     env.ioWhenPossible(() -> {
-      try {
-        var found =
-            nodeFinder.reattach(
-                first,
-                bytes,
-                reason -> post(() -> report(SupervisorWorkerChannel.Type.NO_NODE, reason)));
-        post(() -> onConnected(found));
-      } catch (IOException e) {
-        post(() -> revoke(requireNonNullElse(e.getMessage(), e.toString())));
-      } catch (InterruptedException e) {
-        throw new IllegalStateException("the search for a node was interrupted", e);
-      }
+      started.run(() ->
+          nodeFinder.reattach(
+              first,
+              bytes,
+              reason -> post(() -> report(SupervisorWorkerChannel.Type.NO_NODE, reason))));
+      post(() -> onSearchEnded(started));
     });
+  }
+
+  private void onSearchEnded(NodeSearch completed) {
+    search = null;
+    try {
+      onConnected(completed.result());
+    } catch (IOException e) {
+      revoke(requireNonNullElse(e.getMessage(), e.toString()));
+    }
   }
 
   private void onConnected(UsableNodeFinder.Found<NonBlockingNbdConnection> found) {
     connection = found.connection();
     node = found.node();
     NativeFileDescriptor file = NativeFileDescriptor.of(connection.channel());
-    if (nodes.get(node).address() instanceof Endpoint.Unix) {
+    if (connection.isUnixSocket()) {
       file.enlargeSendBuffer();
     }
     socket = file.descriptor();
     forwarder.onResized(connection.sizeBytes());
     forwarder.onConnected(new NodeConnection.OverNbd(connection));
+    monitor = nodeFinder.monitor(node, new MonitorListener(connection));
     reportConnection();
   }
 
@@ -240,6 +286,7 @@ final class AttachWorkerEventLoop {
 
   /** Flushes the array, releases it and stops the loop. Any thread may call this method. */
   void detach() {
+    detaching = true;
     BackgroundTasks.onSuccess(
         firstAttempt, _ -> post(() -> forwarder.flush(success -> post(() -> release(success)))));
   }
@@ -255,11 +302,42 @@ final class AttachWorkerEventLoop {
   }
 
   /**
-   * Answers the supervisor's ping from the I/O thread, which proves that the loop is running. Any
-   * thread may call this method.
+   * Returns a future that completes once the loop has proved that it does not hang. An idle loop is
+   * not woken for that. One thread may call this method, after the previous future has completed.
    */
-  void ping() {
-    post(() -> supervisor.send(SupervisorWorkerChannel.Type.ALIVE, ""));
+  CompletableFuture<Boolean> ping() {
+    var answer = new CompletableFuture<Boolean>();
+    lastPing = answer;
+    if (waiting || ended.isDone()) {
+      answer.complete(true);
+    } else {
+      post(() -> answer.complete(true));
+    }
+    return answer;
+  }
+
+  CompletableFuture<Boolean> ended() {
+    return ended;
+  }
+
+  /**
+   * Closes the connection, and waits until the search for a node has ended. A search that continued
+   * could displace the connection of the next loop, or claim an array that has been detached.
+   */
+  @Override
+  public void close() {
+    ended.complete(true);
+    lastPing.complete(true);
+    poller.close();
+    if (connection != null) {
+      connection.close();
+    }
+    if (monitor != null) {
+      monitor.close();
+    }
+    if (search != null) {
+      search.cancel();
+    }
   }
 
   /** Makes {@link #run} return. Any thread may call this method. */

@@ -2,21 +2,16 @@ package io.mirrorctl.attach.worker;
 
 import com.google.common.collect.ImmutableList;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.nbd.NbdClientTls;
-import java.io.File;
 import java.io.IOException;
 import java.net.StandardProtocolFamily;
-import java.net.UnixDomainSocketAddress;
 import java.nio.channels.SocketChannel;
+import java.nio.file.Files;
 import java.nio.file.Path;
-import java.util.ArrayList;
-import java.util.List;
-import java.util.Optional;
-import java.util.stream.Stream;
 
 /**
- * The entry point of the worker process. The worker exits on any unexpected error, including a lack
- * of memory. No request is lost, because the supervisor then starts a new worker.
+ * The entry point of the worker process. An exception ends only the {@link DeviceSession} in which
+ * it occurs, but the process exits on an {@link Error}, including a lack of memory. No request is
+ * lost, because the supervisor then starts a new worker.
  */
 public final class AttachWorkerMain {
   /**
@@ -47,68 +42,41 @@ public final class AttachWorkerMain {
     for (int signal : new int[] {SIGHUP, SIGINT, SIGTERM}) {
       int _ = LibcFunction.SIGNAL.call(signal, SIG_IGN, 0);
     }
-    try (var supervisor =
-        new SupervisorWorkerChannel(SocketChannel.open(UnixDomainSocketAddress.of(socket)))) {
+    try (var supervisor = new SupervisorWorkerChannel(UnixSocket.connect(socket))) {
       try {
-        serve(supervisor, Env.system());
-        Runtime.getRuntime().halt(0);
+        Runtime.getRuntime().halt(serve(supervisor, Env.system()) ? 0 : 1);
       } catch (IOException e) {
         supervisor.send(SupervisorWorkerChannel.Type.UNABLE, String.valueOf(e.getMessage()));
       }
     } catch (IOException e) {
-      System.err.println("mirrorctl: the worker cannot reach its attachment: " + e.getMessage());
+      System.err.println("mirrorctl: the worker cannot reach its supervisor: " + e.getMessage());
     }
     Runtime.getRuntime().halt(1);
   }
 
-  private static void serve(SupervisorWorkerChannel supervisor, Env env) throws IOException {
-    WorkerConfig config = WorkerConfig.decode(supervisor.receive().text());
-    RequestLog log = RequestLog.open(config.log());
+  /** Serves devices until the supervisor stops this worker or exits. Returns false on an error. */
+  private static boolean serve(SupervisorWorkerChannel supervisor, Env env) throws IOException {
     try (SocketChannel trial = SocketChannel.open(StandardProtocolFamily.UNIX)) {
-      // An unsuitable Java runtime must fail here, before this worker takes over the device.
+      // An unsuitable Java runtime must fail here, before this worker takes over a device.
       NativeFileDescriptor _ = NativeFileDescriptor.of(trial);
     }
-    supervisor.send(SupervisorWorkerChannel.Type.ALIVE, "");
-    supervisor.send(
-        SupervisorWorkerChannel.Type.READY, String.join("\n", requiredFiles(config.tls())));
-    SupervisorWorkerChannel.Message message = supervisor.receive();
-    if (message.type() == SupervisorWorkerChannel.Type.SERVE) {
-      var loop = new AttachWorkerEventLoop(config, log, supervisor, env);
-      env.io().execute(() -> receiveCommands(supervisor, loop));
-      loop.run(Integer.parseInt(message.text()));
-    }
-  }
-
-  private static List<String> requiredFiles(NbdClientTls tls) throws IOException {
     // This lookup opens every jar, so that an upgrade cannot remove a jar that the worker needs
     // later.
     long _ = AttachWorkerMain.class.getClassLoader().resources("no such resource").count();
-    List<String> files =
-        new ArrayList<>(List.of(System.getProperty("java.class.path").split(":", -1)));
-    files.add(System.getProperty("java.home"));
-    Stream.of(tls.authorities(), tls.certificate(), tls.key())
-        .flatMap(Optional::stream)
-        .forEach(file -> files.add(file.toString()));
-    for (int i = 0; i < files.size(); i++) {
-      files.set(i, new File(files.get(i)).getCanonicalPath());
+    SupervisorWorkerChannel.Message first = supervisor.receive();
+    if (first.type() == SupervisorWorkerChannel.Type.SHARE) {
+      new DeviceSessions(supervisor, AttachWorkerMain::crash, env).run();
+      return true;
     }
-    return files;
-  }
-
-  private static void receiveCommands(
-      SupervisorWorkerChannel supervisor, AttachWorkerEventLoop loop) {
-    try {
-      while (true) {
-        switch (supervisor.receive().type()) {
-          case STOP -> loop.stop();
-          case DETACH -> loop.detach();
-          case PING -> loop.ping();
-          default -> {}
-        }
-      }
-    } catch (IOException e) {
-      loop.stop(); // The supervisor has exited. The device fails when this process exits too.
+    // The supervisor is of an earlier release, and has passed its device on standard input.
+    WorkerConfig config = WorkerConfig.decode(first.text());
+    if (Files.notExists(config.log())) {
+      throw new IOException("the request log %s is missing".formatted(config.log()));
     }
+    var descriptors =
+        DeviceDescriptors.of(
+            NativeFileDescriptor.STANDARD_INPUT, NativeFileDescriptor.open(config.log()));
+    return new DeviceSession(supervisor, descriptors, env).run(first);
   }
 
   private static void crash(Throwable error) {

@@ -7,7 +7,7 @@ import java.nio.ByteBuffer;
  * Waits for several event sources in a single {@code poll} call. The sources are the kernel's
  * request descriptor, the socket to the node, and wakeups from other threads.
  */
-final class DescriptorPoller {
+final class DescriptorPoller implements AutoCloseable {
   // The offsets of the pollfd structures.
   static final int KERNEL = 0;
   static final int NODE = 8;
@@ -23,6 +23,7 @@ final class DescriptorPoller {
   private final ByteBuffer one = LibcFunction.struct(8).putLong(0, 1);
   private final ByteBuffer count = LibcFunction.struct(8);
   private final int wakeup;
+  private boolean closed;
 
   DescriptorPoller() throws IOException {
     wakeup = LibcFunction.check("creating an eventfd", LibcFunction.EVENTFD.call(0, 0, 0));
@@ -47,7 +48,15 @@ final class DescriptorPoller {
   }
 
   /** Interrupts the current or the next call of {@link #await}. Any thread may call this method. */
-  void wakeUp() {
-    int _ = LibcFunction.WRITE.call(wakeup, LibcFunction.address(one), Long.BYTES);
+  synchronized void wakeUp() {
+    if (!closed) { // Another file may have the descriptor's number by now.
+      int _ = LibcFunction.WRITE.call(wakeup, LibcFunction.address(one), Long.BYTES);
+    }
+  }
+
+  @Override
+  public synchronized void close() {
+    closed = true;
+    new NativeFileDescriptor(wakeup).close();
   }
 }

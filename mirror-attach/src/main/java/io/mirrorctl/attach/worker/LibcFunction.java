@@ -18,9 +18,14 @@ import java.util.Locale;
  */
 @SuppressWarnings({"restricted", "ImmutableEnumChecker"})
 enum LibcFunction {
+  ACCEPT4,
+  BIND,
   CLOSE,
-  DUP2,
+  CONNECT,
   EVENTFD,
+  FCNTL,
+  FLOCK,
+  LISTEN,
   MADVISE,
   MEMFD_CREATE,
   MLOCK,
@@ -31,8 +36,11 @@ enum LibcFunction {
   READ,
   READV,
   RECVMMSG,
+  RECVMSG,
   SENDMMSG,
+  SENDMSG,
   SETSOCKOPT,
+  SHUTDOWN,
   SIGNAL,
   SOCKET,
   SOCKETPAIR,

@@ -17,22 +17,26 @@ import java.util.List;
  * only once.
  */
 public record NativeFileDescriptor(int descriptor) implements Closeable {
-  /** Standard input. A worker inherits this descriptor and reads the kernel's requests from it. */
+  /** Standard input, on which the supervisors of earlier releases pass the kernel's descriptor. */
   public static final NativeFileDescriptor STANDARD_INPUT = new NativeFileDescriptor(0);
 
   private static final int O_RDWR = 2;
   private static final int O_NONBLOCK = 0x800;
-  private static final int O_CLOEXEC = 0x80000;
+  static final int O_CLOEXEC = 0x80000;
   private static final int MFD_CLOEXEC = 1;
-  private static final int AF_UNIX = 1;
+  static final int AF_UNIX = 1;
   private static final int AF_NETLINK = 16;
-  private static final int SOCK_STREAM = 1;
+  static final int SOCK_STREAM = 1;
   private static final int SOCK_RAW = 3;
-  private static final int SOL_SOCKET = 1;
+  static final int SOL_SOCKET = 1;
   private static final int SO_SNDBUFFORCE = 32;
+  private static final int F_SETFD = 2;
+  private static final int FD_CLOEXEC = 1;
+  private static final int LOCK_EX = 2;
+  private static final int LOCK_NB = 4;
   private static final int SEND_BUFFER_BYTES = 4 << 20;
 
-  /** Opens a character device in non-blocking mode. */
+  /** Opens a file or a character device in non-blocking mode. */
   public static NativeFileDescriptor open(Path device) throws IOException {
     try (Arena arena = Arena.ofConfined()) {
       long name = arena.allocateFrom(device.toString()).address();
@@ -109,11 +113,20 @@ public record NativeFileDescriptor(int descriptor) implements Closeable {
     }
   }
 
-  /** Duplicates this descriptor onto {@code target}, and then closes this descriptor. */
-  public void moveTo(NativeFileDescriptor target) throws IOException {
-    int result = LibcFunction.DUP2.call(descriptor, target.descriptor, 0);
-    close();
-    LibcFunction.check("duplicating a descriptor", result);
+  /** Prevents the programs that this process executes from inheriting this descriptor. */
+  public void closeOnExec() throws IOException {
+    LibcFunction.check(
+        "setting the flags of a descriptor",
+        LibcFunction.FCNTL.call(descriptor, F_SETFD, FD_CLOEXEC));
+  }
+
+  /**
+   * Locks the file exclusively until this descriptor and all its duplicates are closed. Returns
+   * false if the file is locked through another descriptor, even one of this process.
+   */
+  boolean tryLock() throws IOException {
+    int result = LibcFunction.FLOCK.call(descriptor, LOCK_EX | LOCK_NB, 0);
+    return result != -LibcFunction.EAGAIN && LibcFunction.check("locking a file", result) == 0;
   }
 
   /** Reads one message and returns its length. */

@@ -20,7 +20,8 @@ import java.util.stream.Collectors;
  *
  * @param description the array's export description, which contains its UUID
  * @param fuse whether the kernel speaks FUSE rather than NBD
- * @param log the path of the {@link RequestLog}
+ * @param log the path of the {@link RequestLog}; a worker that receives the log's descriptor
+ *     ignores it
  */
 public record WorkerConfig(
     List<NbdUri> nodes,
@@ -53,7 +54,8 @@ public record WorkerConfig(
     return text.toString();
   }
 
-  static WorkerConfig decode(String text) throws IOException {
+  /** Parses the result of {@link #encode}. */
+  public static WorkerConfig decode(String text) throws IOException {
     var values = new Properties();
     values.load(new StringReader(text));
     Function<String, Optional<Path>> file =

@@ -1,12 +1,12 @@
 /**
- * The worker process, which forwards the requests of an attached device to a node.
+ * The worker process, which forwards the requests of attached devices to nodes.
  *
- * <p>The worker may be killed at any instruction. Its supervisor keeps the kernel's descriptor and
- * the {@code RequestLog} open, and the next worker continues from that log.
+ * <p>The worker may be killed at any instruction. Its supervisor keeps the {@code
+ * DeviceDescriptors} open, and the next worker continues from each device's {@code RequestLog}.
  *
  * <ul>
- *   <li>{@code AttachWorkerMain} is the process, and {@code AttachWorkerEventLoop} is its I/O
- *       thread.
+ *   <li>{@code AttachWorkerMain} is the process. It runs a {@code DeviceSession} for each device,
+ *       and {@code AttachWorkerEventLoop} is the I/O thread of that device.
  *   <li>{@code FuseChannel} and {@code NbdChannel} exchange messages with the kernel.
  *   <li>{@code RequestForwarder} decides what is sent and retried, using {@code
  *       UnflushedWriteQueue}, {@code FlushCoordinator} and {@code KernelReplyQueue}.

@@ -1,0 +1,72 @@
+package io.mirrorctl.attach.worker;
+
+import static java.util.Objects.requireNonNull;
+
+import com.google.common.collect.ImmutableMap;
+import java.io.Closeable;
+import java.io.IOException;
+import java.util.Map;
+
+/**
+ * The open files from which a worker continues to serve a device. The device survives for as long
+ * as any process has all of them open. Each descriptor has a name, under which it is passed to
+ * other processes.
+ */
+public final class DeviceDescriptors implements Closeable {
+  private static final String KERNEL = "kernel";
+  private static final String LOG = "log";
+
+  private final ImmutableMap<String, NativeFileDescriptor> byName;
+
+  private DeviceDescriptors(Map<String, NativeFileDescriptor> byName) {
+    this.byName = ImmutableMap.copyOf(byName);
+  }
+
+  /**
+   * Takes ownership of the descriptors of a new device.
+   *
+   * @param kernel the descriptor on which the kernel sends requests
+   * @param log the {@link RequestLog}
+   * @param fuse whether the kernel speaks FUSE rather than NBD
+   */
+  public static DeviceDescriptors create(
+      NativeFileDescriptor kernel, NativeFileDescriptor log, boolean fuse) {
+    return of(kernel, log);
+  }
+
+  static DeviceDescriptors of(NativeFileDescriptor kernel, NativeFileDescriptor log) {
+    return new DeviceDescriptors(ImmutableMap.of(KERNEL, kernel, LOG, log));
+  }
+
+  /**
+   * Takes ownership of descriptors that another process has passed with the names from {@link
+   * #byName}.
+   *
+   * @throws IOException if a descriptor is missing; the caller then still owns the others
+   */
+  public static DeviceDescriptors of(Map<String, NativeFileDescriptor> byName) throws IOException {
+    if (!byName.containsKey(KERNEL) || !byName.containsKey(LOG)) {
+      throw new IOException("the device lacks a descriptor; it has only " + byName.keySet());
+    }
+    return new DeviceDescriptors(byName);
+  }
+
+  /** Returns all descriptors, which remain owned by this object. */
+  public ImmutableMap<String, NativeFileDescriptor> byName() {
+    return byName;
+  }
+
+  NativeFileDescriptor kernel() {
+    return requireNonNull(byName.get(KERNEL));
+  }
+
+  NativeFileDescriptor log() {
+    return requireNonNull(byName.get(LOG));
+  }
+
+  /** Closes the descriptors. This method must be called only once. */
+  @Override
+  public void close() {
+    byName.values().forEach(NativeFileDescriptor::close);
+  }
+}
