@@ -6,6 +6,7 @@ import java.util.Optional;
 import java.util.UUID;
 import java.util.function.Function;
 import java.util.function.Predicate;
+import java.util.random.RandomGenerator;
 
 /**
  * A lock that gives one attached client at a time access to an array. The lock applies across all
@@ -27,6 +28,18 @@ public interface ExclusiveClientAttachLock {
    * @param id unique for each attachment; all attachments of one host share the upper 64 bits
    */
   record Client(UUID id, String name) {
+    /** Bits 32 to 63 of the ID of every failover client. */
+    private static final long FAILOVER_MARK = 0x6661_696cL;
+
+    /** Returns a new ID for a client that may attach an array only while it holds its lease. */
+    public static UUID failoverId(long host, RandomGenerator random) {
+      return new UUID(host, FAILOVER_MARK << 32 | Integer.toUnsignedLong(random.nextInt()));
+    }
+
+    /** Returns whether the ID is a {@link #failoverId}. */
+    public boolean usesFailover() {
+      return id.getLeastSignificantBits() >>> 32 == FAILOVER_MARK;
+    }
 
     boolean isOnSameHostAs(Client other) {
       return id.getMostSignificantBits() == other.id.getMostSignificantBits();
@@ -157,6 +170,14 @@ public interface ExclusiveClientAttachLock {
   Optional<Claim> displacingClaim(Client client, Duration timeout) throws InterruptedException;
 
   /**
+   * Returns whether a failover client is confirmed to have lost its lease, so that its sessions may
+   * be ended. May be called at any time, and blocks for a few seconds at most.
+   */
+  default boolean hasLostLease(Client client) throws InterruptedException {
+    return false;
+  }
+
+  /**
    * Returns a lock for a device that only this process uses. The lock forgets the last client when
    * the process exits. Other nodes have no record of the last client, so the device must be
    * detached before another node takes over.
@@ -185,6 +206,9 @@ public interface ExclusiveClientAttachLock {
           Duration timeout,
           Function<Claim, Optional<String>> exclusionReason,
           Runnable onContention) {
+        if (client.usesFailover()) {
+          return Optional.of("this node does not share the array, so it cannot use failover");
+        }
         // A claim without a holder does not exclude the client, because the lock may simply have
         // forgotten the last holder.
         Optional<String> refusal =

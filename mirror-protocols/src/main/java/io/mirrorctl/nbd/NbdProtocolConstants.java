@@ -215,6 +215,25 @@ public final class NbdProtocolConstants {
    */
   public static final int OPT_OTHER_NODES = 0x4d52_0021;
 
+  /**
+   * A private option that makes a node read a random sector of an export, which shows that it
+   * reaches the disks. The data is the same as for {@link #OPT_CHECK_PATH}. The node sends an
+   * acknowledgement or an error, but no data.
+   */
+  public static final int OPT_TEST_READ = 0x4d52_0022;
+
+  /**
+   * A private option that reads or changes failover records. The data is a list of requests in
+   * JSON. The node sends the replies in one or more {@link #REP_FAILOVER} parts, and then an
+   * acknowledgement. Without data, the option only tests whether the node supports failover.
+   */
+  public static final int OPT_FAILOVER = 0x4d52_0030;
+
+  /** The explanation of a server's {@link #REP_ERR_UNSUP} reply to {@link #OPT_FAILOVER}. */
+  public static final String NO_FAILOVER_SUPPORT =
+      "the server does not support failover, because it runs an earlier release or belongs to no"
+          + " cluster";
+
   // ---- option replies ----------------------------------------------------------------------
 
   public static final int REP_ACK = 1;
@@ -239,6 +258,9 @@ public final class NbdProtocolConstants {
 
   /** A private reply to {@link #OPT_TEST_PATH}, whose data has no meaning. */
   public static final int REP_PADDING = 0x4d52_0020;
+
+  /** A private reply to {@link #OPT_FAILOVER}: the next part of the JSON text. */
+  public static final int REP_FAILOVER = 0x4d52_0030;
 
   /** The bit that is set in the type of every error reply to an option. */
   public static final int REP_FLAG_ERROR = 1 << 31;

@@ -62,7 +62,67 @@ public final class Timeouts {
    */
   public static final Duration PEER_RESPONSE = NODE_REQUEST.plusSeconds(5);
 
+  /** The interval at which every candidate for failover contacts a node. */
+  public static final Duration FAILOVER_HEARTBEAT = Duration.ofSeconds(1);
+
+  /** The interval at which the holder of an array renews its failover lease. */
+  public static final Duration FAILOVER_RENEWAL = FAILOVER_HEARTBEAT.multipliedBy(2);
+
+  /** The time after which an unanswered heartbeat is also sent to the other nodes. */
+  public static final Duration FAILOVER_HEDGE = Duration.ofSeconds(1);
+
+  /** The time for which a node works on a failover request. */
+  public static final Duration FAILOVER_REQUEST = Duration.ofSeconds(5);
+
+  /**
+   * The time for which a node that has regained ZooKeeper replaces no holder, because the holder
+   * may not have been able to renew either.
+   */
+  public static final Duration FAILOVER_SETTLING = Duration.ofSeconds(5);
+
+  /** The lead of the previous holder's host after all nodes have restarted. */
+  public static final Duration FAILOVER_HEAD_START = Duration.ofSeconds(5);
+
+  /** The interval at which the heartbeat of a standby is written to the record. */
+  public static final Duration STANDBY_REFRESH = Duration.ofSeconds(5);
+
+  /** The time after which a silent candidate counts as offline. */
+  public static final Duration STANDBY_SILENCE = STANDBY_REFRESH.multipliedBy(3);
+
+  /**
+   * The time that the destination of a move has to accept it, and then to acquire the array after
+   * its release.
+   */
+  public static final Duration MOVE_RESERVATION = Duration.ofSeconds(10);
+
+  /** The time for which a host does not take an array after its services have failed there. */
+  public static final Duration FAILOVER_ABSTENTION = Duration.ofMinutes(10);
+
+  /**
+   * The time after which a holder without a connection gives way to a standby. It lets the
+   * attachment abandon two unresponsive nodes.
+   */
+  public static final Duration FAILOVER_GIVE_UP = NODE_REQUEST.multipliedBy(2);
+
   private Timeouts() {}
+
+  /**
+   * Returns how long a failover lease lasts after a renewal was sent. The lease must outlast the
+   * death of ZooKeeper's leader. The last renewal can then be {@link #FAILOVER_RENEWAL} old, a node
+   * needs two thirds of the session timeout to notice a silent server, and a connection attempt can
+   * waste another third. Three seconds remain in reserve.
+   */
+  public static Duration failoverLease(Duration sessionTimeout) {
+    return sessionTimeout.plus(FAILOVER_RENEWAL).plusSeconds(3);
+  }
+
+  /**
+   * Returns how long a node must see no renewal before it replaces the holder. The margin covers
+   * the drift of clocks, and the time that the holder needs to kill its services.
+   */
+  public static Duration failoverTakeover(Duration lease) {
+    return lease.plusSeconds(3);
+  }
 
   /**
    * Returns how long requests wait for a disconnected disk server before the nodes probe the disk.

@@ -9,6 +9,7 @@
  *   <li>{@code health} computes the list of problems
  *   <li>{@code iscsi} serves arrays as LUNs
  *   <li>{@code nbd} serves arrays as NBD exports
+ *   <li>{@code failover} decides which host runs the services of an array
  *   <li>{@code inventory} remembers arrays, nodes and disk servers
  *   <li>{@code arrays} starts and stops arrays
  *   <li>{@code disks} decides which disks belong to an array

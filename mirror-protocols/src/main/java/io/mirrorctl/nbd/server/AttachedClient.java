@@ -5,6 +5,7 @@ import com.google.errorprone.annotations.concurrent.GuardedBy;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.nbd.DiskClientIdentity;
 import io.mirrorctl.nbd.ExclusiveClientAttachLock;
+import io.mirrorctl.nbd.failover.FailoverAdmission;
 import io.mirrorctl.net.PeerSocket;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
@@ -21,7 +22,8 @@ import org.jspecify.annotations.Nullable;
  * client keeps the export until its last session has ended and all its requests have completed. If
  * another client is waiting to attach, the server terminates any session whose host does not
  * respond. After a disconnect, the export stays {@linkplain ReattachGracePeriod reserved} for a
- * grace period, unless the client has reported that it detached the array.
+ * grace period, unless the client has reported that it detached the array. A failover client that
+ * has lost its lease is evicted as soon as another client is waiting.
  *
  * <p>Threading: thread-safe.
  */
@@ -50,6 +52,10 @@ final class AttachedClient {
   /** Whether a session has reported that the client will not reconnect. */
   @GuardedBy("this")
   private boolean detached;
+
+  /** Whether the holder has lost its failover lease, and its sessions are ending. */
+  @GuardedBy("this")
+  private boolean evicted;
 
   /**
    * The grace period of a disconnected client. Only the thread that has set {@link #acquiring} may
@@ -101,7 +107,7 @@ final class AttachedClient {
     long deadline = env.ticker().read() + maxWaitNanos;
     synchronized (this) {
       if (isHeldByOtherThan(client)) {
-        env.ioWhenPossible(() -> endUnresponsiveSessions(env.ticker()));
+        env.ioWhenPossible(() -> onContention(env.ticker()));
       }
       while (acquiring || isHeldByOtherThan(client)) {
         long left = deadline - env.ticker().read();
@@ -111,6 +117,9 @@ final class AttachedClient {
               : holder + " has it attached";
         }
         TimeUnit.NANOSECONDS.timedWait(this, left);
+      }
+      if (evicted) {
+        return FailoverAdmission.REPLACED;
       }
       if (holder != null) {
         sessions.add(session);
@@ -128,7 +137,7 @@ final class AttachedClient {
               client.reconnecting(),
               Duration.ofNanos(left),
               claim -> gracePeriod.refusalReason(claim, env),
-              () -> endUnresponsiveSessions(env.ticker()));
+              () -> onContention(env.ticker()));
     } finally {
       synchronized (this) {
         acquiring = false;
@@ -180,8 +189,35 @@ final class AttachedClient {
       detached |= session.hasDetached();
       if (sessions.isEmpty()) {
         holder = null;
+        evicted = false;
         attachLock.release(detached);
         notifyAll();
+      }
+    }
+  }
+
+  private void onContention(Ticker ticker) {
+    DiskClientIdentity.Attached current;
+    synchronized (this) {
+      current = holder;
+    }
+    try {
+      if (current != null && attachLock.hasLostLease(lockClient(current))) {
+        evict(current);
+      } else {
+        endUnresponsiveSessions(ticker);
+      }
+    } catch (InterruptedException e) {
+      Thread.currentThread().interrupt();
+    }
+  }
+
+  /** Closes a client's sessions. The lock is released when their requests have completed. */
+  private synchronized void evict(DiskClientIdentity.Attached client) {
+    if (holder != null && holder.isSameAs(client)) {
+      evicted = true;
+      for (NbdTransmissionSession session : List.copyOf(sessions)) {
+        session.abort("closed because " + client + " has lost its failover lease", Level.WARNING);
       }
     }
   }

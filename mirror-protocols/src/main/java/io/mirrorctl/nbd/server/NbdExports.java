@@ -4,6 +4,7 @@ import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.nbd.ExclusiveClientAttachLock;
 import io.mirrorctl.nbd.NbdProtocolConstants;
+import io.mirrorctl.nbd.failover.FailoverService;
 import java.io.IOException;
 import java.nio.charset.StandardCharsets;
 import java.time.Duration;
@@ -24,6 +25,16 @@ public final class NbdExports {
   private static final Duration DEFAULT_DRAIN_TIMEOUT = Duration.ofSeconds(30);
 
   private final ConcurrentSkipListMap<String, Export> byName = new ConcurrentSkipListMap<>();
+  private volatile Optional<FailoverService> failover = Optional.empty();
+
+  /** Lets clients use the failover records of the cluster to which the exports belong. */
+  public void offerFailover(FailoverService service) {
+    failover = Optional.of(service);
+  }
+
+  Optional<FailoverService> failover() {
+    return failover;
+  }
 
   /**
    * Exports a device.

@@ -181,7 +181,8 @@ final class NbdServerHandshake {
   /** Handles a handshake option for which the protocol allows an error reply. */
   private Step handleOption(int option, int length) throws IOException, InterruptedException {
     var replies = new NbdOptionReplyWriter(option);
-    if (length > MAX_OPTION_BYTES) {
+    // One failover option carries the heartbeats for all arrays of a host.
+    if (length > MAX_OPTION_BYTES && option != NbdProtocolConstants.OPT_FAILOVER) {
       input.skip(length);
       replies.error(
           NbdProtocolConstants.REP_ERR_TOO_BIG,
@@ -243,6 +244,8 @@ final class NbdServerHandshake {
         case NbdProtocolConstants.OPT_POLL_SHUTDOWN -> handlePollShutdown(data, replies);
         case NbdProtocolConstants.OPT_ATTACH -> handleAttach(data, replies);
         case NbdProtocolConstants.OPT_OTHER_NODES -> handleOtherNodes(data, replies);
+        case NbdProtocolConstants.OPT_FAILOVER -> FailoverOption.handle(server, bytes, replies);
+        case NbdProtocolConstants.OPT_TEST_READ -> ExportTestRead.handle(server, data, replies);
         case NbdProtocolConstants.OPT_TEST_PATH -> replies.padding().ack();
         default -> {
           sentNonLegacyOption = true;

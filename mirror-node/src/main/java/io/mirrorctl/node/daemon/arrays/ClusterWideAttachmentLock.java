@@ -4,6 +4,7 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 
 import com.google.errorprone.annotations.concurrent.GuardedBy;
 import io.mirrorctl.core.env.Await;
+import io.mirrorctl.core.env.BackgroundTasks;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.lock.Grant;
 import io.mirrorctl.dlm.lock.Lock;
@@ -14,6 +15,7 @@ import io.mirrorctl.dlm.lock.Lockspace;
 import io.mirrorctl.dlm.lock.ValueBlock;
 import io.mirrorctl.dlm.store.Bytes;
 import io.mirrorctl.nbd.ExclusiveClientAttachLock;
+import io.mirrorctl.nbd.failover.FailoverAdmission;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.time.Duration;
@@ -21,9 +23,11 @@ import java.util.Arrays;
 import java.util.Optional;
 import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.ExecutionException;
-import java.util.concurrent.TimeUnit;
+import java.util.concurrent.Future;
 import java.util.concurrent.TimeoutException;
+import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.Function;
 
 /**
@@ -36,69 +40,82 @@ import java.util.function.Function;
  * dies while holding the lock in PW mode, the lockspace marks the value block as invalid. This
  * class reads the value block anyway, because it still contains the last value that the dead node
  * wrote.
+ *
+ * <p>While it holds EX, the node also confirms the failover record. A failover client is therefore
+ * never admitted after its successor, however long it was delayed (docs/protocols/failover.md).
  */
-final class ClusterWideAttachmentLock implements ExclusiveClientAttachLock {
+public final class ClusterWideAttachmentLock implements ExclusiveClientAttachLock {
   private static final int NAME_BYTES = ValueBlock.BYTES - 3 * Long.BYTES;
   private static final String LEAVING = "the node is about to leave the array";
 
   private final Lockspace array;
   private final Lock lock;
+  private final FailoverAdmission failover;
+  private final Env env;
+  private final ReentrantLock state = new ReentrantLock();
 
   /** The callback that notifies the attached client when another node requests the lock. */
-  @GuardedBy("this")
+  @GuardedBy("state")
   private Optional<Runnable> contentionCallback = Optional.empty();
 
   /** Identifies the client that holds the lock, or held it last. */
-  @GuardedBy("this")
+  @GuardedBy("state")
   private Claim ownClaim = Claim.NONE;
 
   /**
    * The result of the most recent request for the cluster lock. Only one such request can be in
    * progress at a time.
    */
-  @GuardedBy("this")
+  @GuardedBy("state")
   private CompletableFuture<LockOutcome> lastRequest =
       CompletableFuture.completedFuture(new LockOutcome.Released());
 
-  ClusterWideAttachmentLock(Lockspace array, Env env) {
+  public ClusterWideAttachmentLock(Lockspace array, FailoverAdmission failover, Env env) {
+    this.failover = failover;
+    this.env = env;
     this.array = array;
     this.lock = array.lock("attached", _ -> env.ioWhenPossible(this::onBlockingRequest));
   }
 
   @Override
-  public synchronized Optional<String> acquire(
+  public Optional<String> acquire(
       Client client,
       boolean reconnecting,
       Duration timeout,
       Function<Claim, Optional<String>> standing,
       Runnable onContention)
       throws InterruptedException {
-    boolean acquired = false;
+    state.lock();
     try {
-      Optional<String> refusal = acquire(client, reconnecting, timeout, standing);
-      acquired = refusal.isEmpty();
-      return refusal;
-    } catch (ExecutionException e) {
-      return Optional.of("cannot query the cluster: " + e.getCause().getMessage());
-    } catch (TimeoutException e) {
-      return Optional.of("ZooKeeper does not answer");
-    } finally {
-      if (acquired) {
-        contentionCallback = Optional.of(onContention);
-      } else {
-        release(false);
+      boolean acquired = false;
+      try {
+        Optional<String> refusal = acquire(client, reconnecting, timeout, standing);
+        acquired = refusal.isEmpty();
+        return refusal;
+      } catch (ExecutionException e) {
+        return Optional.of("cannot query the cluster: " + e.getCause().getMessage());
+      } catch (TimeoutException e) {
+        return Optional.of("ZooKeeper does not answer");
+      } finally {
+        if (acquired) {
+          contentionCallback = Optional.of(onContention);
+        } else {
+          release(false);
+        }
       }
+    } finally {
+      state.unlock();
     }
   }
 
-  @GuardedBy("this")
+  @GuardedBy("state")
   private Optional<String> acquire(
       Client client,
       boolean reconnecting,
       Duration timeout,
       Function<Claim, Optional<String>> standing)
       throws InterruptedException, ExecutionException, TimeoutException {
-    var _ = lastRequest.get(timeout.toNanos(), TimeUnit.NANOSECONDS);
+    var _ = within(lastRequest, timeout);
     lastRequest = lock.convert(LockMode.EX);
     LockOutcome outcome = await(lastRequest, timeout);
     if (!(outcome instanceof LockOutcome.Granted(Grant grant))) {
@@ -108,7 +125,13 @@ final class ClusterWideAttachmentLock implements ExclusiveClientAttachLock {
               : LEAVING);
     }
     Claim before = decodeClaim(grant.value().content());
-    Optional<String> refusal = before.refusalReason(client, reconnecting, standing);
+    // The lease of a replaced failover client has taken the place of the grace period.
+    boolean skipsGrace = client.usesFailover() && before.holder().usesFailover();
+    Optional<String> refusal =
+        failoverRefusal(client, before)
+            .or(() ->
+                before.refusalReason(
+                    client, reconnecting, skipsGrace ? _ -> Optional.empty() : standing));
     if (refusal.isEmpty()) {
       ownClaim = before.next(client);
       lastRequest = lock.convert(LockRequest.to(LockMode.PW).writing(encodeClaim(ownClaim)));
@@ -119,10 +142,44 @@ final class ClusterWideAttachmentLock implements ExclusiveClientAttachLock {
     return refusal;
   }
 
+  private Optional<String> failoverRefusal(Client client, Claim before)
+      throws InterruptedException, ExecutionException {
+    // An ordinary client keeps its attachment if failover is set up or resumed meanwhile.
+    boolean isKept = !client.usesFailover() && before.holder().id().equals(client.id());
+    return isKept ? Optional.empty() : FailoverAdmission.refusal(failover.confirm().get(), client);
+  }
+
+  @Override
+  public boolean hasLostLease(Client client) throws InterruptedException {
+    try {
+      return client.usesFailover()
+          && failover.confirm().get().filter(record -> !record.heldBy(client.id())).isPresent();
+    } catch (ExecutionException e) {
+      return false;
+    }
+  }
+
+  /** Waits like {@link Future#get}, but takes the time from {@link Env}. */
+  private <T> T within(CompletableFuture<T> future, Duration timeout)
+      throws InterruptedException, ExecutionException, TimeoutException {
+    var over = new CountDownLatch(1);
+    BackgroundTasks.onCompletion(future, (_, _) -> over.countDown());
+    Future<?> timer = env.after(timeout, over::countDown);
+    try {
+      over.await();
+    } finally {
+      timer.cancel(false);
+    }
+    if (!future.isDone()) {
+      throw new TimeoutException();
+    }
+    return future.get();
+  }
+
   private LockOutcome await(CompletableFuture<LockOutcome> request, Duration timeout)
       throws InterruptedException, ExecutionException {
     try {
-      return request.get(timeout.toNanos(), TimeUnit.NANOSECONDS);
+      return within(request, timeout);
     } catch (TimeoutException e) {
       lock.cancel();
       return request.get();
@@ -143,14 +200,20 @@ final class ClusterWideAttachmentLock implements ExclusiveClientAttachLock {
    */
   private void onBlockingRequest() {
     Optional<Runnable> holder;
-    synchronized (this) {
+    state.lock();
+    try {
       holder = contentionCallback;
+    } finally {
+      state.unlock();
     }
     holder.ifPresent(Runnable::run);
-    synchronized (this) {
+    state.lock();
+    try {
       if (holder.isPresent() && holder.equals(contentionCallback)) {
         lastRequest = lastRequest.thenCompose(_ -> lock.convert(LockMode.PW));
       }
+    } finally {
+      state.unlock();
     }
   }
 
@@ -159,23 +222,31 @@ final class ClusterWideAttachmentLock implements ExclusiveClientAttachLock {
    * has completed.
    */
   @Override
-  public synchronized void release(boolean detached) {
-    contentionCallback = Optional.empty();
-    LockRequest toNullMode = LockRequest.to(LockMode.NL);
-    LockRequest request =
-        detached ? toNullMode.writing(encodeClaim(ownClaim.detached())) : toNullMode;
-    lastRequest =
-        lastRequest.thenCompose(outcome ->
-            outcome instanceof LockOutcome.Granted
-                ? lock.convert(request)
-                : CompletableFuture.completedFuture(outcome));
+  public void release(boolean detached) {
+    state.lock();
+    try {
+      contentionCallback = Optional.empty();
+      LockRequest toNullMode = LockRequest.to(LockMode.NL);
+      LockRequest request =
+          detached ? toNullMode.writing(encodeClaim(ownClaim.detached())) : toNullMode;
+      lastRequest =
+          lastRequest.thenCompose(outcome ->
+              outcome instanceof LockOutcome.Granted
+                  ? lock.convert(request)
+                  : CompletableFuture.completedFuture(outcome));
+    } finally {
+      state.unlock();
+    }
   }
 
   @Override
   public Claim lastClaim() throws IOException {
     CompletableFuture<LockOutcome> written;
-    synchronized (this) {
+    state.lock();
+    try {
       written = lastRequest;
+    } finally {
+      state.unlock();
     }
     return decodeClaim(
         Await.response(
@@ -196,8 +267,7 @@ final class ClusterWideAttachmentLock implements ExclusiveClientAttachLock {
                     ? array.catchUp().thenCompose(_ -> readClaim())
                     : CompletableFuture.completedFuture(seen));
     try {
-      return Optional.of(current.get(timeout.toNanos(), TimeUnit.NANOSECONDS))
-          .filter(claim -> claim.displaces(client));
+      return Optional.of(within(current, timeout)).filter(claim -> claim.displaces(client));
     } catch (ExecutionException | TimeoutException e) {
       return Optional.empty();
     }

@@ -4,6 +4,7 @@ import com.google.common.collect.ImmutableList;
 import io.mirrorctl.core.array.ArrayEvent;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.nbd.ExclusiveClientAttachLock;
+import io.mirrorctl.nbd.failover.FailoverAdmission;
 import io.mirrorctl.node.daemon.disks.AssemblyDiskSelector;
 import io.mirrorctl.node.daemon.disks.DiskCatalog;
 import io.mirrorctl.node.daemon.disks.LastKnownDisks;
@@ -15,10 +16,12 @@ import java.util.LinkedHashSet;
 import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
+import java.util.UUID;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.Phaser;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
+import java.util.function.Function;
 
 /**
  * Saves the state that the node needs to find the current disks of its arrays after a restart. The
@@ -105,15 +108,19 @@ public final class RestartStateRecorder {
    * Returns the lock that lets only one host attach an array. The lock remembers which host last
    * attached the array, even across a restart of the node. For a shared array, the cluster stores
    * that information, so this method invalidates the node's local record of the host.
+   *
+   * @param failover returns the access to the failover record of a shared array
    */
-  public ExclusiveClientAttachLock attachLock(RunningArray array) {
+  public ExclusiveClientAttachLock attachLock(
+      RunningArray array, Function<UUID, FailoverAdmission> failover) {
     if (array.shared().isPresent()) {
       if (!lastKnownDisks.claim(array.uuid()).equals(ExclusiveClientAttachLock.Claim.ELSEWHERE)) {
         recordDisks(array);
         lastKnownDisks.setClaim(array.uuid(), ExclusiveClientAttachLock.Claim.ELSEWHERE);
         lastKnownDisks.save();
       }
-      return new ClusterWideAttachmentLock(array.shared().get().lockspace(), env);
+      return new ClusterWideAttachmentLock(
+          array.shared().get().lockspace(), failover.apply(array.uuid()), env);
     }
     return ExclusiveClientAttachLock.processLocal(
         lastKnownDisks.claim(array.uuid()),

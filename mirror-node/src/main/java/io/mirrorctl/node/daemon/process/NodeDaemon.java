@@ -45,6 +45,7 @@ import io.mirrorctl.node.daemon.disks.MemberDiskScanner;
 import io.mirrorctl.node.daemon.disks.OpenDiskSet;
 import io.mirrorctl.node.daemon.disks.PersistentDeviceNameResolver;
 import io.mirrorctl.node.daemon.events.EventFeed;
+import io.mirrorctl.node.daemon.failover.NodeFailover;
 import io.mirrorctl.node.daemon.health.NodeHealthMonitor;
 import io.mirrorctl.node.daemon.inventory.NodeAddressRegistry;
 import io.mirrorctl.node.daemon.inventory.RememberedArrays;
@@ -59,6 +60,7 @@ import java.io.IOException;
 import java.io.InterruptedIOException;
 import java.lang.System.Logger.Level;
 import java.nio.file.Path;
+import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
 import java.util.function.BooleanSupplier;
@@ -87,6 +89,7 @@ public final class NodeDaemon implements Closeable {
 
   private final RememberedArrays remembered;
   private final NodeAddressRegistry addressRegistry;
+  private final Optional<NodeFailover> failover;
   private final NbdFrontEnd nbd;
   private final IscsiFrontEnd iscsi;
   private final LockAndWaitReportCollector waitReports;
@@ -138,15 +141,17 @@ public final class NodeDaemon implements Closeable {
     startup.forEach(arrays.reconciler()::declare);
     this.remembered = new RememberedArrays(config, membership, arrays, scanner, env);
     this.addressRegistry = new NodeAddressRegistry(config, membership);
+    this.failover = membership.map(cluster -> new NodeFailover(cluster, arrays, env));
     this.nbd =
         new NbdFrontEnd(
             config,
             socket(),
-            restartState::attachLock,
+            array -> restartState.attachLock(array, uuid -> failover.orElseThrow().admission(uuid)),
             starter::nameOf,
             addressRegistry::publish,
             addressRegistry::nbdAddresses,
             env);
+    failover.ifPresent(nbd.exports()::offerFailover);
     this.iscsi = new IscsiFrontEnd(config, arrays, nbd.writeGuard(), membership, events, env);
     arrays.addFrontEnd(nbd);
     arrays.addFrontEnd(iscsi);
@@ -211,6 +216,7 @@ public final class NodeDaemon implements Closeable {
 
   void serve(BooleanSupplier cancelled) throws IOException, InterruptedException {
     http.ifPresent(endpoint -> endpoint.setSource(status));
+    failover.ifPresent(NodeFailover::start);
     for (ProtocolFrontEnd frontEnd : arrays.frontEnds()) {
       frontEnd.load();
     }
@@ -233,7 +239,12 @@ public final class NodeDaemon implements Closeable {
     for (ProtocolFrontEnd frontEnd : arrays.frontEnds()) {
       frontEnd.serve(cancelled);
     }
-    membership.ifPresent(cluster -> cluster.startAutoRejoin(iscsi.tenantsInOrder(arrays)));
+    membership.ifPresent(cluster -> {
+      List<ClusterMembership.MembershipListener> tenants = new ArrayList<>();
+      failover.ifPresent(tenants::add);
+      tenants.addAll(iscsi.tenantsInOrder(arrays));
+      cluster.startAutoRejoin(tenants);
+    });
     waitReports.start();
     status.start();
     control.ifPresent(ControlServer::start);
@@ -448,6 +459,7 @@ public final class NodeDaemon implements Closeable {
       http.ifPresent(closer::register);
       closer.register(events::close);
       socket.ifPresent(closer::register);
+      failover.ifPresent(closer::register);
       membership.ifPresent(closer::register);
       arrays.frontEnds().forEach(closer::register);
       closer.register(arrays::shutDown);

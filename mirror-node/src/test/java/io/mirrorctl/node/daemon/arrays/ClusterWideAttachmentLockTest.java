@@ -10,6 +10,7 @@ import io.mirrorctl.dlm.lock.Lock;
 import io.mirrorctl.dlm.lock.Lockspace;
 import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
 import io.mirrorctl.nbd.ExclusiveClientAttachLock;
+import io.mirrorctl.nbd.failover.FailoverAdmission;
 import io.mirrorctl.planted.PlantedBug;
 import java.io.IOException;
 import java.nio.file.Path;
@@ -34,6 +35,8 @@ class ClusterWideAttachmentLockTest {
   private static final ExclusiveClientAttachLock.Client H2 =
       new ExclusiveClientAttachLock.Client(new UUID(2, 2), "h2");
   private static final Duration SHORT = Duration.ofMillis(50);
+  private static final FailoverAdmission NO_FAILOVER =
+      () -> CompletableFuture.completedFuture(Optional.empty());
 
   @TempDir Path directory;
   private EmbeddedZooKeeper server;
@@ -46,7 +49,7 @@ class ClusterWideAttachmentLockTest {
 
     Node(EmbeddedZooKeeper server, int number) throws IOException {
       user = new ArrayUser(server, number);
-      lock = new ClusterWideAttachmentLock(user.lockspace(), Env.system());
+      lock = new ClusterWideAttachmentLock(user.lockspace(), NO_FAILOVER, Env.system());
     }
 
     @Override
@@ -115,7 +118,7 @@ class ClusterWideAttachmentLockTest {
                 // This is expected.
               }
             });
-    await().atMost(TestTimeout.AFTER).until(() -> waiting.getState() == Thread.State.TIMED_WAITING);
+    await().atMost(TestTimeout.AFTER).until(() -> waiting.getState() == Thread.State.WAITING);
     waiting.interrupt();
     waiting.join();
     a.lock.release(false);
@@ -189,7 +192,8 @@ class ClusterWideAttachmentLockTest {
     assertThat(acquire(a, H1, false, TestTimeout.AFTER, () -> {})).isEmpty();
     a.lock.release(false);
     try (var third = new ArrayUser(server, 3)) {
-      var behind = new ClusterWideAttachmentLock(lagging(third.lockspace()), Env.system());
+      var behind =
+          new ClusterWideAttachmentLock(lagging(third.lockspace()), NO_FAILOVER, Env.system());
       assertThat(acquire(b, H2, false, TestTimeout.AFTER, () -> {})).isEmpty();
 
       assertThat(behind.displacingClaim(H2, TestTimeout.AFTER)).as("displaced by").isEmpty();

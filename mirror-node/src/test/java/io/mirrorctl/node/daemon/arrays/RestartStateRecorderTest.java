@@ -18,6 +18,7 @@ import java.time.Duration;
 import java.util.List;
 import java.util.Optional;
 import java.util.UUID;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Executor;
 import java.util.concurrent.atomic.AtomicBoolean;
 import org.awaitility.Awaitility;
@@ -47,7 +48,7 @@ class RestartStateRecorderTest {
     try (var mirror = LocalMirror.assemble(disks.toArray(Path[]::new))) {
       var array = new RunningArray(request, false, mirror, List.of(), real.ticker());
       recorder.onDisksChanged(array);
-      ExclusiveClientAttachLock lock = recorder.attachLock(array);
+      ExclusiveClientAttachLock lock = recorder.attachLock(array, _ -> CompletableFuture::new);
       assertThat(lock.acquire(host, false, Duration.ZERO, _ -> Optional.empty(), () -> {}))
           .isEmpty();
       assertThat(new LastKnownDisks(file).claim(array.uuid()).holder()).isEqualTo(host);

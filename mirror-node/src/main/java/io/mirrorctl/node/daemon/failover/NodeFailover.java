@@ -1,0 +1,107 @@
+package io.mirrorctl.node.daemon.failover;
+
+import com.google.errorprone.annotations.concurrent.GuardedBy;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.dlm.cluster.ClusterNode;
+import io.mirrorctl.nbd.failover.FailoverAdmission;
+import io.mirrorctl.nbd.failover.FailoverReply;
+import io.mirrorctl.nbd.failover.FailoverRequest;
+import io.mirrorctl.nbd.failover.FailoverService;
+import io.mirrorctl.nbd.failover.FailoverView;
+import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.cluster.ClusterMembership;
+import io.mirrorctl.node.daemon.arrays.RunningArrayRegistry;
+import java.io.Closeable;
+import java.util.Collections;
+import java.util.List;
+import java.util.Optional;
+import java.util.UUID;
+import java.util.concurrent.CompletableFuture;
+
+/**
+ * A node's access to the failover records. Each incarnation of the node starts with a new {@link
+ * FailoverCoordinator}, and so waits the full time before it replaces a holder.
+ *
+ * <p>Threading: thread-safe, and no method blocks.
+ */
+public final class NodeFailover
+    implements FailoverService, ClusterMembership.MembershipListener, Closeable {
+  private record Current(ClusterNode node, FailoverCoordinator coordinator) {}
+
+  private final ClusterMembership membership;
+  private final FailoverCoordinator.Arrays arrays;
+
+  @GuardedBy("this")
+  private Optional<Current> current = Optional.empty();
+
+  public NodeFailover(ClusterMembership membership, RunningArrayRegistry arrays, Env env) {
+    this.membership = membership;
+    this.arrays = new ServedArrays(arrays, env);
+  }
+
+  /** Starts to observe the records, unless the node is out of the cluster. */
+  public void start() {
+    try {
+      var _ = coordinator();
+    } catch (CommandException _) {
+      // The next incarnation starts the observation.
+    }
+  }
+
+  private synchronized FailoverCoordinator coordinator() throws CommandException {
+    ClusterNode node = membership.node();
+    if (current.filter(known -> known.node().equals(node)).isEmpty()) {
+      close();
+      current =
+          Optional.of(
+              new Current(node, FailoverCoordinator.start(node.lockspaceContext(), arrays)));
+    }
+    return current.orElseThrow().coordinator();
+  }
+
+  /**
+   * Returns this node's view of an array's record, without any I/O. The result is empty if the
+   * array has never used failover, or if the node is out of the cluster.
+   */
+  public Optional<FailoverView> view(UUID array) {
+    try {
+      return coordinator().view(array);
+    } catch (CommandException _) {
+      return Optional.empty();
+    }
+  }
+
+  /** Returns the access to the record that the attach lock of an array needs. */
+  public FailoverAdmission admission(UUID array) {
+    return () -> {
+      try {
+        return coordinator().confirm(array);
+      } catch (CommandException e) {
+        return CompletableFuture.failedFuture(e);
+      }
+    };
+  }
+
+  @Override
+  public CompletableFuture<List<FailoverReply>> execute(List<FailoverRequest> requests) {
+    try {
+      return coordinator().execute(requests);
+    } catch (CommandException e) {
+      return CompletableFuture.completedFuture(
+          Collections.nCopies(requests.size(), FailoverCoordinator.unavailable(e)));
+    }
+  }
+
+  @Override
+  public void onHalted(String reason) {}
+
+  @Override
+  public void onRejoined(ClusterNode node) {
+    start();
+  }
+
+  @Override
+  public synchronized void close() {
+    current.ifPresent(known -> known.coordinator().close());
+  }
+}

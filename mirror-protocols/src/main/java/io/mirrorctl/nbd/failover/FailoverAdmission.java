@@ -1,0 +1,36 @@
+package io.mirrorctl.nbd.failover;
+
+import io.mirrorctl.nbd.ExclusiveClientAttachLock;
+import io.mirrorctl.nbd.ExclusiveClientAttachLock.Client;
+import java.util.Optional;
+import java.util.concurrent.CompletableFuture;
+
+/** The access to an array's failover record that a node needs to admit and evict attachments. */
+@FunctionalInterface
+public interface FailoverAdmission {
+  /** The permanent refusal of a failover client that is no longer the holder. */
+  String REPLACED =
+      "this attachment no longer has the failover lease; "
+          + ExclusiveClientAttachLock.PERMANENT_REFUSAL;
+
+  /**
+   * Returns a version of the record that was current at some time after this call, which a commit
+   * proves. The result is empty if the node finds no record.
+   */
+  CompletableFuture<Optional<FailoverRecord>> confirm();
+
+  /** Returns why a {@linkplain #confirm confirmed} record excludes a client, if it does. */
+  static Optional<String> refusal(Optional<FailoverRecord> confirmed, Client client) {
+    if (!client.usesFailover()) {
+      return confirmed
+          .filter(record -> record.inUse() && !record.paused())
+          .map(record ->
+              "it is attached with --failover; to attach it by hand, first run: mirrorctl failover %s --pause"
+                  .formatted(record.name()));
+    }
+    if (confirmed.isEmpty()) {
+      return Optional.of("the node finds no failover record");
+    }
+    return confirmed.get().heldBy(client.id()) ? Optional.empty() : Optional.of(REPLACED);
+  }
+}

@@ -1,0 +1,185 @@
+package io.mirrorctl.nbd.failover;
+
+import com.google.common.collect.ImmutableSortedMap;
+import java.time.Instant;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.UUID;
+
+/**
+ * The state of automatic failover for one array, which the nodes keep in ZooKeeper. A
+ * <em>candidate</em> is a host that may run the array's services, and the <em>holder</em> is the
+ * candidate that runs them now.
+ *
+ * <p>This record is stored as JSON, so a method named {@code isX} or {@code getX} would add a key.
+ *
+ * @param name the array's name, or an empty string if no host has enrolled yet
+ * @param settings the options on which all candidates must agree
+ * @param term the number of holders so far
+ * @param renewals a counter that changes with every renewal of the lease
+ * @param vacancy why there is no holder; empty if there is one, or if there has never been one
+ * @param hosts the candidates and the hosts that have recently withdrawn, sorted by name
+ * @param paused whether an operator has suspended takeovers
+ * @param move the move in progress; while there is no holder, it reserves the array for its
+ *     destination
+ * @param failedMove the last move that could not be made
+ * @param lastMove the last change of holder
+ */
+public record FailoverRecord(
+    String name,
+    Map<String, String> settings,
+    long term,
+    long renewals,
+    Optional<Holder> holder,
+    Optional<Vacancy> vacancy,
+    List<Candidate> hosts,
+    boolean paused,
+    Optional<Move> move,
+    Optional<FailedMove> failedMove,
+    Optional<Handover> lastMove) {
+
+  /** The state of an array that has no stored record. */
+  public static final FailoverRecord NONE =
+      new FailoverRecord(
+          "",
+          Map.of(),
+          0,
+          0,
+          Optional.empty(),
+          Optional.empty(),
+          List.of(),
+          false,
+          Optional.empty(),
+          Optional.empty(),
+          Optional.empty());
+
+  public FailoverRecord {
+    settings = ImmutableSortedMap.copyOf(settings);
+    hosts = List.copyOf(hosts);
+  }
+
+  /**
+   * The candidate that has the lease.
+   *
+   * @param client the ID with which it attaches the array; an ID holds the lease for one term only
+   * @param leaseMillis how long the lease lasts after a renewal was sent
+   * @param running whether it has started its services
+   * @param connected whether its attachment has a working connection to a node
+   */
+  public record Holder(
+      UUID client, String host, long leaseMillis, boolean running, boolean connected) {}
+
+  /**
+   * A host that has enrolled.
+   *
+   * @param served whether the node that it last used serves the array
+   * @param run identifies the series to which {@code sequence} belongs
+   * @param sequence the number of its last recorded heartbeat
+   */
+  public record Candidate(
+      String host,
+      State state,
+      boolean served,
+      Optional<Failure> failure,
+      long run,
+      long sequence) {
+
+    /** Returns whether this host abstains from taking the array because of a recent failure. */
+    public boolean abstains() {
+      return failure.filter(Failure::abstains).isPresent();
+    }
+
+    Candidate with(State next) {
+      return new Candidate(host, next, served, failure, run, sequence);
+    }
+
+    Candidate with(Optional<Failure> next) {
+      return new Candidate(host, state, served, next, run, sequence);
+    }
+  }
+
+  /** The state of a candidate. */
+  public enum State {
+    /** The host sends heartbeats, and is willing to run the services. */
+    ONLINE,
+    /** The host is silent, is shutting down, or has detached the array. */
+    OFFLINE,
+    /** The host is no longer a candidate. Its entry only keeps delayed heartbeats from counting. */
+    WITHDRAWN
+  }
+
+  /**
+   * A failure of the mount or a service on one host.
+   *
+   * @param abstains whether the failure is so recent that the host does not take the array
+   */
+  public record Failure(String reason, boolean abstains) {}
+
+  /** The reason why a holder lost or released the array. */
+  public enum Cause {
+    /** The holder stopped renewing its lease. */
+    SILENCE,
+    /** An operator requested a move. */
+    REQUEST,
+    /** The mount or a service failed. */
+    FAILURE,
+    /** The holder could not use the array. */
+    NO_ACCESS,
+    /** The holder shut down, or detached the array. */
+    STOP
+  }
+
+  /** A cause, and a human-readable explanation that names the host. */
+  public record Reason(Cause cause, String detail) {}
+
+  /** The release of the array by the host {@code from}. */
+  public record Vacancy(String from, Reason reason) {}
+
+  /**
+   * A planned move.
+   *
+   * @param force whether the holder kills processes that keep the file system busy
+   * @param accepted whether the destination has responded; the holder stops nothing before that
+   */
+  public record Move(long id, String to, boolean force, Reason reason, boolean accepted) {}
+
+  /** A move that was abandoned, with a human-readable reason. */
+  public record FailedMove(long id, String reason) {}
+
+  /**
+   * A change of holder.
+   *
+   * @param move the ID of the planned move that it completed, or 0
+   * @param time when it happened, according to one node's clock; for display only
+   */
+  public record Handover(String from, String to, Reason reason, long move, Instant time) {}
+
+  /** Returns the hosts that may run the services, including the holder and offline hosts. */
+  public List<Candidate> candidates() {
+    return hosts.stream().filter(host -> host.state() != State.WITHDRAWN).toList();
+  }
+
+  /** Returns the candidate with the given host name. */
+  public Optional<Candidate> candidate(String host) {
+    return candidates().stream().filter(one -> one.host().equals(host)).findFirst();
+  }
+
+  /** Returns the candidates that could take over now, if takeovers were not paused. */
+  public List<Candidate> standbys() {
+    return hosts.stream()
+        .filter(one -> one.state() == State.ONLINE && one.served() && !one.abstains())
+        .filter(one -> holder.filter(now -> now.host().equals(one.host())).isEmpty())
+        .toList();
+  }
+
+  /** Returns whether the array has candidates. */
+  public boolean inUse() {
+    return !candidates().isEmpty();
+  }
+
+  /** Returns whether the given client is the holder. */
+  public boolean heldBy(UUID client) {
+    return holder.filter(now -> now.client().equals(client)).isPresent();
+  }
+}

@@ -1,0 +1,473 @@
+package io.mirrorctl.nbd.failover;
+
+import static java.util.stream.Collectors.joining;
+
+import com.google.common.collect.Sets;
+import io.mirrorctl.core.env.Timeouts;
+import io.mirrorctl.nbd.failover.FailoverRecord.Candidate;
+import io.mirrorctl.nbd.failover.FailoverRecord.Cause;
+import io.mirrorctl.nbd.failover.FailoverRecord.FailedMove;
+import io.mirrorctl.nbd.failover.FailoverRecord.Failure;
+import io.mirrorctl.nbd.failover.FailoverRecord.Handover;
+import io.mirrorctl.nbd.failover.FailoverRecord.Holder;
+import io.mirrorctl.nbd.failover.FailoverRecord.Move;
+import io.mirrorctl.nbd.failover.FailoverRecord.Reason;
+import io.mirrorctl.nbd.failover.FailoverRecord.State;
+import io.mirrorctl.nbd.failover.FailoverRecord.Vacancy;
+import io.mirrorctl.nbd.failover.FailoverReply.Refusal;
+import io.mirrorctl.nbd.failover.FailoverRequest.Enrollment;
+import io.mirrorctl.nbd.failover.FailoverRequest.Heartbeat;
+import io.mirrorctl.nbd.failover.FailoverRequest.Intent;
+import java.time.Instant;
+import java.util.Comparator;
+import java.util.List;
+import java.util.Map;
+import java.util.Objects;
+import java.util.Optional;
+import java.util.TreeMap;
+
+/**
+ * The rules by which a request changes a failover record. They perform no I/O. The caller writes
+ * the result only if the record still has the version that was observed, and otherwise applies the
+ * request again. An instance is the draft of one change.
+ */
+public final class FailoverRules {
+  private static final int MAX_HOSTS = 16;
+
+  /** Signals that the rules do not allow a request. */
+  public static final class RuleViolation extends Exception {
+    private static final long serialVersionUID = 1;
+
+    private final Refusal code;
+
+    RuleViolation(Refusal code, String message) {
+      super(message, null, false, false);
+      this.code = code;
+    }
+
+    public FailoverReply reply() {
+      return new FailoverReply.Refused(code, String.valueOf(getMessage()));
+    }
+  }
+
+  private final FailoverObserver observer;
+  private final Map<String, Candidate> hosts = new TreeMap<>();
+  private String name;
+  private Map<String, String> settings;
+  private long term;
+  private long renewals;
+  private Optional<Holder> holder;
+  private Optional<Vacancy> vacancy;
+  private boolean paused;
+  private Optional<Move> move;
+  private Optional<FailedMove> failedMove;
+  private Optional<Handover> lastMove;
+
+  private FailoverRules(FailoverObserver observer) {
+    this.observer = observer;
+    FailoverRecord record = observer.record();
+    name = record.name();
+    settings = record.settings();
+    term = record.term();
+    renewals = record.renewals();
+    holder = record.holder();
+    vacancy = record.vacancy();
+    paused = record.paused();
+    move = record.move();
+    failedMove = record.failedMove();
+    lastMove = record.lastMove();
+    record.hosts().forEach(this::put);
+    expire();
+  }
+
+  private FailoverRecord draft() {
+    return new FailoverRecord(
+        name,
+        settings,
+        term,
+        renewals,
+        holder,
+        vacancy,
+        List.copyOf(hosts.values()),
+        paused,
+        move,
+        failedMove,
+        lastMove);
+  }
+
+  /** Returns the observed record with the changes that are due to the passing of time. */
+  static FailoverRecord afterExpiry(FailoverObserver observer) {
+    return new FailoverRules(observer).draft();
+  }
+
+  /**
+   * Applies a request to the observed record.
+   *
+   * @param served whether this node could serve the array to a new holder
+   * @param now the calendar time, which is only displayed
+   * @return the record to write, even if it is unchanged; or empty if the request needs no write
+   */
+  public static Optional<FailoverRecord> apply(
+      FailoverObserver observer, FailoverRequest request, boolean served, Instant now)
+      throws RuleViolation {
+    var rules = new FailoverRules(observer);
+    switch (request) {
+      case FailoverRequest.Read _ -> {
+        return Optional.empty();
+      }
+      case Heartbeat beat -> {
+        return rules.heartbeat(beat, served, now) ? Optional.of(rules.draft()) : Optional.empty();
+      }
+      case FailoverRequest.Enroll(Enrollment enrollment) -> rules.enroll(enrollment);
+      case FailoverRequest.Withdraw(var _, String host) ->
+          rules.put(rules.candidate(host).with(State.WITHDRAWN));
+      case FailoverRequest.Move planned -> rules.requestMove(planned);
+      case FailoverRequest.Pause(var _, boolean pause) -> rules.pause(pause);
+    }
+    return Optional.of(rules.draft());
+  }
+
+  private void expire() {
+    for (Candidate host : List.copyOf(hosts.values())) {
+      Candidate next = host;
+      if (host.state() == State.ONLINE && observer.isSilentFor(host, Timeouts.STANDBY_SILENCE)) {
+        next = next.with(State.OFFLINE);
+      }
+      if (observer.hasAbstainedLongEnough(host)) {
+        next = next.with(host.failure().map(failure -> new Failure(failure.reason(), false)));
+      }
+      put(next);
+      if (host.state() == State.WITHDRAWN
+          && observer.isSilentFor(host, Timeouts.FAILOVER_ABSTENTION)) {
+        hosts.remove(host.host());
+      }
+    }
+    move.filter(observer::isOverdue)
+        .ifPresent(overdue -> {
+          draft().candidate(overdue.to()).ifPresent(host -> put(host.with(State.OFFLINE)));
+          abandonMove(overdue.to() + " did not respond");
+        });
+  }
+
+  private void put(Candidate host) {
+    hosts.put(host.host(), host);
+  }
+
+  // ---- Candidates
+
+  private void enroll(Enrollment enrollment) throws RuleViolation {
+    agreeOnSettings(enrollment);
+    Candidate host = entry(enrollment);
+    put(host.state() == State.WITHDRAWN ? host.with(State.OFFLINE) : host);
+  }
+
+  /** Returns a host's entry, which is a withdrawn one if the host is new. */
+  private Candidate entry(Enrollment enrollment) throws RuleViolation {
+    Candidate known = hosts.get(enrollment.host());
+    if (known != null) {
+      return known;
+    }
+    if (hosts.isEmpty() && !observer.runsArray()) {
+      throw new RuleViolation(Refusal.UNAVAILABLE, "the node does not run " + enrollment.name());
+    }
+    if (hosts.size() >= MAX_HOSTS) {
+      hosts.values().removeIf(host -> host.state() == State.WITHDRAWN);
+    }
+    if (hosts.size() >= MAX_HOSTS) {
+      throw new RuleViolation(
+          Refusal.TOO_MANY_CANDIDATES,
+          "%1$s already has %2$d hosts, which is the limit; on one of them, run: mirrorctl detach %1$s --forget"
+              .formatted(name, MAX_HOSTS));
+    }
+    return new Candidate(enrollment.host(), State.WITHDRAWN, false, Optional.empty(), 0, 0);
+  }
+
+  /** Returns the other candidates, unless they have the same settings as the given host. */
+  private List<String> disagreeingWith(Enrollment enrollment) {
+    return settings.equals(enrollment.settings())
+        ? List.of()
+        : draft().candidates().stream()
+            .map(Candidate::host)
+            .filter(host -> !host.equals(enrollment.host()))
+            .toList();
+  }
+
+  private void agreeOnSettings(Enrollment enrollment) throws RuleViolation {
+    List<String> others = disagreeingWith(enrollment);
+    if (!others.isEmpty()) {
+      Map<String, String> own = enrollment.settings();
+      String differences =
+          Sets.union(settings.keySet(), own.keySet()).stream()
+              .filter(key -> !Objects.equals(settings.get(key), own.get(key)))
+              .map(key ->
+                  "%s is \"%s\" there and \"%s\" here"
+                      .formatted(key, settings.getOrDefault(key, ""), own.getOrDefault(key, "")))
+              .collect(joining(", "));
+      throw new RuleViolation(
+          Refusal.SETTINGS_DIFFER,
+          "%1$s has other failover settings on %2$s: %3$s. Use the same settings on all hosts. To change them, first run on each host: mirrorctl detach %1$s --forget"
+              .formatted(name, String.join(", ", others), differences));
+    }
+    if (!draft().inUse()) {
+      name = enrollment.name();
+      paused = false;
+    }
+    settings = enrollment.settings();
+  }
+
+  private Candidate candidate(String host) throws RuleViolation {
+    requireInUse();
+    Optional<Candidate> found = draft().candidate(host);
+    if (found.isEmpty()) {
+      throw new RuleViolation(
+          Refusal.UNKNOWN_HOST,
+          "%s has not attached %s with --failover; the hosts that have are %s"
+              .formatted(
+                  host,
+                  name,
+                  draft().candidates().stream().map(Candidate::host).collect(joining(", "))));
+    }
+    return found.get();
+  }
+
+  private void requireInUse() throws RuleViolation {
+    if (!draft().inUse()) {
+      throw new RuleViolation(
+          Refusal.NOT_IN_USE,
+          "no host has attached the array with --failover; see mirrorctl attach --help");
+    }
+  }
+
+  // ---- Heartbeats
+
+  /** Applies a heartbeat, and returns whether the record must be written. */
+  private boolean heartbeat(Heartbeat beat, boolean served, Instant now) throws RuleViolation {
+    Candidate before = entry(beat.enrollment());
+    boolean wasHolder = draft().heldBy(beat.client());
+    boolean delayed = before.run() == beat.run() && beat.sequence() < before.sequence();
+    boolean refresh = observer.isSilentFor(before, Timeouts.STANDBY_REFRESH);
+    if (!delayed) {
+      // One node that lacks the array must not keep overwriting what another one has reported.
+      updateCandidate(beat, before, served || (before.served() && !refresh));
+    }
+    if (wasHolder && beat.intent().releases()) {
+      release(beat);
+    } else if (wasHolder && !delayed) {
+      updateHolder(beat);
+    } else if (beat.intent() == Intent.STAND_BY && !delayed) {
+      standBy(beat, now);
+    }
+    // A host acts only on a committed record, so it needs a write to learn of a change of its role.
+    boolean mustCommit =
+        switch (beat.intent()) {
+          case WAIT, STAND_BY -> wasHolder;
+          case HOLD -> !wasHolder;
+          case RENEW, RELEASE, LEAVE, WITHDRAW -> true;
+        };
+    if (!mustCommit && !refresh && draft().equals(observer.record())) {
+      return false;
+    }
+    if (draft().heldBy(beat.client())) {
+      renewals++;
+    }
+    if (!delayed) {
+      Candidate host = entry(beat.enrollment());
+      put(
+          new Candidate(
+              host.host(),
+              host.state(),
+              host.served(),
+              host.failure(),
+              beat.run(),
+              beat.sequence()));
+    }
+    return true;
+  }
+
+  private void updateCandidate(Heartbeat beat, Candidate before, boolean served)
+      throws RuleViolation {
+    boolean isHolder = draft().heldBy(beat.client());
+    State state =
+        switch (beat.intent()) {
+          case STAND_BY, RELEASE -> State.ONLINE;
+          case HOLD, RENEW -> isHolder ? State.ONLINE : State.OFFLINE;
+          case WAIT, LEAVE -> State.OFFLINE;
+          case WITHDRAW -> State.WITHDRAWN;
+        };
+    boolean mayRefuse =
+        !isHolder && (beat.intent() == Intent.STAND_BY || beat.intent() == Intent.WAIT);
+    if (mayRefuse || disagreeingWith(beat.enrollment()).isEmpty()) {
+      agreeOnSettings(beat.enrollment());
+    } else {
+      state = State.WITHDRAWN;
+    }
+    Optional<Failure> failure =
+        beat.running()
+            ? Optional.empty()
+            : beat.failure().map(reason -> new Failure(reason, true)).or(before::failure);
+    put(new Candidate(before.host(), state, served, failure, before.run(), before.sequence()));
+  }
+
+  private void updateHolder(Heartbeat beat) {
+    Holder before = holder.orElseThrow();
+    holder =
+        Optional.of(
+            new Holder(
+                before.client(),
+                before.host(),
+                before.leaseMillis(),
+                beat.running(),
+                beat.connected()));
+    if (beat.failedMove().isPresent()
+        && move.filter(planned -> planned.id() == beat.failedMove().get().id()).isPresent()) {
+      failedMove = beat.failedMove();
+      move = Optional.empty();
+    }
+    Optional<Failure> failure = draft().candidate(before.host()).flatMap(Candidate::failure);
+    if (failure.isEmpty()) {
+      move = move.filter(planned -> planned.reason().cause() != Cause.FAILURE);
+    } else if (move.isEmpty() && !paused && !hasFailedToHandOver()) {
+      // Only a new failure moves the services to a host on which they have failed before.
+      // Otherwise, a service that fails everywhere would move whenever an abstention ends.
+      var reason =
+          new Reason(
+              Cause.FAILURE,
+              "the services failed on %s: %s".formatted(before.host(), failure.get().reason()));
+      move =
+          bestStandby()
+              .filter(host -> host.failure().isEmpty() || beat.failure().isPresent())
+              .map(host -> new Move(-1 - renewals, host.host(), true, reason, false));
+    }
+  }
+
+  /** Returns whether the holder could not stop after a failure. Such moves have negative IDs. */
+  private boolean hasFailedToHandOver() {
+    return failedMove.filter(failed -> failed.id() < 0).isPresent();
+  }
+
+  private Optional<Candidate> bestStandby() {
+    return draft().standbys().stream()
+        .min(Comparator.comparing(host -> host.failure().isPresent()));
+  }
+
+  private void release(Heartbeat beat) {
+    Reason reason = beat.release().orElseThrow();
+    vacancy = Optional.of(new Vacancy(holder.orElseThrow().host(), reason));
+    holder = Optional.empty();
+  }
+
+  private void standBy(Heartbeat beat, Instant now) throws RuleViolation {
+    Candidate self = entry(beat.enrollment());
+    if (self.abstains() || !observer.runsArray()) {
+      return;
+    }
+    boolean isDestination = move.filter(planned -> planned.to().equals(self.host())).isPresent();
+    if (isDestination) {
+      move = move.map(m -> new Move(m.id(), m.to(), m.force(), m.reason(), true));
+    }
+    if (mayAcquire(self.host(), isDestination)) {
+      acquire(beat, isDestination, now);
+      put(self.with(Optional.empty()));
+    }
+  }
+
+  private boolean mayAcquire(String host, boolean isDestination) {
+    if (vacancy.isPresent()) {
+      // After a requested move, some host must run the services even during a pause.
+      return move.isPresent()
+          ? isDestination
+          : !paused || vacancy.get().reason().cause() == Cause.REQUEST;
+    }
+    boolean isOtherHost = holder.filter(silent -> !silent.host().equals(host)).isPresent();
+    return observer.hasLeaseEnded()
+        && (isDestination || (!paused && !(isOtherHost && observer.isHeadStart())));
+  }
+
+  private void acquire(Heartbeat beat, boolean isDestination, Instant now) {
+    String host = beat.enrollment().host();
+    long moveId = isDestination ? move.orElseThrow().id() : 0;
+    Optional<Vacancy> left =
+        holder
+            .map(silent ->
+                new Vacancy(
+                    silent.host(),
+                    new Reason(Cause.SILENCE, silent.host() + " stopped renewing its lease")))
+            .or(() -> vacancy);
+    lastMove = left.map(old -> new Handover(old.from(), host, old.reason(), moveId, now));
+    if (!isDestination) {
+      abandonMove(host + " took over instead");
+    }
+    move = Optional.empty();
+    failedMove = failedMove.filter(_ -> !hasFailedToHandOver());
+    vacancy = Optional.empty();
+    term++;
+    holder =
+        Optional.of(new Holder(beat.client(), host, observer.newLease().toMillis(), false, false));
+  }
+
+  // ---- Commands
+
+  private void abandonMove(String why) {
+    move.filter(planned -> planned.reason().cause() == Cause.REQUEST)
+        .ifPresent(planned -> failedMove = Optional.of(new FailedMove(planned.id(), why)));
+    move = Optional.empty();
+  }
+
+  private void requestMove(FailoverRequest.Move request) throws RuleViolation {
+    requireInUse();
+    long id = request.id();
+    if (move.filter(planned -> planned.id() == id).isPresent()
+        || failedMove.filter(failed -> failed.id() == id).isPresent()
+        || lastMove.filter(done -> done.move() == id).isPresent()) {
+      return;
+    }
+    if (term == 0) {
+      throw new RuleViolation(
+          Refusal.NO_HOLDER, "no host holds %s yet; see mirrorctl status".formatted(name));
+    }
+    if (move.isPresent()) {
+      throw new RuleViolation(
+          Refusal.MOVE_IN_PROGRESS,
+          "%s is already moving to %s; wait until mirrorctl status shows the new holder"
+              .formatted(name, move.get().to()));
+    }
+    var reason = new Reason(Cause.REQUEST, "an operator requested the move");
+    move = Optional.of(new Move(id, destination(request.to()), request.force(), reason, false));
+  }
+
+  private String destination(Optional<String> requested) throws RuleViolation {
+    Optional<Candidate> chosen =
+        requested.isPresent() ? Optional.of(candidate(requested.get())) : bestStandby();
+    if (chosen.isEmpty()) {
+      throw new RuleViolation(
+          Refusal.NO_STANDBY,
+          "%s has no standby that could take it; see mirrorctl status".formatted(name));
+    }
+    Candidate to = chosen.get();
+    if (holder.filter(now -> now.host().equals(to.host())).isPresent()) {
+      throw new RuleViolation(
+          Refusal.ALREADY_THERE, "%s already holds %s".formatted(to.host(), name));
+    }
+    if (!draft().standbys().contains(to)) {
+      String why =
+          to.state() != State.ONLINE
+              ? "it is offline; start it, and attach the array there"
+              : to.abstains()
+                  ? "the services have failed there (%s); fix that, and run: mirrorctl failover %s --resume"
+                      .formatted(to.failure().orElseThrow().reason(), name)
+                  : "it reaches no node that serves the array; run mirrorctl status there";
+      throw new RuleViolation(
+          Refusal.NO_STANDBY, "%s cannot move to %s, because %s".formatted(name, to.host(), why));
+    }
+    return to.host();
+  }
+
+  private void pause(boolean pause) throws RuleViolation {
+    requireInUse();
+    paused = pause;
+    if (!pause) {
+      hosts.replaceAll((_, host) -> host.with(Optional.empty()));
+      failedMove = failedMove.filter(_ -> !hasFailedToHandOver());
+    }
+  }
+}
