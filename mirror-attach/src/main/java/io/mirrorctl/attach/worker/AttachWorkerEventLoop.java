@@ -64,15 +64,16 @@ final class AttachWorkerEventLoop implements AutoCloseable {
 
   AttachWorkerEventLoop(
       WorkerConfig config,
-      DeviceDescriptors descriptors,
+      NativeFileDescriptor requests,
+      @Nullable FusePipes pipes,
       RequestLog log,
       SupervisorWorkerChannel supervisor,
       Env env)
       throws IOException {
-    this.requests = descriptors.kernel();
+    this.requests = requests;
     KernelBlockRequestChannel kernel =
         config.fuse()
-            ? new FuseChannel(requests, log, config.geometry())
+            ? new FuseChannel(requests, pipes, log, config.geometry())
             : new NbdChannel(requests, log);
     this.log = log;
     this.nodes = config.nodes();

@@ -6,6 +6,7 @@ import com.google.common.collect.ImmutableMap;
 import java.io.Closeable;
 import java.io.IOException;
 import java.util.Map;
+import org.jspecify.annotations.Nullable;
 
 /**
  * The open files from which a worker continues to serve a device. The device survives for as long
@@ -15,6 +16,7 @@ import java.util.Map;
 public final class DeviceDescriptors implements Closeable {
   private static final String KERNEL = "kernel";
   private static final String LOG = "log";
+  private static final String PIPE = "pipe";
 
   private final ImmutableMap<String, NativeFileDescriptor> byName;
 
@@ -23,7 +25,8 @@ public final class DeviceDescriptors implements Closeable {
   }
 
   /**
-   * Takes ownership of the descriptors of a new device.
+   * Takes ownership of the descriptors of a new device, and adds the request pipe that FUSE needs
+   * (see {@link FusePipes}).
    *
    * @param kernel the descriptor on which the kernel sends requests
    * @param log the {@link RequestLog}
@@ -31,6 +34,18 @@ public final class DeviceDescriptors implements Closeable {
    */
   public static DeviceDescriptors create(
       NativeFileDescriptor kernel, NativeFileDescriptor log, boolean fuse) {
+    if (fuse) {
+      try {
+        return new DeviceDescriptors(
+            ImmutableMap.of(KERNEL, kernel, LOG, log, PIPE, FusePipes.createRequestPipe()));
+      } catch (IOException e) {
+        System.getLogger(DeviceDescriptors.class.getName())
+            .log(
+                System.Logger.Level.WARNING,
+                "killing the worker may cause an I/O error, because the device has no pipe: {0}",
+                e.getMessage());
+      }
+    }
     return of(kernel, log);
   }
 
@@ -62,6 +77,12 @@ public final class DeviceDescriptors implements Closeable {
 
   NativeFileDescriptor log() {
     return requireNonNull(byName.get(LOG));
+  }
+
+  /** Returns new pipes, which the caller must close, or null if the device does not use pipes. */
+  @Nullable FusePipes openPipes() throws IOException {
+    NativeFileDescriptor requests = byName.get(PIPE);
+    return requests == null ? null : new FusePipes(kernel(), requests);
   }
 
   /** Closes the descriptors. This method must be called only once. */

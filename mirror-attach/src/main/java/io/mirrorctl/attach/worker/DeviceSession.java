@@ -97,8 +97,11 @@ final class DeviceSession {
           return;
         }
       }
-      try (RequestLog log = RequestLog.open(logFile);
-          var started = new AttachWorkerEventLoop(config, descriptors, log, supervisor, env)) {
+      try (FusePipes pipes = descriptors.openPipes();
+          RequestLog log = RequestLog.open(logFile);
+          var started =
+              new AttachWorkerEventLoop(
+                  config, descriptors.kernel(), pipes, log, supervisor, env)) {
         loop = started;
         BackgroundTasks.onSuccess(stopRequested, _ -> started.stop());
         BackgroundTasks.onSuccess(detachRequested, _ -> started.detach());

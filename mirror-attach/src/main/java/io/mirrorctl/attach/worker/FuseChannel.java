@@ -1,15 +1,21 @@
 package io.mirrorctl.attach.worker;
 
 import static com.google.common.base.Preconditions.checkState;
+import static java.util.Objects.requireNonNull;
 
 import java.io.IOException;
 import java.lang.foreign.Arena;
 import java.nio.ByteBuffer;
+import java.nio.ByteOrder;
 import java.nio.file.Path;
+import org.jspecify.annotations.Nullable;
 
 /**
  * A channel that serves the device as a FUSE file. Each system call transfers one whole message,
  * and the kernel ignores a second reply to a request.
+ *
+ * <p>Messages pass through {@link FusePipes}, so that killing the worker cannot fail a request. The
+ * devices of earlier releases have no pipes, and their messages are copied directly.
  *
  * <p>A process that holds the FUSE descriptor must not open the FUSE file or query the file's
  * attributes. If a process is killed while it accesses its own FUSE file, the kernel keeps the
@@ -64,21 +70,39 @@ public final class FuseChannel implements KernelBlockRequestChannel {
   private static final int MESSAGE_BYTES = 80;
 
   private static final int REPLY_HEADER_BYTES = 16;
+  private static final int REPLY_BYTES = 128;
   private static final int ROOT = 1;
   private static final int REGULAR_FILE = 0100600;
   private static final int MAX_BYTES = 1 << 20;
   private static final short MAX_IN_FLIGHT = 128;
 
   private final NativeFileDescriptor kernel;
+  private final @Nullable FusePipes pipes;
   private final RequestLog log;
   private final ByteBuffer memory;
   private final AttachedDeviceGeometry geometry;
   private final IoVector vector = new IoVector();
-  private final ByteBuffer reply = LibcFunction.struct(128);
+
+  /**
+   * The reply without its data. It lies within one page, which the kernel pins before it looks up
+   * the request. A reply without data therefore needs no pipe.
+   */
+  private final ByteBuffer reply =
+      LibcFunction.struct(2 * REPLY_BYTES).alignedSlice(REPLY_BYTES).order(ByteOrder.nativeOrder());
+
   private final long replyAddress = LibcFunction.address(reply);
 
-  FuseChannel(NativeFileDescriptor kernel, RequestLog log, AttachedDeviceGeometry geometry) {
+  /** The number of bytes that the previous worker has left in the request pipe. */
+  private int leftoverBytes;
+
+  FuseChannel(
+      NativeFileDescriptor kernel,
+      @Nullable FusePipes pipes,
+      RequestLog log,
+      AttachedDeviceGeometry geometry) {
     this.kernel = kernel;
+    this.pipes = pipes;
+    this.leftoverBytes = pipes == null ? 0 : pipes.unreadBytes();
     this.log = log;
     this.memory = log.memory();
     this.geometry = geometry;
@@ -112,6 +136,15 @@ public final class FuseChannel implements KernelBlockRequestChannel {
   @Override
   public ReceiveResult receive(KernelRequest request) {
     int message = log.messageStart(request);
+    if (leftoverBytes > 0) {
+      int length = memory.getInt(message);
+      if (length == 0 && !log.assignPages(request, MAX_BYTES)) {
+        return ReceiveResult.NO_ROOM;
+      }
+      selectMessage(request, length == 0 ? 0 : length - leftoverBytes);
+      requireNonNull(pipes).read(vector, leftoverBytes);
+      leftoverBytes = 0;
+    }
     if (memory.getInt(message) != 0 && !awaitsReply(message)) {
       memory.putInt(message, 0);
     }
@@ -120,9 +153,7 @@ public final class FuseChannel implements KernelBlockRequestChannel {
         if (!log.assignPages(request, MAX_BYTES)) {
           return ReceiveResult.NO_ROOM;
         }
-        vector.set(
-            log.address(message), MESSAGE_BYTES, log.address(log.dataStart(request)), MAX_BYTES);
-        int result = LibcFunction.READV.call(kernel.descriptor(), vector.address(), IoVector.COUNT);
+        int result = readMessage(request);
         if (result < 0) {
           memory.putInt(message, 0);
           return switch (-result) {
@@ -142,11 +173,35 @@ public final class FuseChannel implements KernelBlockRequestChannel {
     }
   }
 
+  /** Copies the kernel's next message into the log. Returns its length, or a negated errno. */
+  private int readMessage(KernelRequest request) {
+    selectMessage(request, 0);
+    if (pipes == null) {
+      return LibcFunction.READV.call(kernel.descriptor(), vector.address(), IoVector.COUNT);
+    }
+    int result = pipes.fetchRequest();
+    if (result > 0) {
+      pipes.read(vector, result);
+    }
+    return result;
+  }
+
+  /** Points the vector at the log's space for a message, except for the bytes already copied. */
+  private void selectMessage(KernelRequest request, int copiedBytes) {
+    int header = Math.min(copiedBytes, MESSAGE_BYTES);
+    int data = copiedBytes - header;
+    vector.set(
+        log.address(log.messageStart(request) + header),
+        MESSAGE_BYTES - header,
+        log.address(log.dataStart(request) + data),
+        MAX_BYTES - data);
+  }
+
   /**
    * Returns whether the kernel awaits a reply to a message that the previous worker left in the
-   * log. Only such a message is known to be complete. The kernel copies the header first. If the
-   * worker is killed and the kernel then cannot pin a later page, the kernel fails the request, and
-   * the remaining pages still hold the data of earlier requests.
+   * log. Only such a message is known to be complete. Without pipes, the kernel copies the header
+   * first. If the worker is killed and the kernel then cannot pin a later page, the kernel fails
+   * the request, and the remaining pages still hold the data of earlier requests.
    *
    * <p>The probe is an empty reply to an interrupt of the request. The kernel rejects it with
    * {@code ENOENT} unless it has delivered the whole request, and otherwise ignores it.
@@ -266,15 +321,19 @@ public final class FuseChannel implements KernelBlockRequestChannel {
   private int writeMessage(int code, long unique, long dataAddress, int dataBytes) {
     reply.putInt(0, reply.position() + dataBytes).putInt(4, code).putLong(UNIQUE, unique);
     vector.set(replyAddress, reply.position(), dataAddress, dataBytes);
-    return LibcFunction.WRITEV.call(kernel.descriptor(), vector.address(), IoVector.COUNT);
+    return pipes != null && dataBytes > 0
+        ? pipes.send(vector, reply.position() + dataBytes)
+        : LibcFunction.WRITEV.call(kernel.descriptor(), vector.address(), IoVector.COUNT);
   }
 
   private void putInit(int readAhead, int offered) {
     int wanted = ASYNC_READ | BIG_WRITES | ASYNC_DIRECT_IO | MAX_PAGES;
     reply.putInt(MAJOR).putInt(MINOR).putInt(readAhead).putInt(offered & wanted);
-    reply.putShort(MAX_IN_FLIGHT).putShort(MAX_IN_FLIGHT).putInt(MAX_BYTES);
+    reply.putShort(MAX_IN_FLIGHT).putShort(MAX_IN_FLIGHT);
+    reply.putInt(pipes == null ? MAX_BYTES : Math.min(MAX_BYTES, pipes.maxRequestBytes()));
     reply.putInt(1); // Timestamps have a granularity of one nanosecond.
-    reply.putShort((short) (MAX_BYTES / RequestLog.PAGE_BYTES));
+    reply.putShort(
+        (short) (pipes == null ? MAX_BYTES / RequestLog.PAGE_BYTES : pipes.maxRequestPages()));
     padTo(64);
   }
 

@@ -25,6 +25,8 @@ enum LibcFunction {
   EVENTFD,
   FCNTL,
   FLOCK,
+  GETPAGESIZE,
+  IOCTL,
   LISTEN,
   MADVISE,
   MEMFD_CREATE,
@@ -32,6 +34,7 @@ enum LibcFunction {
   MOUNT,
   MUNLOCK,
   OPEN,
+  PIPE2,
   POLL,
   READ,
   READV,
@@ -44,6 +47,8 @@ enum LibcFunction {
   SIGNAL,
   SOCKET,
   SOCKETPAIR,
+  SPLICE,
+  VMSPLICE,
   WRITE,
   WRITEV;
 
@@ -66,7 +71,7 @@ enum LibcFunction {
   private static final MethodHandle CALL =
       Linker.nativeLinker()
           .downcallHandle(
-              FunctionDescriptor.of(ValueLayout.JAVA_INT, WORD, WORD, WORD, WORD, WORD),
+              FunctionDescriptor.of(ValueLayout.JAVA_INT, WORD, WORD, WORD, WORD, WORD, WORD),
               Linker.Option.captureCallState("errno"));
 
   private static final ThreadLocal<MemorySegment> ERRNO =
@@ -82,11 +87,16 @@ enum LibcFunction {
 
   /** Calls a function with up to five arguments, and returns its result or the negated errno. */
   int call(long a, long b, long c, long d, long e) {
+    return call(a, b, c, d, e, 0);
+  }
+
+  /** Calls a function with six arguments, and returns its result or the negated errno. */
+  int call(long a, long b, long c, long d, long e, long f) {
     MemorySegment errno = ERRNO.get();
     try {
       int result;
       do {
-        result = (int) CALL.invokeExact(function, errno, a, b, c, d, e);
+        result = (int) CALL.invokeExact(function, errno, a, b, c, d, e, f);
         if (result == -1) {
           result = -errno.get(ValueLayout.JAVA_INT, 0);
         }

@@ -7,7 +7,8 @@
  * <ul>
  *   <li>{@code AttachWorkerMain} is the process. It runs a {@code DeviceSession} for each device,
  *       and {@code AttachWorkerEventLoop} is the I/O thread of that device.
- *   <li>{@code FuseChannel} and {@code NbdChannel} exchange messages with the kernel.
+ *   <li>{@code FuseChannel} and {@code NbdChannel} exchange messages with the kernel. {@code
+ *       FusePipes} keeps a FUSE message safe from a kill while it is copied.
  *   <li>{@code RequestForwarder} decides what is sent and retried, using {@code
  *       UnflushedWriteQueue}, {@code FlushCoordinator} and {@code KernelReplyQueue}.
  *   <li>{@code UsableNodeFinder} finds the next node.

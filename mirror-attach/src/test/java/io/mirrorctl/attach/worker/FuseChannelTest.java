@@ -1,5 +1,7 @@
 package io.mirrorctl.attach.worker;
 
+import static java.lang.foreign.ValueLayout.JAVA_INT;
+import static java.lang.foreign.ValueLayout.JAVA_LONG;
 import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
@@ -10,6 +12,10 @@ import io.mirrorctl.core.block.HostPrerequisites;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import java.io.IOException;
+import java.io.UncheckedIOException;
+import java.lang.foreign.FunctionDescriptor;
+import java.lang.foreign.Linker;
+import java.lang.invoke.MethodHandle;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.ArrayList;
@@ -17,12 +23,16 @@ import java.util.Arrays;
 import java.util.List;
 import java.util.Random;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.locks.LockSupport;
+import java.util.function.Supplier;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.ValueSource;
 
 /** Only child processes access the file, as {@link FuseChannel} requires. */
 @Timeout(TestTimeout.SECONDS)
@@ -35,32 +45,39 @@ class FuseChannelTest {
   private SimulatedWorker worker;
   private CompletableFuture<Boolean> served;
   private volatile boolean copiesFail;
+  private FusePipes openPipes;
+  private final Random faults = new Random(1);
+  private final AtomicInteger failedReceives = new AtomicInteger();
+  private final AtomicInteger failedReplies = new AtomicInteger();
 
   @BeforeEach
   void mountFile() throws IOException {
     HostPrerequisites.requireRoot();
     file = Files.createFile(directory.resolve("file"));
-    mount(true);
+    mount(true, true);
   }
 
   /** Mounts the file. The worker is killed repeatedly during every test. */
-  private void mount(boolean discards) throws IOException {
+  private void mount(boolean discards, boolean pipes) throws IOException {
     NativeFileDescriptor kernel = FuseChannel.mount(file);
+    NativeFileDescriptor requestPipe = FusePipes.createRequestPipe();
+    var geometry = new AttachedDeviceGeometry(BYTES, 512, discards);
     worker =
         new SimulatedWorker(
             nodes,
             log ->
-                new InterruptedReader(
-                    kernel,
-                    log,
-                    new FuseChannel(kernel, log, new AttachedDeviceGeometry(BYTES, 512, discards))),
+                pipes
+                    ? new FaultingChannel(kernel, requestPipe, log, geometry)
+                    : new InterruptedReader(
+                        kernel, log, new FuseChannel(kernel, null, log, geometry)),
             1);
     worker.killOneIn = 12;
     served =
         Await.start(
             Env.system().io(),
             () -> {
-              try (kernel) {
+              try (kernel;
+                  requestPipe) {
                 while (worker.forwarder.lastReceiveResult()
                     != KernelBlockRequestChannel.ReceiveResult.CLOSED) {
                   worker.step();
@@ -119,11 +136,114 @@ class FuseChannelTest {
     }
   }
 
+  private void closePipes() {
+    if (openPipes != null) {
+      openPipes.close();
+      openPipes = null;
+    }
+  }
+
+  /**
+   * While {@link #copiesFail} is set, this channel often makes one page of the log inaccessible.
+   * The kernel's copy then ends at that page, as it does when a page fault meets SIGKILL. A new
+   * channel continues, as the next worker would.
+   */
+  private final class FaultingChannel implements KernelBlockRequestChannel {
+    private static final int PROT_NONE = 0;
+    private static final int PROT_READ_WRITE = 3;
+
+    @SuppressWarnings("restricted")
+    private static final MethodHandle MPROTECT =
+        Linker.nativeLinker()
+            .downcallHandle(
+                Linker.nativeLinker().defaultLookup().findOrThrow("mprotect"),
+                FunctionDescriptor.of(JAVA_INT, JAVA_LONG, JAVA_LONG, JAVA_INT));
+
+    private final NativeFileDescriptor kernel;
+    private final NativeFileDescriptor requestPipe;
+    private final RequestLog log;
+    private final AttachedDeviceGeometry geometry;
+    private FuseChannel real;
+
+    FaultingChannel(
+        NativeFileDescriptor kernel,
+        NativeFileDescriptor requestPipe,
+        RequestLog log,
+        AttachedDeviceGeometry geometry) {
+      this.kernel = kernel;
+      this.requestPipe = requestPipe;
+      this.log = log;
+      this.geometry = geometry;
+      restart();
+    }
+
+    private void restart() {
+      closePipes();
+      try {
+        openPipes = new FusePipes(kernel, requestPipe);
+      } catch (IOException e) {
+        throw new UncheckedIOException(e);
+      }
+      real = new FuseChannel(kernel, openPipes, log, geometry);
+    }
+
+    private <T> T withFaults(KernelRequest request, AtomicInteger failures, Supplier<T> call) {
+      int hostPage = LibcFunction.GETPAGESIZE.call(0, 0, 0);
+      while (copiesFail && faults.nextInt(4) > 0) {
+        // The first data page may share a host page with the slots, which the channel accesses.
+        long page = log.address(log.dataStart(request) + hostPage + faults.nextInt(200 << 10));
+        protect(page / hostPage * hostPage, PROT_NONE);
+        try {
+          return call.get();
+        } catch (IllegalStateException e) {
+          failures.incrementAndGet();
+          restart();
+        } finally {
+          protect(page / hostPage * hostPage, PROT_READ_WRITE);
+        }
+      }
+      return call.get();
+    }
+
+    private static void protect(long page, int protection) {
+      try {
+        int _ = (int) MPROTECT.invokeExact(page, 1L, protection);
+      } catch (Throwable t) {
+        throw new AssertionError(t);
+      }
+    }
+
+    @Override
+    public ReceiveResult receive(KernelRequest request) {
+      if (!real.isReceiveStarted(request) && !log.assignPages(request, 1 << 20)) {
+        return ReceiveResult.NO_ROOM;
+      }
+      return withFaults(request, failedReceives, () -> real.receive(request));
+    }
+
+    @Override
+    public boolean reply(KernelRequest request) {
+      return withFaults(request, failedReplies, () -> real.reply(request));
+    }
+
+    @Override
+    public boolean isReplyStarted(KernelRequest request) {
+      return real.isReplyStarted(request);
+    }
+
+    @Override
+    public void growTo(long bytes) throws IOException {
+      real.growTo(bytes);
+    }
+  }
+
   @AfterEach
   void unmount() throws IOException {
     if (served != null) {
       run("umount", file.toString());
       served.join();
+      closePipes();
+      worker.close();
     }
   }
 
@@ -144,9 +264,24 @@ class FuseChannelTest {
   }
 
   @Test
-  void writtenDataReachesTheDeviceAndIsReadBack() throws IOException {
+  void aKillDuringAPageFaultFailsNoRequest() throws IOException {
+    copiesFail = true;
+    for (int seed = 0; failedReceives.get() < 10 || failedReplies.get() < 10; seed++) {
+      writeAndReadBack(seed);
+    }
+  }
+
+  @ParameterizedTest
+  @ValueSource(booleans = {true, false})
+  void writtenDataReachesTheDeviceAndIsReadBack(boolean pipes) throws IOException {
+    unmount();
+    mount(true, pipes);
+    writeAndReadBack(1);
+  }
+
+  private void writeAndReadBack(int seed) throws IOException {
     byte[] content = new byte[BYTES];
-    new Random(1).nextBytes(content);
+    new Random(seed).nextBytes(content);
     Path source = Files.write(directory.resolve("source"), content);
 
     copy(source, file, "conv=notrunc,fsync");
@@ -159,6 +294,8 @@ class FuseChannelTest {
 
   @Test
   void aPartlyCopiedWriteNeverReachesTheDevice() throws IOException {
+    unmount();
+    mount(true, false);
     byte[] content = new byte[BYTES];
     new Random(1).nextBytes(content);
     Path source = Files.write(directory.resolve("source"), content);
@@ -214,7 +351,7 @@ class FuseChannelTest {
   @Test
   void nothingIsDiscardedIfTheDisksCannotDeallocate() throws IOException {
     unmount();
-    mount(false);
+    mount(false, true);
     assertThatThrownBy(() -> run("fallocate", "--punch-hole", "-l", "512", file.toString()))
         .hasMessageContaining("unsupported");
   }
