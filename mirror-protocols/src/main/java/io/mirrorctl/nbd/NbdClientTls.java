@@ -17,12 +17,15 @@ import java.util.Optional;
  * @param verifyHostname whether the server's certificate must contain the host name that the client
  *     connected to. A Unix socket has no host name, so the check then applies only if the URI
  *     specifies a name
+ * @param policy a file that may list hosts with which the client uses TLS even at {@code nbd://}
+ *     URLs, and the certificates for them. It is read for each connection, and need not exist
  */
 public record NbdClientTls(
     Optional<Path> authorities,
     Optional<Path> certificate,
     Optional<Path> key,
-    boolean verifyHostname) {
+    boolean verifyHostname,
+    Optional<Path> policy) {
 
   /**
    * The default settings, which trust the Java runtime's certificate authorities, present no client
@@ -38,6 +41,29 @@ public record NbdClientTls(
     }
   }
 
+  /** Creates settings without a policy file, so that only {@code nbds://} URLs use TLS. */
+  public NbdClientTls(
+      Optional<Path> authorities,
+      Optional<Path> certificate,
+      Optional<Path> key,
+      boolean verifyHostname) {
+    this(authorities, certificate, key, verifyHostname, Optional.empty());
+  }
+
+  /** Returns a copy that follows the policy in the given file. */
+  public NbdClientTls withPolicy(Path file) {
+    return new NbdClientTls(authorities, certificate, key, verifyHostname, Optional.of(file));
+  }
+
+  /**
+   * Returns a copy that follows the policy of this host, which {@code mirrorctl setup --tls} writes
+   * when a running cluster turns TLS on. {@code $MIRRORCTL_CLIENT_TLS} names another file.
+   */
+  public NbdClientTls withHostPolicy() {
+    return withPolicy(
+        Path.of(System.getenv().getOrDefault("MIRRORCTL_CLIENT_TLS", ClientTlsPolicy.HOST_FILE)));
+  }
+
   /** Returns settings that trust only the certificate authorities in the given file. */
   public static NbdClientTls trusting(Path authorities) {
     return new NbdClientTls(Optional.of(authorities), Optional.empty(), Optional.empty(), true);
@@ -49,7 +75,7 @@ public record NbdClientTls(
    */
   public NbdClientTls presenting(Path newCertificate, Path newKey) {
     return new NbdClientTls(
-        authorities, Optional.of(newCertificate), Optional.of(newKey), verifyHostname);
+        authorities, Optional.of(newCertificate), Optional.of(newKey), verifyHostname, policy);
   }
 
   /**
@@ -57,7 +83,7 @@ public record NbdClientTls(
    * host name in the certificate.
    */
   public NbdClientTls withoutHostnameVerification() {
-    return new NbdClientTls(authorities, certificate, key, false);
+    return new NbdClientTls(authorities, certificate, key, false, policy);
   }
 
   /**

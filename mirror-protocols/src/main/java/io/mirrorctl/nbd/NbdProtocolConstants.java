@@ -234,6 +234,13 @@ public final class NbdProtocolConstants {
       "the server does not support failover, because it runs an earlier release or belongs to no"
           + " cluster";
 
+  /**
+   * A private option, without data, that asks which clients use an export without TLS. The server
+   * sends {@link #REP_TLS_ONLY} if it requires TLS, one {@link #REP_PLAIN_CLIENT} for each such
+   * client, and an acknowledgement.
+   */
+  public static final int OPT_PLAIN_CLIENTS = 0x4d52_0040;
+
   // ---- option replies ----------------------------------------------------------------------
 
   public static final int REP_ACK = 1;
@@ -261,6 +268,12 @@ public final class NbdProtocolConstants {
 
   /** A private reply to {@link #OPT_FAILOVER}: the next part of the JSON text. */
   public static final int REP_FAILOVER = 0x4d52_0030;
+
+  /** A private reply to {@link #OPT_PLAIN_CLIENTS}: a description of a client in UTF-8. */
+  public static final int REP_PLAIN_CLIENT = 0x4d52_0040;
+
+  /** A private reply to {@link #OPT_PLAIN_CLIENTS}, without data. */
+  public static final int REP_TLS_ONLY = 0x4d52_0041;
 
   /** The bit that is set in the type of every error reply to an option. */
   public static final int REP_FLAG_ERROR = 1 << 31;

@@ -51,7 +51,7 @@ public final class UsableNodeFinder {
   }
 
   private static NbdClientConfig clientConfig(NbdClientTls tls) {
-    return NbdClientConfig.DEFAULT.withTls(tls).withRetryLimit(Duration.ZERO);
+    return NbdClientConfig.DEFAULT.withTls(tls.withHostPolicy()).withRetryLimit(Duration.ZERO);
   }
 
   /**

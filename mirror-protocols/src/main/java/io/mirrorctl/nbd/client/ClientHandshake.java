@@ -60,7 +60,7 @@ final class ClientHandshake {
   private boolean endsSessions;
 
   /**
-   * Exchanges greetings with the server on a new connection, and starts TLS if the URI requires it.
+   * Exchanges greetings with the server on a new connection, and starts TLS where it applies.
    */
   ClientHandshake(ClientSocket socket, NbdUri uri, NbdClientTls tls, Deadline deadline)
       throws IOException {
@@ -68,9 +68,7 @@ final class ClientHandshake {
     this.uri = uri;
     this.tls = tls;
     server.greet();
-    if (socket.needsTls(uri)) {
-      server.startTls(tls, uri);
-    }
+    server.startTls(tls, uri);
   }
 
   /**

@@ -149,9 +149,7 @@ public final class FailoverClient implements FailoverService, Closeable {
     try {
       var server = new HandshakeOptionChannel(socket, deadline);
       server.greet();
-      if (socket.needsTls(node)) {
-        server.startTls(config.tls(), node);
-      }
+      server.startTls(config.tls(), node);
       return new Connection(socket, server);
     } catch (IOException | RuntimeException e) {
       socket.abort();

@@ -5,6 +5,7 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import com.google.common.base.Throwables;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.nbd.ClientTlsPolicy;
 import io.mirrorctl.nbd.NbdClientTls;
 import io.mirrorctl.nbd.NbdProtocolConstants;
 import io.mirrorctl.nbd.NbdUri;
@@ -76,11 +77,36 @@ final class HandshakeOptionChannel {
     send(ByteBuffer.allocate(4).putInt(clientFlags));
   }
 
-  /** Starts TLS, after which all data is encrypted. */
+  /** Starts TLS if the URI or the client's {@link ClientTlsPolicy} calls for it. */
   void startTls(NbdClientTls tls, NbdUri uri) throws IOException {
+    if (socket.needsTls(uri)) {
+      Reply reply = tryTls(tls, uri);
+      if (!reply.isAck()) {
+        throw unsupported("the server does not support TLS" + reply.messageSuffix());
+      }
+    } else if (tls.policy().isPresent() && !socket.isUnixSocket()) {
+      followPolicy(tls.policy().get(), uri);
+    }
+  }
+
+  private void followPolicy(Path file, NbdUri uri) throws IOException {
+    Optional<ClientTlsPolicy> policy =
+        ClientTlsPolicy.read(file).filter(found -> found.covers(uri.address()));
+    if (policy.isPresent() && !tryTls(policy.get().tls(), uri).isAck() && policy.get().required()) {
+      throw unsupported(
+          "the server does not offer TLS, which %s requires; run mirrorctl setup --tls on its host"
+              .formatted(file));
+    }
+  }
+
+  /**
+   * Requests TLS, and returns the server's reply. After an acknowledgement, all data is encrypted.
+   * After an error, the negotiation can continue without TLS.
+   */
+  Reply tryTls(NbdClientTls tls, NbdUri uri) throws IOException {
     Reply reply = request(NbdProtocolConstants.OPT_STARTTLS);
     if (!reply.isAck()) {
-      throw unsupported("the server does not support TLS" + reply.messageSuffix());
+      return reply;
     }
     if (in.hasRemaining()) {
       // Reject plaintext that follows STARTTLS, because a man in the middle could use it to forge
@@ -93,6 +119,7 @@ final class HandshakeOptionChannel {
       throw new DeviceException(IoFailure.GONE, "cannot use the server: " + explain(e, tls), e)
           .selfExplanatory();
     }
+    return reply;
   }
 
   /** Sets a new deadline. This method is for connections that remain in the handshake phase. */

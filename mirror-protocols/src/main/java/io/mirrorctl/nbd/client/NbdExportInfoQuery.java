@@ -40,9 +40,7 @@ public final class NbdExportInfoQuery {
     try (ClientSocket socket = ClientSocket.connect(uri, deadline)) {
       var server = new HandshakeOptionChannel(socket, deadline);
       server.greet();
-      if (socket.needsTls(uri)) {
-        server.startTls(config.tls(), uri);
-      }
+      server.startTls(config.tls(), uri);
       int option = NbdProtocolConstants.OPT_NEVER_WRITTEN;
       byte[] name = uri.export().getBytes(UTF_8);
       byte[] data = ByteBuffer.allocate(4 + name.length).putInt(name.length).put(name).array();

@@ -88,6 +88,14 @@ final class NbdOptionReplyWriter {
     writeHeader(NbdProtocolConstants.REP_NEVER_WRITTEN, 0);
   }
 
+  void tlsOnly() {
+    writeHeader(NbdProtocolConstants.REP_TLS_ONLY, 0);
+  }
+
+  void plainClient(String description) {
+    writeStringReply(NbdProtocolConstants.REP_PLAIN_CLIENT, description);
+  }
+
   NbdOptionReplyWriter padding() {
     byte[] zeroes = new byte[NbdProtocolConstants.MAX_STRING];
     for (int sent = 0; sent < NbdProtocolConstants.PATH_TEST_BYTES; sent += zeroes.length) {

@@ -231,11 +231,26 @@ final class NbdServerConnection
     }
     if (rejection == null) {
       session = candidate;
+      if (!transport.isTls()) {
+        tls.onPlainSession(this, describe(handshake));
+      }
     } else {
       candidate.abandon();
       releaseWriterLock();
     }
     return rejection;
+  }
+
+  /** Describes a client so that an operator can find it. */
+  private String describe(HandshakeResult handshake) {
+    String export = handshake.export().name();
+    return switch (handshake.client()) {
+      case DiskClientIdentity.Attached host ->
+          "the attachment of %s on %s, at %s".formatted(export, host.name(), peer);
+      case DiskClientIdentity.Unknown _ -> "a client of %s, at %s".formatted(export, peer);
+      case DiskClientIdentity.Member _, DiskClientIdentity.Standalone _ ->
+          "%s, at %s".formatted(handshake.client(), peer);
+    };
   }
 
   private void cleanUp(Export export) {
@@ -249,6 +264,7 @@ final class NbdServerConnection
   }
 
   private void cleanUp() {
+    tls.onClosed(this);
     releaseWriterLock();
     if (inputBuffer != null) {
       server.buffers().release(inputBuffer);

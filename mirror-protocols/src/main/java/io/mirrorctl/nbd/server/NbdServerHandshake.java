@@ -246,6 +246,7 @@ final class NbdServerHandshake {
         case NbdProtocolConstants.OPT_OTHER_NODES -> handleOtherNodes(data, replies);
         case NbdProtocolConstants.OPT_FAILOVER -> FailoverOption.handle(server, bytes, replies);
         case NbdProtocolConstants.OPT_TEST_READ -> ExportTestRead.handle(server, data, replies);
+        case NbdProtocolConstants.OPT_PLAIN_CLIENTS -> tls.reportPlainClients(data, replies);
         case NbdProtocolConstants.OPT_TEST_PATH -> replies.padding().ack();
         default -> {
           sentNonLegacyOption = true;

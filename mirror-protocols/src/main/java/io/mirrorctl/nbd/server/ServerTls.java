@@ -1,6 +1,7 @@
 package io.mirrorctl.nbd.server;
 
 import com.google.common.collect.ImmutableList;
+import io.mirrorctl.nbd.NbdProtocolConstants;
 import io.mirrorctl.nbd.NbdTls;
 import io.mirrorctl.net.BlockingByteStream;
 import io.mirrorctl.net.PeerSocket;
@@ -13,7 +14,9 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.nio.file.attribute.BasicFileAttributes;
 import java.util.List;
+import java.util.Map;
 import java.util.Optional;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.stream.Stream;
 import javax.net.ssl.SSLContext;
 import javax.net.ssl.SSLEngine;
@@ -30,6 +33,9 @@ final class ServerTls {
   private static final System.Logger LOG = System.getLogger(ServerTls.class.getName());
 
   private final NbdTls settings;
+
+  /** The descriptions of the admitted connections that do not use TLS. */
+  private final Map<NbdServerConnection, String> plainClients = new ConcurrentHashMap<>();
 
   private List<String> stamps;
   private SSLContext context;
@@ -54,6 +60,26 @@ final class ServerTls {
   /** Returns whether clients must use TLS. */
   boolean isRequired() {
     return settings.mode() == NbdTls.Mode.REQUIRE;
+  }
+
+  /** Records that a client uses an export without TLS, until {@link #onClosed} is called. */
+  void onPlainSession(NbdServerConnection connection, String description) {
+    plainClients.put(connection, description);
+  }
+
+  void onClosed(NbdServerConnection connection) {
+    plainClients.remove(connection);
+  }
+
+  /** Answers {@link NbdProtocolConstants#OPT_PLAIN_CLIENTS}. */
+  void reportPlainClients(OptionDataReader data, NbdOptionReplyWriter replies)
+      throws OptionDataReader.MalformedOptionException {
+    data.requireEnd();
+    if (isRequired()) {
+      replies.tlsOnly();
+    }
+    plainClients.values().stream().distinct().sorted().forEach(replies::plainClient);
+    replies.ack();
   }
 
   /**

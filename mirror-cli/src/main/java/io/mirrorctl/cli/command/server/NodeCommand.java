@@ -239,7 +239,7 @@ public final class NodeCommand extends DiskSubcommand {
               .or(() -> Optional.of(ControlSocketFile.defaultPath())),
           NbdListenOptions.addresses(nbd),
           listenOptions.tls(),
-          diskTls(),
+          diskTls().withHostPolicy(),
           cluster.config(nodeName),
           arrays,
           scan.without(arrays).withLast(lastDisksFile(nodeName)),

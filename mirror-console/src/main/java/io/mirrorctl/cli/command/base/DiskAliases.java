@@ -56,9 +56,9 @@ final class DiskAliases {
     return disks.getOrDefault(argument, argument);
   }
 
-  /** Returns the certificates with which the local node opens its disks. */
+  /** Returns the TLS settings with which the local node opens its disks. */
   NbdClientTls tls() {
-    return topology.get().map(KnownServerAddresses::clientTls).orElse(NbdClientTls.DEFAULT);
+    return topology.get().map(KnownServerAddresses::clientTls).orElse(NbdClientTls.DEFAULT).withHostPolicy();
   }
 
   private static Optional<KnownServerAddresses> query(NodeClient node) {
