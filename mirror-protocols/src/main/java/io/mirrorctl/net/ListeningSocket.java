@@ -208,7 +208,7 @@ public final class ListeningSocket implements Closeable {
         } else {
           LOG.log(
               Level.WARNING,
-              "{0} {1}: connection closed because --allow does not include this address",
+              "{0} {1}: connection closed because --allow does not include this address (for iSCSI, --iscsi-allow takes precedence)",
               protocol,
               peer(accepted));
           accepted.close();

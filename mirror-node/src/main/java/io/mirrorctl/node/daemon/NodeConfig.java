@@ -29,7 +29,7 @@ import java.util.function.Consumer;
  * @param http the address at which the node reports its status, if any
  * @param scan where the node searches for members, and which additional arrays it starts
  * @param allowed the addresses from which clients and initiators may connect over TCP; any address
- *     if empty
+ *     if empty. {@link TargetConfig#allowed} can replace this list for initiators
  * @param targets the iSCSI configuration
  * @param diskTimeout how long a disk may be unresponsive before an array continues without it; see
  *     {@link ArrayOptions}
@@ -173,6 +173,11 @@ public record NodeConfig(
   /** Returns the minimal configuration of a cluster node. */
   public static NodeConfig of(ClusterConfig cluster) {
     return of(cluster.node()).copyWith(draft -> draft.cluster = Optional.of(cluster));
+  }
+
+  /** Returns the addresses from which iSCSI initiators may connect; any address if empty. */
+  public List<AddressRange> allowedInitiators() {
+    return targets.allowed().isEmpty() ? allowed : targets.allowed();
   }
 
   /** Returns a copy with a control socket. */

@@ -1,6 +1,7 @@
 package io.mirrorctl.node.daemon;
 
 import io.mirrorctl.ha.link.LinkConfig;
+import io.mirrorctl.net.AddressRange;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.node.targets.WantedTarget;
 import java.nio.file.Path;
@@ -20,19 +21,33 @@ import java.util.OptionalInt;
  *     empty
  * @param wanted the targets that the node must have, with their LUNs and initiators; other targets
  *     are left unchanged
+ * @param allowed the addresses from which initiators may connect; if empty, {@link
+ *     NodeConfig#allowed} applies
  */
 public record TargetConfig(
     List<Endpoint.Tcp> portals,
     Optional<Path> directory,
     Optional<LinkConfig> interlink,
     OptionalInt sessions,
-    List<WantedTarget> wanted) {
+    List<WantedTarget> wanted,
+    List<AddressRange> allowed) {
   /** The configuration without targets. */
   public static final TargetConfig NONE = new TargetConfig(List.of(), Optional.empty(), List.of());
 
   public TargetConfig {
     portals = List.copyOf(portals);
     wanted = List.copyOf(wanted);
+    allowed = List.copyOf(allowed);
+  }
+
+  /** Creates a configuration that accepts initiators from the same addresses as NBD clients. */
+  public TargetConfig(
+      List<Endpoint.Tcp> portals,
+      Optional<Path> directory,
+      Optional<LinkConfig> interlink,
+      OptionalInt sessions,
+      List<WantedTarget> wanted) {
+    this(portals, directory, interlink, sessions, wanted, List.of());
   }
 
   /** Creates a configuration whose session limit is derived from the available memory. */
@@ -52,7 +67,12 @@ public record TargetConfig(
 
   /** Returns a copy with an interlink. */
   public TargetConfig withInterlink(LinkConfig config) {
-    return new TargetConfig(portals, directory, Optional.of(config), sessions, wanted);
+    return new TargetConfig(portals, directory, Optional.of(config), sessions, wanted, allowed);
+  }
+
+  /** Returns a copy that accepts initiators only from the given addresses. */
+  public TargetConfig withAllowed(List<AddressRange> ranges) {
+    return new TargetConfig(portals, directory, interlink, sessions, wanted, ranges);
   }
 
   /**

@@ -24,7 +24,8 @@ final class NbdListenOptions {
       description =
           "Accept TCP connections for NBD and iSCSI only from this address or network"
               + " (10.0.0.0/24, fd00::/8). May be repeated. Include 127.0.0.1 if this host"
-              + " needs to connect. By default, any address may connect.")
+              + " needs to connect. By default, any address may connect. On a node, --iscsi-allow"
+              + " replaces this list for iSCSI.")
   private List<String> allow = new ArrayList<>();
 
   @Option(
@@ -85,12 +86,17 @@ final class NbdListenOptions {
    * @throws IllegalArgumentException if an address is invalid
    */
   List<AddressRange> allowed() {
-    return allow.stream()
+    return parseRanges("--allow", allow);
+  }
+
+  /** Parses the values of an option that lists addresses and networks. */
+  static List<AddressRange> parseRanges(String option, List<String> values) {
+    return values.stream()
         .map(text -> {
           try {
             return AddressRange.parse(text);
           } catch (IllegalArgumentException e) {
-            throw new IllegalArgumentException("--allow " + e.getMessage(), e);
+            throw new IllegalArgumentException(option + " " + e.getMessage(), e);
           }
         })
         .toList();
@@ -152,7 +158,7 @@ final class NbdListenOptions {
         .forEach(portal ->
             console.note(
                 "iSCSI at %s can be reached from other hosts%s, and any of them can"
-                    + " claim the name of an allowed initiator; limit that with --allow, or"
+                    + " claim the name of an allowed initiator; limit that with --iscsi-allow, or"
                     + " require a secret with mirrorctl target allow IQN INITIATOR"
                     + " --chap-user U --chap-secret-file FILE",
                 portal, portal.host().isEmpty() ? " through every interface of this host" : ""));

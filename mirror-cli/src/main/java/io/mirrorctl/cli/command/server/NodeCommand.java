@@ -87,8 +87,17 @@ public final class NodeCommand extends DiskSubcommand {
       description =
           "Accept iSCSI logins at host or host:port. The default port is 3260. May be"
               + " repeated. Use the target command to configure LUNs and access rights; see also"
-              + " --allow.")
+              + " --iscsi-allow.")
   private List<String> iscsi = new ArrayList<>();
+
+  @Option(
+      names = "--iscsi-allow",
+      paramLabel = "ADDR",
+      description =
+          "Accept iSCSI connections only from this address or network. May be repeated. --allow"
+              + " then applies only to NBD, so that initiators cannot bypass CHAP through NBD."
+              + " Default: the same as --allow.")
+  private List<String> iscsiAllow = new ArrayList<>();
 
   @Option(
       names = "--iscsi-sessions",
@@ -189,7 +198,7 @@ public final class NodeCommand extends DiskSubcommand {
       return ExitCode.DONE;
     }
     NbdListenOptions.warnIfExposed(config.nbd(), config.tls(), config.allowed(), console);
-    NbdListenOptions.warnIfPortalsExposed(config.targets().portals(), config.allowed(), console);
+    NbdListenOptions.warnIfPortalsExposed(config.targets().portals(), config.allowedInitiators(), console);
     HttpOption.warnIfExposed(config.http(), console);
     cluster.warnIfExposed(console);
     var lifecycle = new NodeLifecycle(console);
@@ -250,7 +259,8 @@ public final class NodeCommand extends DiskSubcommand {
               Optional.of(nodeStatePath("targets", nodeName)),
               interlink.config(),
               maxSessions(),
-              targets),
+              targets,
+              NbdListenOptions.parseRanges("--iscsi-allow", iscsiAllow)),
           diskTimeout.map(NodeCommand::diskTimeout).orElse(ArrayOptions.DISK_TIMEOUT),
           NodeConfigFile.toSettings(spec().commandLine().getParseResult()),
           autoReAdd.map(NodeCommand::autoReAdd).orElse(true));

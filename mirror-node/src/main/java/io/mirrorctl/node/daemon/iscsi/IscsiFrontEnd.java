@@ -84,7 +84,7 @@ public final class IscsiFrontEnd implements ProtocolFrontEnd {
     this.portals =
         targets
             .filter(_ -> !config.portals().isEmpty())
-            .map(all -> new IscsiPortals(config, node.allowed(), all, env));
+            .map(all -> new IscsiPortals(config, node.allowedInitiators(), all, env));
     this.configApplier = targets.map(all -> new TargetConfigApplier(config.wanted(), all));
   }
 
