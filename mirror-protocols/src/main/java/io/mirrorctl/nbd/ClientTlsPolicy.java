@@ -93,7 +93,9 @@ public record ClientTlsPolicy(
   /** Returns whether the policy applies to a server. Host names are not resolved. */
   public boolean covers(Endpoint server) {
     return server instanceof Endpoint.Tcp(String host, int _)
-        && hosts.stream().map(ClientTlsPolicy::normalize).anyMatch(normalize(host)::equalsIgnoreCase);
+        && hosts.stream()
+            .map(ClientTlsPolicy::normalize)
+            .anyMatch(normalize(host)::equalsIgnoreCase);
   }
 
   private static String normalize(String host) {

@@ -11,6 +11,7 @@ import io.mirrorctl.core.block.DiskServerShutdownListener.Vote;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.LostSession;
 import io.mirrorctl.nbd.DiskClientIdentity;
+import io.mirrorctl.nbd.ExclusiveClientAttachLock;
 import io.mirrorctl.nbd.NbdClientTls;
 import io.mirrorctl.nbd.NbdProtocolConstants;
 import io.mirrorctl.nbd.NbdUri;
@@ -47,8 +48,6 @@ final class ClientHandshake {
    */
   private static final int MAX_REPLIES = 64;
 
-  private static final int OPT_TEST_READ = 0x4d52_0022;
-
   private final HandshakeOptionChannel server;
   private final NbdUri uri;
   private final NbdClientTls tls;
@@ -59,9 +58,7 @@ final class ClientHandshake {
 
   private boolean endsSessions;
 
-  /**
-   * Exchanges greetings with the server on a new connection, and starts TLS where it applies.
-   */
+  /** Exchanges greetings with the server on a new connection, and starts TLS where it applies. */
   ClientHandshake(ClientSocket socket, NbdUri uri, NbdClientTls tls, Deadline deadline)
       throws IOException {
     this.server = new HandshakeOptionChannel(socket, deadline);
@@ -203,7 +200,7 @@ final class ClientHandshake {
    */
   void testRead(Deadline deadline) throws IOException {
     server.setDeadline(deadline);
-    Reply reply = server.request(OPT_TEST_READ, encodeString(uri.export()));
+    Reply reply = server.request(NbdProtocolConstants.OPT_TEST_READ, encodeString(uri.export()));
     if (reply.type() != NbdProtocolConstants.REP_ERR_UNSUP && !reply.isAck()) {
       throw reply.toException(IoFailure.GONE, "the server cannot read the export");
     }
@@ -280,6 +277,10 @@ final class ClientHandshake {
           "the server is not a node of this release, so it cannot keep other hosts from"
               + " using the array"
               + reply.messageSuffix());
+    }
+    if (new ExclusiveClientAttachLock.Client(self.id(), self.name()).usesFailover()
+        && !server.request(NbdProtocolConstants.OPT_FAILOVER).isAck()) {
+      throw unsupported(NbdProtocolConstants.NO_FAILOVER_SUPPORT);
     }
     identified = true;
     if (self.otherNodes().isPresent()) {

@@ -35,7 +35,7 @@ final class FailoverOption {
             Await.interruptibly(service.get().execute(requests), "executing failover requests");
         String text = FailoverCodec.encode(new FailoverCodec.Replies(results));
         for (String part : Splitter.fixedLength(NbdProtocolConstants.MAX_STRING).split(text)) {
-          replies.error(NbdProtocolConstants.REP_FAILOVER, part);
+          replies.failoverPart(part);
         }
       }
       replies.ack();

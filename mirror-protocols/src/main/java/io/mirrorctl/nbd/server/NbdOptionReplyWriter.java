@@ -88,6 +88,10 @@ final class NbdOptionReplyWriter {
     writeHeader(NbdProtocolConstants.REP_NEVER_WRITTEN, 0);
   }
 
+  void failoverPart(String text) {
+    writeStringReply(NbdProtocolConstants.REP_FAILOVER, text);
+  }
+
   void tlsOnly() {
     writeHeader(NbdProtocolConstants.REP_TLS_ONLY, 0);
   }

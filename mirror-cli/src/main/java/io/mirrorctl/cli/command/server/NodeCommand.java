@@ -198,7 +198,8 @@ public final class NodeCommand extends DiskSubcommand {
       return ExitCode.DONE;
     }
     NbdListenOptions.warnIfExposed(config.nbd(), config.tls(), config.allowed(), console);
-    NbdListenOptions.warnIfPortalsExposed(config.targets().portals(), config.allowedInitiators(), console);
+    NbdListenOptions.warnIfPortalsExposed(
+        config.targets().portals(), config.allowedInitiators(), console);
     HttpOption.warnIfExposed(config.http(), console);
     cluster.warnIfExposed(console);
     var lifecycle = new NodeLifecycle(console);

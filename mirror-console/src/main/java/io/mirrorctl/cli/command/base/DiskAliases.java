@@ -58,7 +58,11 @@ final class DiskAliases {
 
   /** Returns the TLS settings with which the local node opens its disks. */
   NbdClientTls tls() {
-    return topology.get().map(KnownServerAddresses::clientTls).orElse(NbdClientTls.DEFAULT).withHostPolicy();
+    return topology
+        .get()
+        .map(KnownServerAddresses::clientTls)
+        .orElse(NbdClientTls.DEFAULT)
+        .withHostPolicy();
   }
 
   private static Optional<KnownServerAddresses> query(NodeClient node) {
