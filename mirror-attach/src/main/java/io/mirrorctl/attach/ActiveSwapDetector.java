@@ -17,13 +17,21 @@ final class ActiveSwapDetector {
 
   private ActiveSwapDetector() {}
 
-  /** Returns the swap partitions and swap files on a device. */
-  static List<Path> swapAreasOn(Path device) throws IOException {
-    List<String> table =
-        Files.exists(PROC_SWAPS)
-            ? Files.readAllLines(PROC_SWAPS, StandardCharsets.ISO_8859_1)
-            : List.of();
-    if (table.size() <= 1) {
+  /** Returns the name of each active swap area, as {@code /proc/swaps} lists it. */
+  static List<String> table() {
+    try {
+      return Files.readAllLines(PROC_SWAPS, StandardCharsets.ISO_8859_1).stream()
+          .skip(1)
+          .map(line -> line.split("\\s", 2)[0])
+          .toList();
+    } catch (IOException e) {
+      return List.of(); // The kernel does not support swapping.
+    }
+  }
+
+  /** Returns the swap partitions and swap files of a {@link #table} that are on a device. */
+  static List<Path> swapAreasOn(List<String> table, Path device) throws IOException {
+    if (table.isEmpty()) {
       return List.of();
     }
     List<Path> paths = new ArrayList<>(BlockDeviceBackend.withPartitions(device));

@@ -47,7 +47,7 @@ public final class AttachmentProcessLauncher {
   public static void start(BlockDeviceAttachment.Request request, Consumer<String> notes)
       throws IOException, InterruptedException {
     String name = request.array();
-    Path directory = BlockDeviceAttachment.createDirectory(name);
+    Path directory = AttachmentStateRecord.createDirectory(name);
     // Other commands may be starting an attachment at the same time.
     Path log = Files.createTempFile(directory, "log", "");
     // The new process inherits the I/O flusher flag of this thread.

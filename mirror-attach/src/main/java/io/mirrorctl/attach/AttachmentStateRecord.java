@@ -3,7 +3,6 @@ package io.mirrorctl.attach;
 import static java.nio.charset.StandardCharsets.ISO_8859_1;
 
 import io.mirrorctl.core.block.LockFile;
-import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.nbd.ExclusiveClientAttachLock;
 import io.mirrorctl.node.answer.CommandException;
@@ -12,14 +11,17 @@ import java.io.IOException;
 import java.io.Reader;
 import java.io.StringWriter;
 import java.nio.file.Files;
+import java.nio.file.NoSuchFileException;
 import java.nio.file.Path;
 import java.nio.file.StandardCopyOption;
+import java.nio.file.attribute.PosixFilePermissions;
 import java.time.Duration;
 import java.time.Instant;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
 import java.util.Properties;
+import java.util.UUID;
 import java.util.function.Consumer;
 import java.util.stream.Stream;
 
@@ -27,7 +29,9 @@ import java.util.stream.Stream;
  * The recorded state of an array that is attached on this host. The attachment's process writes the
  * state to a file. The file remains if the process is killed.
  *
- * @param process the ID and start time of the process
+ * @param process the ID and start time of the supervisor, or {@link #NO_PROCESS} if the supervisor
+ *     is the attach service. Earlier releases send signals to this process.
+ * @param service the details of an attachment that the attach service holds
  * @param device the block device, or empty if the device has already been removed but some writes
  *     are not yet durable
  * @param binding the {@linkplain BlockDeviceBackend#binding binding} of the device, or an empty
@@ -41,6 +45,7 @@ import java.util.stream.Stream;
 public record AttachmentStateRecord(
     String name,
     String process,
+    Optional<ServiceEntry> service,
     BlockDeviceBackend via,
     Optional<Path> device,
     String binding,
@@ -49,16 +54,39 @@ public record AttachmentStateRecord(
     AttachmentStatus.State reported,
     Instant since) {
   /**
-   * The directory that holds the files of all attachments. The systemd variable RUNTIME_DIRECTORY
-   * is ignored, because it names the directory of whichever service runs the command.
+   * The part of the record that exists only for attachments of the {@link AttachmentService}.
+   *
+   * @param process the ID and start time of the service's supervisor
+   * @param client the client ID, which identifies the attachment across restarts of the supervisor
    */
-  private static final Path ATTACHMENTS_DIRECTORY =
-      Path.of(System.getenv().getOrDefault("MIRRORCTL_RUNTIME_DIRECTORY", "/run/mirrorctl"))
-          .resolve("attach");
+  public record ServiceEntry(String process, UUID client, AttachmentOwner owner) {}
+
+  /** A process identity that no process has. */
+  static final String NO_PROCESS = "0@0";
+
+  /** The name of the file in which the attach service keeps the settings of the worker. */
+  static final String CONFIG_FILE = "config";
+
+  private static final String DEFAULT_RUNTIME_DIRECTORY = "/run/mirrorctl";
+
+  /**
+   * The directory for runtime files. The systemd variable RUNTIME_DIRECTORY is ignored, because it
+   * names the directory of whichever service runs the command.
+   */
+  static final Path RUNTIME_DIRECTORY =
+      Path.of(
+          System.getenv().getOrDefault("MIRRORCTL_RUNTIME_DIRECTORY", DEFAULT_RUNTIME_DIRECTORY));
+
+  private static final Path ATTACHMENTS_DIRECTORY = RUNTIME_DIRECTORY.resolve("attach");
+
+  /**
+   * The directory of the attach service. systemd keeps it for as long as it keeps the service's
+   * descriptors, which includes the time during which the supervisor restarts.
+   */
+  static final Path SERVICE_DIRECTORY = Path.of(RUNTIME_DIRECTORY + "-attachments");
 
   private static final String STATE_FILE = "state";
   private static final Duration FAILOVER_TIMEOUT = Duration.ofSeconds(15);
-  private static final Duration EXIT_TIMEOUT = Duration.ofSeconds(5);
   private static final Duration POLL_INTERVAL = Duration.ofMillis(100);
 
   /**
@@ -70,6 +98,21 @@ public record AttachmentStateRecord(
       throw new CommandException(
           ExitCode.FAILED, "only root can attach arrays; run this as root, for example with sudo");
     }
+  }
+
+  static boolean usesDefaultDirectory() {
+    return RUNTIME_DIRECTORY.equals(Path.of(DEFAULT_RUNTIME_DIRECTORY));
+  }
+
+  static Path createDirectory(String name) throws IOException {
+    return createPrivateDirectory(directory(name));
+  }
+
+  static Path createPrivateDirectory(Path directory) throws IOException {
+    Files.createDirectories(
+        directory,
+        PosixFilePermissions.asFileAttribute(PosixFilePermissions.fromString("rwx------")));
+    return directory;
   }
 
   /** Returns the directory that holds an attachment's files. */
@@ -116,11 +159,19 @@ public record AttachmentStateRecord(
     var state = new Properties();
     try (Reader reader = Files.newBufferedReader(file)) {
       state.load(reader);
+    } catch (NoSuchFileException e) {
+      return Optional.empty(); // The array has just been detached.
     }
     return Optional.of(
         new AttachmentStateRecord(
                 name,
                 state.getProperty("process"),
+                Optional.ofNullable(state.getProperty("service"))
+                    .map(process ->
+                        new ServiceEntry(
+                            process,
+                            UUID.fromString(state.getProperty("client")),
+                            AttachmentOwner.valueOf(state.getProperty("owner")))),
                 BlockDeviceBackend.valueOf(state.getProperty("via")),
                 Optional.of(state.getProperty("device"))
                     .filter(path -> !path.isEmpty())
@@ -166,6 +217,7 @@ public record AttachmentStateRecord(
     return new AttachmentStateRecord(
         name,
         process,
+        service,
         via,
         owned,
         owned.isPresent() ? current : binding,
@@ -175,9 +227,24 @@ public record AttachmentStateRecord(
         since);
   }
 
+  /** Returns a copy of this record for an attachment that the attach service no longer holds. */
+  AttachmentStateRecord withoutService() {
+    return new AttachmentStateRecord(
+        name, process, Optional.empty(), via, device, binding, node, reason, reported, since);
+  }
+
+  static boolean exists(String name) {
+    return Files.exists(directory(name).resolve(STATE_FILE));
+  }
+
   void save() throws IOException {
     var state = new Properties();
     state.setProperty("process", process);
+    service.ifPresent(entry -> {
+      state.setProperty("service", entry.process());
+      state.setProperty("client", entry.client().toString());
+      state.setProperty("owner", entry.owner().name());
+    });
     state.setProperty("via", via.name());
     state.setProperty("device", device.map(Path::toString).orElse(""));
     state.setProperty("binding", binding);
@@ -209,8 +276,12 @@ public record AttachmentStateRecord(
     return pid + "@" + afterName.split(" ", 21)[19];
   }
 
-  /** Returns the process that serves the attachment, if it is running. */
+  /** Returns the process that serves this attachment and no other, if it is running. */
   Optional<ProcessHandle> supervisorProcess() {
+    return running(process);
+  }
+
+  private static Optional<ProcessHandle> running(String process) {
     return ProcessHandle.of(Long.parseLong(process.substring(0, process.indexOf('@'))))
         .filter(handle -> handle.isAlive() && processIdentity(handle.pid()).equals(process));
   }
@@ -223,9 +294,22 @@ public record AttachmentStateRecord(
     return LockFile.tryAcquire(directory(name).resolve("attachment"));
   }
 
-  /** Returns whether the attachment's process is running, so that the device can be used. */
+  /** Returns whether the device can be used, because its supervisor is running or restarting. */
   boolean isServed() {
-    return supervisorProcess().isPresent();
+    return service.isPresent()
+        ? Files.isDirectory(SERVICE_DIRECTORY)
+        : supervisorProcess().isPresent();
+  }
+
+  private boolean isSupervisorRestarting() {
+    return service.filter(entry -> running(entry.process()).isEmpty()).isPresent();
+  }
+
+  private String detail() {
+    return isServed() && isSupervisorRestarting()
+        ? "the supervisor process has exited and is being restarted; see journalctl -u "
+            + AttachmentService.UNIT
+        : reason;
   }
 
   private static Instant lastChange(String name) throws IOException {
@@ -236,6 +320,9 @@ public record AttachmentStateRecord(
     if (!isServed()) {
       return AttachmentStatus.State.DEAD;
     }
+    if (isSupervisorRestarting()) {
+      return AttachmentStatus.State.RESTARTING;
+    }
     return device.isEmpty() && reported.isServing() ? AttachmentStatus.State.DETACHING : reported;
   }
 
@@ -244,7 +331,7 @@ public record AttachmentStateRecord(
     return switch (state()) {
       case SERVING -> "ok";
       case RELOAD_FAILED -> "ok, but " + reason;
-      case WAITING_FOR_NODE, WAITING_FOR_SPACE, RESTARTING -> "waits: " + reason;
+      case WAITING_FOR_NODE, WAITING_FOR_SPACE, RESTARTING -> "waits: " + detail();
       case FAILED -> "fails: " + reason;
       case DETACHING -> "is being detached";
       case DEAD -> "its process has exited; detach it";
@@ -321,6 +408,7 @@ public record AttachmentStateRecord(
             BlockDeviceBackend.CLIENT_PID_FILE,
             WritebackRequestSocket.NAME,
             WorkerProcess.SOCKET,
+            CONFIG_FILE,
             STATE_FILE)) {
       Files.deleteIfExists(directory(name).resolve(file));
     }
@@ -364,25 +452,7 @@ public record AttachmentStateRecord(
   }
 
   AttachmentStatus status() {
-    return new AttachmentStatus(name, state(), since, reason);
-  }
-
-  /**
-   * Waits for the attachment's process to exit. That process keeps running as long as the device is
-   * in use.
-   */
-  private void awaitExit(ProcessHandle process, Consumer<String> notes)
-      throws IOException, InterruptedException {
-    String lastReported = "";
-    while (!Await.completesWithin(process.onExit(), EXIT_TIMEOUT)) {
-      Optional<Path> used = find(name).flatMap(AttachmentStateRecord::device);
-      String obstacle =
-          used.isPresent() ? OpenFileProcessFinder.busyReason(used.get()).orElse("") : "";
-      if (!obstacle.isEmpty() && !obstacle.equals(lastReported)) {
-        notes.accept("waiting, because " + obstacle);
-        lastReported = obstacle;
-      }
-    }
+    return new AttachmentStatus(name, state(), since, detail());
   }
 
   /**
@@ -396,70 +466,11 @@ public record AttachmentStateRecord(
    */
   public void detach(boolean force, Consumer<String> notes, Env env)
       throws IOException, InterruptedException {
-    Optional<ProcessHandle> supervisor = supervisorProcess();
-    if (supervisor.isEmpty()) {
-      tryLock(name).orElseThrow(this::ownedByUnknownProcess).close();
-    }
-    if (!force) {
-      if (supervisor.isPresent()) {
-        awaitNode(
-            name,
-            () ->
-                find(name)
-                    .filter(now -> !now.reported.isServing())
-                    .map(AttachmentStateRecord::status),
-            env);
-      }
-      if (device.isPresent()) {
-        new DeviceUnmounter(name, device.get(), notes).checkUnused();
-      }
-      unmount(notes, env);
-      supervisor.ifPresent(ProcessHandle::destroy);
-    } else if (supervisor.isPresent()) {
-      WorkerProcess.kill(supervisor.get());
-      if (!Await.completesWithin(supervisor.get().onExit(), EXIT_TIMEOUT)) {
-        abort(env);
-      }
-    }
-    if (supervisor.isPresent()) {
-      awaitExit(supervisor.get(), notes);
-    }
-    Optional<LockFile> lock = tryLock(name);
-    if (lock.isPresent()) { // If another process holds the lock, the array is being attached again.
-      try (var _ = lock.get()) {
-        Optional<AttachmentStateRecord> leftover =
-            find(name).map(found -> found.process.equals(process) ? withoutLostDevice() : found);
-        if (leftover
-            .isPresent()) { // The attachment's process was killed, either just now or earlier.
-          if (force) {
-            leftover.get().abort(env);
-          }
-          Optional<Path> disk = leftover.get().withoutLostDevice().device;
-          if (disk.isPresent()) {
-            new DeviceUnmounter(name, disk.get(), notes).unmountLazily();
-          }
-          leftover.get().disconnect(force, env);
-          deleteFiles();
-          if (supervisor.isPresent() && !force) {
-            throw new CommandException(
-                ExitCode.FAILED,
-                "%s: the array is detached, but its last writes may have been lost; check the file system, and see %s"
-                    .formatted(name, directory(name).resolve("log")));
-          }
-        }
-      }
-    }
+    new AttachmentDetacher(this, notes, env).detach(force);
   }
 
-  private void abort(Env env) throws IOException {
+  /** Fails all current and future requests of the device. */
+  void abort(Env env) throws IOException {
     via.abort(directory(name), withoutLostDevice().device, env);
-  }
-
-  private CommandException ownedByUnknownProcess() {
-    return new CommandException(
-        ExitCode.FAILED,
-        name
-            + ": the array is being attached again, or its process runs in another container;"
-            + " try again, or detach the array in that container");
   }
 }

@@ -1,53 +1,47 @@
 package io.mirrorctl.attach;
 
-import static java.util.Objects.requireNonNull;
-
 import io.mirrorctl.attach.worker.AttachedDeviceGeometry;
+import io.mirrorctl.attach.worker.DeviceDescriptors;
 import io.mirrorctl.attach.worker.NativeFileDescriptor;
 import io.mirrorctl.attach.worker.RequestLog;
 import io.mirrorctl.attach.worker.UsableNodeFinder;
 import io.mirrorctl.attach.worker.WorkerConfig;
-import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.DeviceFeature;
-import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.LockFile;
 import io.mirrorctl.core.block.ShellQuoter;
+import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.nbd.ExclusiveClientAttachLock;
 import io.mirrorctl.nbd.NbdClientTls;
 import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.nbd.client.NbdDevice;
 import io.mirrorctl.node.answer.CommandException;
-import io.mirrorctl.node.answer.CommandFailure;
 import io.mirrorctl.node.answer.ExitCode;
 import java.io.Closeable;
 import java.io.IOException;
-import java.io.InterruptedIOException;
 import java.lang.System.Logger.Level;
 import java.nio.file.Files;
 import java.nio.file.Path;
-import java.nio.file.attribute.PosixFilePermissions;
-import java.time.Duration;
-import java.time.Instant;
 import java.util.List;
 import java.util.Optional;
 import java.util.UUID;
-import java.util.concurrent.Future;
+import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.BooleanSupplier;
 import java.util.function.Consumer;
 
 /**
- * An attachment that provides an array as a block device on this host. The device works for as long
- * as this process runs.
+ * An attachment that provides an array as a block device on this host.
  *
- * <p>This process creates, mounts and removes the device ({@link BlockDeviceBackend}). A worker
- * process serves the device's requests and can be replaced at any time ({@link
+ * <p>The supervisor process creates, mounts and removes the device ({@link BlockDeviceBackend}). A
+ * worker process serves the device's requests and can be replaced at any time ({@link
  * AttachWorkerSupervisor}).
  *
- * <p>If this process is killed, the device fails, and a file system on the device gets I/O errors.
- * All data that was synced is safely on the array. The next attachment with the same name unmounts
- * and removes the leftover device.
+ * <p>If the supervisor is killed, the device fails, unless systemd keeps its descriptors for the
+ * next supervisor ({@link AttachmentService}). All data that was synced is safely on the array. The
+ * next attachment with the same name unmounts and removes a leftover device.
+ *
+ * <p>Threading: any thread.
  */
 public final class BlockDeviceAttachment implements Closeable {
   private static final System.Logger LOG = System.getLogger(BlockDeviceAttachment.class.getName());
@@ -57,18 +51,6 @@ public final class BlockDeviceAttachment implements Closeable {
 
   private static final String SEE_LIST = "see mirrorctl attach --list";
 
-  private static final Duration RETRY_DELAY = Duration.ofSeconds(1);
-  private static final Duration POLL_INTERVAL = Duration.ofSeconds(2);
-
-  /**
-   * The maximum time that a shutdown waits for programs to stop using the device. During a
-   * shutdown, systemd kills the remaining programs after 90 s.
-   */
-  private static final Duration DEVICE_BUSY_TIMEOUT = Duration.ofMinutes(2);
-
-  /** The exit status of blkid when it recognizes nothing on the disk. */
-  private static final int BLKID_NOTHING_FOUND = 2;
-
   /**
    * The settings for an attachment.
    *
@@ -77,6 +59,7 @@ public final class BlockDeviceAttachment implements Closeable {
    * @param mountPoint the directory at which to mount the device
    * @param mountOptions the mount options, in the format of {@code mount -o}; may be empty
    * @param waitForNode whether to wait for a node if none can be reached
+   * @param client the client ID, or empty for a {@linkplain FirstNodeConnector#newClientId new one}
    */
   public record Request(
       String array,
@@ -85,90 +68,71 @@ public final class BlockDeviceAttachment implements Closeable {
       BlockDeviceBackend via,
       Optional<Path> mountPoint,
       String mountOptions,
-      boolean waitForNode) {}
+      boolean waitForNode,
+      Optional<UUID> client,
+      AttachmentOwner owner) {}
 
-  private final Request request;
+  private final String array;
+  private final AttachmentHost host;
   private final LockFile lock;
-
-  /** The initial NBD connection, which reserves the array until the first worker takes over. */
-  private final NbdDevice firstConnection;
-
-  private final AttachedDeviceGeometry geometry;
-  private final NativeFileDescriptor requestLog;
+  private final WorkerConfig config;
+  private final AttachmentOwner owner;
+  private final AttachedDevice device;
   private final AttachWorkerSupervisor supervisor;
+  private final DetachProgress progress;
   private final Env env;
 
   /** The lock that is held while the device is being created or removed. */
   private final ReentrantLock lifecycleLock = new ReentrantLock();
 
-  private volatile boolean closed;
+  private final AtomicBoolean lossReported = new AtomicBoolean();
+
+  /** The initial NBD connection, which reserves the array until the first worker takes over. */
+  private Optional<NbdDevice> firstConnection = Optional.empty();
 
   private Closeable writebackSocket = () -> {};
-  private List<Path> reportedSwap = List.of();
-  private Optional<Future<?>> deviceCheckTask = Optional.empty();
-
-  /** The target size of the most recent resize that the kernel refused. */
-  private long refusedSize;
-
-  private volatile AttachmentStateTracker.Snapshot state =
-      new AttachmentStateTracker.Snapshot(AttachmentStatus.State.SERVING, "", "");
-  private volatile Instant stateSince;
-  private volatile Optional<Path> device = Optional.empty();
-  private volatile String binding = "";
+  private volatile boolean closed;
+  private volatile boolean aborted;
   private volatile boolean disconnecting;
   private volatile boolean detachAnnounced;
 
-  /** Whether the detach is waiting for programs to stop using the device. */
-  private volatile boolean busy;
-
   /**
-   * Whether the detach has waited longer than {@link #DEVICE_BUSY_TIMEOUT} for programs to stop
-   * using the device.
+   * Creates an attachment without a device.
+   *
+   * @param node the index of the node that the worker tries first
    */
-  private volatile boolean blockedByUsers;
-
-  /** Whether the attachment is recorded in this host's list of attachments. */
-  private volatile boolean listed;
-
-  private BlockDeviceAttachment(Request request, LockFile lock, Env env) throws IOException {
-    this.request = request;
+  private BlockDeviceAttachment(
+      String array,
+      WorkerConfig config,
+      int node,
+      AttachmentOwner owner,
+      LockFile lock,
+      AttachmentHost host) {
+    this.array = array;
+    this.config = config;
+    this.owner = owner;
     this.lock = lock;
-    this.env = env;
-    var self = new ExclusiveClientAttachLock.Client(newClientId(), hostName());
-    UsableNodeFinder.Found<NbdDevice> found = connect(self);
-    firstConnection = found.connection();
-    geometry =
-        new AttachedDeviceGeometry(
-            firstConnection.sizeBytes(),
-            firstConnection.blockSizes().minimum(),
-            firstConnection.features().contains(DeviceFeature.DISCARD_ZEROES));
-    requestLog = RequestLog.create(geometry.bytes());
-    stateSince = env.wallClock().instant();
-    var config =
-        new WorkerConfig(
-            request.nodes(),
-            request.tls(),
-            self,
-            firstConnection.description(),
-            geometry,
-            request.via() == BlockDeviceBackend.FUSE,
-            requestLog.path());
-    var workerState =
-        new AttachmentStateTracker(
-            request.array(), request.nodes(), found.node(), this::onStateChanged);
-    supervisor =
-        new AttachWorkerSupervisor(
-            config,
-            AttachmentStateRecord.directory(request.array()),
-            workerState,
-            new SupervisedDevice(),
+    this.host = host;
+    env = host.env();
+    var entry =
+        new AttachmentStateRecord.ServiceEntry(
+            AttachedDevice.thisProcess(), config.client().id(), owner);
+    device =
+        new AttachedDevice(
+            array,
+            config.fuse() ? BlockDeviceBackend.FUSE : BlockDeviceBackend.NBD,
+            Optional.of(entry).filter(_ -> host.isService()),
             env);
+    progress = new DetachProgress(device, env);
+    var tracker = new AttachmentStateTracker(array, config.nodes(), node, device::onStateChanged);
+    supervisor =
+        new AttachWorkerSupervisor(host.worker(), config, tracker, new SupervisedDevice(), env);
   }
 
   private final class SupervisedDevice implements AttachWorkerSupervisor.Device {
     @Override
     public void resize(long bytes) {
-      grow(bytes);
+      unlessBusy(() -> device.grow(bytes));
     }
 
     @Override
@@ -178,62 +142,135 @@ public final class BlockDeviceAttachment implements Closeable {
 
     @Override
     public List<Path> directories() throws IOException {
-      Optional<Path> disk = device;
+      Optional<Path> disk = device.path();
       return disk.isPresent() ? BlockDeviceBackend.mountDirectories(disk.get()) : List.of();
     }
   }
 
   /**
-   * Attaches an array, and mounts it if the request says so.
+   * Makes this process the supervisor of one array, which it attaches and, if the request says so,
+   * mounts. The process exits if another program disconnects the device, because a disconnected
+   * device returns only errors.
    *
    * @param onCreated a callback that receives the attachment before the setup creates anything that
    *     needs cleanup. Once the callback has the attachment, any thread may close the attachment;
    *     closing waits until the setup has finished
    * @throws CommandException if the array is already attached on this host or another one
    */
-  public static BlockDeviceAttachment start(
+  public static BlockDeviceAttachment startAlone(
       Request request, Consumer<BlockDeviceAttachment> onCreated, Env env) throws IOException {
+    var host =
+        new AttachmentHost(
+            false,
+            AttachmentStateRecord.createDirectory(request.array()),
+            new SystemdDescriptorStore(Optional.empty()),
+            _ -> Runtime.getRuntime().halt(ExitCode.FAILED.code()),
+            env);
+    return start(request, host, warnings(request.array()), () -> false, onCreated);
+  }
+
+  /**
+   * Attaches an array; see {@link #startAlone}.
+   *
+   * @param notes receives each new reason to wait for a node
+   * @param cancelled returns whether to stop waiting for a node
+   */
+  static BlockDeviceAttachment start(
+      Request request,
+      AttachmentHost host,
+      Consumer<String> notes,
+      BooleanSupplier cancelled,
+      Consumer<BlockDeviceAttachment> onCreated)
+      throws IOException {
     String name = request.array();
-    Path _ = createDirectory(name);
+    Env env = host.env();
+    Path _ = AttachmentStateRecord.createDirectory(name);
     LockFile lock =
         AttachmentStateRecord.tryLock(name).orElseThrow(() -> alreadyAttached(name, SEE_LIST));
-    BlockDeviceAttachment attachment = null;
-    boolean done = false;
-    disableOomKiller();
-    ReloadSignalHandler.install(() -> {}); // There is no worker to replace yet.
+    Closeable cleanup = lock;
     try {
       Optional<AttachmentStateRecord> leftover = AttachmentStateRecord.find(name);
-      if (leftover.isPresent()) { // A process that was killed has left this attachment behind.
+      if (leftover.isPresent()) {
+        if (!host.isService() && leftover.get().isServed()) {
+          throw alreadyAttached(name, SEE_LIST); // The attach service is restarting.
+        }
         leftover.get().unmount(warnings(name), env);
         leftover.get().disconnect(false, env);
         leftover.get().deleteFiles();
       }
-      attachment = new BlockDeviceAttachment(request, lock, env);
-      ReloadSignalHandler.install(attachment.supervisor::reload);
-      attachment.setUp(onCreated);
-      done = true;
+      ExclusiveClientAttachLock.Client self = FirstNodeConnector.identify(request, env);
+      UsableNodeFinder.Found<NbdDevice> found =
+          FirstNodeConnector.connect(request, self, notes, cancelled, env);
+      WorkerConfig config = configure(request, self, found.connection());
+      var attachment =
+          new BlockDeviceAttachment(name, config, found.node(), request.owner(), lock, host);
+      cleanup = attachment;
+      attachment.setUp(request, found.connection(), onCreated);
+      cleanup = () -> {};
       return attachment;
     } finally {
-      if (!done) {
-        if (attachment == null) {
-          lock.close();
-        } else {
-          attachment.close();
-        }
-      }
+      cleanup.close();
+    }
+  }
+
+  private static WorkerConfig configure(
+      Request request, ExclusiveClientAttachLock.Client self, NbdDevice connection) {
+    return new WorkerConfig(
+        request.nodes(),
+        request.tls(),
+        self,
+        connection.description(),
+        new AttachedDeviceGeometry(
+            connection.sizeBytes(),
+            connection.blockSizes().minimum(),
+            connection.features().contains(DeviceFeature.DISCARD_ZEROES)),
+        request.via() == BlockDeviceBackend.FUSE,
+        Path.of("")); // The worker receives the log as a descriptor.
+  }
+
+  /**
+   * Takes over an attachment from a supervisor that has exited, without waiting for a worker or a
+   * node. The attachment takes ownership of the lock and the descriptors.
+   */
+  static BlockDeviceAttachment recover(
+      AttachmentStateRecord recorded,
+      WorkerConfig config,
+      DeviceDescriptors descriptors,
+      LockFile lock,
+      AttachmentHost host) {
+    List<String> addresses = config.nodes().stream().map(uri -> uri.address().toString()).toList();
+    var attachment =
+        new BlockDeviceAttachment(
+            recorded.name(),
+            config,
+            Math.max(0, addresses.indexOf(recorded.node())),
+            recorded.service().orElseThrow().owner(),
+            lock,
+            host);
+    attachment.resume(recorded, descriptors);
+    return attachment;
+  }
+
+  private void resume(AttachmentStateRecord recorded, DeviceDescriptors descriptors) {
+    lifecycleLock.lock();
+    try {
+      host.add(this);
+      device.onRecovered(recorded);
+      supervisor.adopt(descriptors);
+      listenForWritebackRequests();
+    } catch (IOException e) {
+      LOG.log(
+          Level.WARNING,
+          "{0}: stopping servers will not wait for this attachment; detach it first: {1}",
+          array,
+          e.getMessage());
+    } finally {
+      lifecycleLock.unlock();
     }
   }
 
   private static Consumer<String> warnings(String array) {
     return text -> LOG.log(Level.WARNING, "{0}: {1}", array, text);
-  }
-
-  static Path createDirectory(String name) throws IOException {
-    Path directory = AttachmentStateRecord.directory(name);
-    Files.createDirectories(
-        directory,
-        PosixFilePermissions.asFileAttribute(PosixFilePermissions.fromString("rwx------")));
-    return directory;
   }
 
   /**
@@ -263,145 +300,98 @@ public final class BlockDeviceAttachment implements Closeable {
         "%s: this host has already attached the array; %s".formatted(name, advice));
   }
 
-  private UsableNodeFinder.Found<NbdDevice> connect(ExclusiveClientAttachLock.Client self)
+  private void setUp(
+      Request request, NbdDevice connection, Consumer<BlockDeviceAttachment> onCreated)
       throws IOException {
-    String lastLogged = "";
-    while (true) {
-      try {
-        return UsableNodeFinder.attach(request.nodes(), request.tls(), self, env);
-      } catch (InterruptedException e) {
-        Thread.currentThread().interrupt();
-        throw new InterruptedIOException("interrupted while connecting to a node");
-      } catch (IOException e) {
-        String reason = CommandFailure.of(e).text();
-        if (!request.waitForNode()) {
-          throw DeviceException.kindOf(e) == IoFailure.GONE
-              ? new CommandException(
-                  ExitCode.FAILED,
-                  e.getMessage() + "; if the node or the array is still starting, add --wait",
-                  e)
-              : e;
-        }
-        if (!reason.equals(lastLogged)) {
-          LOG.log(Level.WARNING, "{0}: " + WAITING_MESSAGE + ": {1}", request.array(), reason);
-          lastLogged = reason;
-        }
-        pause();
-      }
-    }
-  }
-
-  /**
-   * Exempts this process from the OOM killer. The kernel depends on this process when it must write
-   * back pages to free memory.
-   */
-  private static void disableOomKiller() {
-    try {
-      Files.writeString(Path.of("/proc/self/oom_score_adj"), "-1000");
-    } catch (IOException e) {
-      LOG.log(
-          Level.WARNING,
-          "the kernel may kill this process when memory is low, because the OOM score"
-              + " cannot be set: {0}",
-          e.toString());
-    }
-  }
-
-  /**
-   * Returns a new client ID. The first half of the ID stays the same until this host reboots. All
-   * attachments on this host share that half of the ID, because a new attachment process takes over
-   * from the previous one.
-   */
-  private UUID newClientId() throws IOException {
-    UUID bootId = UUID.fromString(readKernelSetting("random/boot_id"));
-    return new UUID(bootId.getMostSignificantBits(), env.randomUuid().getLeastSignificantBits());
-  }
-
-  private static String hostName() throws IOException {
-    return readKernelSetting("hostname");
-  }
-
-  private static String readKernelSetting(String setting) throws IOException {
-    return Files.readString(Path.of("/proc/sys/kernel", setting)).strip();
-  }
-
-  private void pause() throws InterruptedIOException {
-    try {
-      env.sleep(RETRY_DELAY);
-    } catch (InterruptedException e) {
-      Thread.currentThread().interrupt();
-      throw new InterruptedIOException("interrupted while waiting");
-    }
-  }
-
-  private void setUp(Consumer<BlockDeviceAttachment> onCreated) throws IOException {
     lifecycleLock.lock();
     try {
+      firstConnection = Optional.of(connection);
+      host.add(this);
       onCreated.accept(this);
-      createDevice();
-      mount();
+      Path directory = AttachmentStateRecord.directory(array);
+      if (host.isService()) {
+        Files.writeString(directory.resolve(AttachmentStateRecord.CONFIG_FILE), config.encode());
+      }
+      Path disk =
+          request.via().create(directory, config.geometry(), fd -> serve(fd, connection), env);
+      device.onCreated(disk);
+      listenForWritebackRequests();
+      if (request.mountPoint().isPresent()) {
+        FileSystemMounter.mount(array, disk, request.mountPoint().get(), request.mountOptions());
+      }
     } finally {
       lifecycleLock.unlock();
     }
   }
 
-  private void createDevice() throws IOException {
-    String name = request.array();
-    Path directory = AttachmentStateRecord.directory(name);
-    Path disk =
-        request
-            .via()
-            .create(
-                directory,
-                geometry,
-                kernel -> supervisor.start(kernel, firstConnection::close),
-                env);
-    binding = request.via().binding(disk);
-    device = Optional.of(disk);
-    listed = true;
-    save();
-    Files.deleteIfExists(AttachmentStateRecord.link(name));
-    Files.createSymbolicLink(AttachmentStateRecord.link(name), disk);
-    writebackSocket =
-        WritebackRequestSocket.listen(
-            directory.resolve(WritebackRequestSocket.NAME),
-            this::writeBack,
-            this::newWritebackCheck,
-            env);
-    deviceCheckTask =
-        Optional.of(
-            env.repeat("check the device of " + name, POLL_INTERVAL, () -> checkDevice(disk)));
+  private void serve(NativeFileDescriptor kernel, NbdDevice connection) throws IOException {
+    Closeable cleanup = kernel;
+    DeviceDescriptors descriptors;
+    try {
+      NativeFileDescriptor log = RequestLog.create(config.geometry().bytes());
+      cleanup =
+          () -> {
+            kernel.close();
+            log.close();
+          };
+      descriptors = DeviceDescriptors.create(kernel, log, config.fuse());
+      cleanup = descriptors;
+      host.store().add(clientId(), descriptors);
+      cleanup = () -> {};
+    } finally {
+      cleanup.close();
+    }
+    try {
+      supervisor.start(descriptors, connection::close);
+    } catch (IOException e) {
+      host.store().remove(clientId()); // Otherwise, the backend's cleanup would wait for a worker.
+      throw e;
+    }
   }
 
-  private boolean ownsDevice() {
-    return record().withoutLostDevice().device().isPresent();
+  private void listenForWritebackRequests() throws IOException {
+    writebackSocket =
+        WritebackRequestSocket.listen(
+            AttachmentStateRecord.directory(array).resolve(WritebackRequestSocket.NAME),
+            this::writeBack,
+            progress::newWritebackCheck,
+            env);
+  }
+
+  /** Runs an action unless the device is being created, synced or removed. */
+  private void unlessBusy(Runnable action) {
+    if (lifecycleLock.tryLock()) {
+      try {
+        if (!closed && !disconnecting) {
+          action.run();
+        }
+      } finally {
+        lifecycleLock.unlock();
+      }
+    }
   }
 
   /** Checks whether another program has disconnected the device or is using it for swap space. */
-  private void checkDevice(Path disk) {
-    if (!lifecycleLock.tryLock()) {
-      return;
-    }
-    try {
-      if (!ownsDevice()) {
+  void checkDevice(List<String> swapTable) {
+    unlessBusy(() -> {
+      if (device.isOwned()) {
+        device.warnAboutSwap(swapTable);
+      } else {
         onDeviceDisconnected();
       }
-      List<Path> swap = ActiveSwapDetector.swapAreasOn(disk);
-      for (Path area : swap) {
-        if (!reportedSwap.contains(area)) {
-          LOG.log(
-              Level.WARNING,
-              "{0}: swap space on an array can deadlock this host, because serving the array needs"
-                  + " memory; run swapoff {1}",
-              request.array(),
-              ShellQuoter.quote(area.toString()));
-        }
+    });
+  }
+
+  private void onDeviceDisconnected() {
+    if (device.path().isPresent() && !disconnecting && !lossReported.getAndSet(true)) {
+      LOG.log(
+          Level.ERROR,
+          "{0}: another program has disconnected the device; to use the array again, run mirrorctl detach and then mirrorctl attach",
+          array);
+      if (AttachmentStateRecord.exists(array)) {
+        device.unlink();
       }
-      reportedSwap = swap;
-    } catch (IOException e) {
-      LOG.log(Level.DEBUG, "cannot check for swap space", e);
-    } finally {
-      lifecycleLock.unlock();
+      host.onDeviceLost(this);
     }
   }
 
@@ -413,26 +403,14 @@ public final class BlockDeviceAttachment implements Closeable {
     detachAnnounced = true;
   }
 
-  /**
-   * Returns a function that reports whether a detach deserves more time. Being killed would fail a
-   * file system that is in use, so a busy device is waited for until the host shuts down. Call this
-   * method when the detach starts.
-   */
+  /** Returns a function that reports whether a detach that starts now deserves more time. */
   public BooleanSupplier newProgressCheck() {
-    BooleanSupplier writing = newWritebackCheck();
-    return () -> writing.getAsBoolean() || (busy && !isHostStopping());
+    return progress.newDetachCheck();
   }
 
-  /**
-   * Returns a function that reports whether the writeback of cached data is still making progress.
-   * Call this method when the writeback starts.
-   */
-  private BooleanSupplier newWritebackCheck() {
-    var progress = new WritebackStallDetector(env.millis());
-    return () -> {
-      long sectors = device.map(BlockDeviceBackend::sectorsWritten).orElse(0L);
-      return progress.sample(env.millis(), sectors, state.state().isServing()) && !blockedByUsers;
-    };
+  /** Returns why a detach is waiting for programs, or an empty string if it is not. */
+  public String detachObstacle() {
+    return progress.obstacle();
   }
 
   /**
@@ -441,186 +419,51 @@ public final class BlockDeviceAttachment implements Closeable {
    * to the array.
    */
   private void writeBack() {
-    long deadline = env.millis() + DEVICE_BUSY_TIMEOUT.toMillis();
+    long deadline = env.millis() + DetachProgress.DEVICE_BUSY_TIMEOUT.toMillis();
     try {
+      boolean hostStopping;
       do {
         // A signal that was sent to both the server and this process may reach this process later.
-        pause();
+        progress.pause();
         sync();
-      } while (!isClosed() && (detachAnnounced || (env.millis() < deadline && isHostStopping())));
-    } catch (InterruptedIOException e) {
-      LOG.log(Level.DEBUG, "the writeback was interrupted", e);
-    }
-  }
-
-  private static boolean isHostStopping() {
-    try {
-      return ExternalProgramRunner.runUnchecked("systemctl", "is-system-running")
-          .output()
-          .equals("stopping");
+        hostStopping = Systemctl.isHostStopping();
+        // After a downgrade, no unit stops the attachments of the service.
+        if (hostStopping && host.isService() && device.record().mounts().isEmpty()) {
+          close();
+        }
+      } while (!isClosed() && (detachAnnounced || (env.millis() < deadline && hostStopping)));
     } catch (IOException e) {
-      return false; // This host does not use systemd.
+      LOG.log(Level.WARNING, "{0}: the writeback has failed: {1}", array, e.getMessage());
     }
   }
 
   private void sync() {
     lifecycleLock.lock();
     try {
-      record().withoutLostDevice().sync();
+      device.record().withoutLostDevice().sync();
     } catch (IOException e) {
-      LOG.log(
-          Level.WARNING,
-          "{0}: cannot write back cached data: {1}",
-          request.array(),
-          e.getMessage());
+      LOG.log(Level.WARNING, "{0}: cannot write back cached data: {1}", array, e.getMessage());
     } finally {
       lifecycleLock.unlock();
     }
   }
 
-  /**
-   * Extends the device to the array's new size. The device never shrinks, because that would
-   * silently truncate its file system. If the array has shrunk, the device keeps its size, and
-   * requests beyond the array's new end fail with I/O errors.
-   */
-  private void grow(long newBytes) {
-    if (!lifecycleLock.tryLock()) {
-      return; // The device is being removed.
-    }
-    try {
-      if (ownsDevice() && !disconnecting && newBytes > BlockDeviceBackend.sizeBytes(device.get())) {
-        request
-            .via()
-            .grow(AttachmentStateRecord.directory(request.array()), device.get(), newBytes);
-        LOG.log(Level.INFO, "{0}: the device has grown to {1} bytes", request.array(), newBytes);
-      }
-    } catch (IOException e) {
-      if (newBytes != refusedSize) {
-        refusedSize = newBytes;
-        LOG.log(
-            Level.WARNING,
-            "{0}: cannot resize the device; detach and attach the array to use its new size: {1}",
-            request.array(),
-            e.getMessage());
-      }
-    } finally {
-      lifecycleLock.unlock();
-    }
+  public String array() {
+    return array;
   }
 
-  /**
-   * Exits this process after another program has disconnected the device. There is no reason to
-   * keep running, because a disconnected device returns only errors whether or not this process is
-   * alive. Attaching the array again creates a new device.
-   */
-  private void onDeviceDisconnected() {
-    if (device.isPresent() && !disconnecting) {
-      LOG.log(
-          Level.ERROR,
-          "{0}: another program has disconnected the device; to use the array again, run mirrorctl detach and then mirrorctl attach",
-          request.array());
-      try {
-        // The kernel may give the device to another array.
-        Files.deleteIfExists(AttachmentStateRecord.link(request.array()));
-      } catch (IOException e) {
-        LOG.log(
-            Level.WARNING, "{0}: cannot remove the link to the device: {1}", request.array(), e);
-      }
-      Runtime.getRuntime().halt(ExitCode.FAILED.code());
-    }
+  /** Returns the ID under which the nodes know this attachment. */
+  public UUID clientId() {
+    return config.client().id();
   }
 
-  private void mount() throws IOException {
-    if (request.mountPoint().isEmpty()) {
-      return;
-    }
-    String disk = device.orElseThrow().toString();
-    checkFileSystem(disk);
-    String options = request.mountOptions().isEmpty() ? "defaults" : request.mountOptions();
-    ExternalProgramRunner.run("mount", "-o", options, disk, request.mountPoint().get().toString());
+  public AttachmentOwner owner() {
+    return owner;
   }
 
-  /**
-   * Verifies that the device contains a file system. The error message suggests creating a file
-   * system only if blkid recognizes nothing on the device.
-   */
-  private void checkFileSystem(String disk) throws IOException {
-    ExternalProgramRunner.ExitResult found =
-        ExternalProgramRunner.runUnchecked("blkid", "-p", "-o", "export", disk);
-    String reason;
-    if (found.status() == BLKID_NOTHING_FOUND) {
-      reason =
-          "there is no file system on it that Linux recognizes; attach it without --at,"
-              + " and check for partitions or a damaged file system. If the array is new, format"
-              + " it with mkfs.ext4, which destroys any existing data";
-    } else if (found.status() != 0) {
-      reason =
-          "blkid cannot tell what is on it (%s); attach it without --at, and inspect the device"
-              .formatted(found.output().isEmpty() ? "status " + found.status() : found.output());
-    } else if (found.output().lines().noneMatch(line -> line.startsWith("TYPE="))) {
-      reason =
-          "it has partitions, and no file system of its own; attach it without --at, run partx -a on its device, and mount one of them";
-    } else {
-      return;
-    }
-    throw new CommandException(ExitCode.FAILED, request.array() + ": " + reason);
-  }
-
-  private void onStateChanged(AttachmentStateTracker.Snapshot snapshot) {
-    if (snapshot.state() != state.state()) {
-      stateSince = env.wallClock().instant();
-    }
-    state = snapshot;
-    saveState();
-  }
-
-  private void saveState() {
-    try {
-      save();
-    } catch (IOException e) {
-      LOG.log(
-          Level.WARNING,
-          "{0}: cannot save the state of the attachment, so the output of attach --list may be out of date: {1}",
-          request.array(),
-          e);
-    }
-  }
-
-  private synchronized void save() throws IOException {
-    if (listed) {
-      record().save();
-    }
-  }
-
-  /**
-   * Deletes the attachment's files. The {@code detach} command treats their absence as confirmation
-   * that no data was lost. After this call, state changes are no longer written to the state file.
-   */
-  private synchronized void deleteFiles() throws IOException {
-    listed = false;
-    record().deleteFiles();
-  }
-
-  private AttachmentStateRecord record() {
-    return new AttachmentStateRecord(
-        request.array(),
-        AttachmentStateRecord.processIdentity(ProcessHandle.current().pid()),
-        request.via(),
-        device,
-        binding,
-        state.node(),
-        state.reason(),
-        state.state(),
-        stateSince);
-  }
-
-  /** Returns the line that tells the user or the parent process that the device is ready. */
-  public String readyLine() {
-    return "ready name=%s device=%s%s"
-        .formatted(
-            request.array(),
-            device.orElseThrow(),
-            request.mountPoint().map(directory -> " at=" + directory).orElse(""));
+  /** Returns the current state, without waiting for the device. */
+  public AttachmentStateRecord record() {
+    return device.record();
   }
 
   /**
@@ -633,7 +476,11 @@ public final class BlockDeviceAttachment implements Closeable {
     try {
       if (!closed) {
         closed = true;
-        tearDown();
+        try {
+          tearDown();
+        } finally {
+          release();
+        }
       }
     } finally {
       lifecycleLock.unlock();
@@ -651,59 +498,77 @@ public final class BlockDeviceAttachment implements Closeable {
   }
 
   private void tearDown() throws IOException {
+    if (!device.isListed()) {
+      boolean _ = supervisor.detach();
+      return;
+    }
+    AttachmentStateRecord attached = device.record().withoutLostDevice();
+    progress.retryWhileBusy(() -> attached.unmount(warnings(array), env), this::whileBusy);
+    disconnecting = true;
+    progress.retryWhileBusy(() -> attached.disconnect(false, env), this::whileBusy);
+    device.onRemoved();
+    if (!supervisor.detach() || aborted) {
+      throw new IOException(
+          array
+              + ": the final flush failed, so the last writes may have been lost; check the file system");
+    }
+    device.deleteFiles();
+  }
+
+  private void whileBusy() throws IOException {
+    if (aborted) {
+      throw new IOException(array + ": the device was aborted while it was being detached");
+    }
+    sync(); // Sync now, because the device may be aborted before it is free.
+  }
+
+  /**
+   * Fails all current and future requests of the device, and discards the writes that have not been
+   * flushed. This also ends a {@link #close} that is waiting. The device and its mounts remain for
+   * an {@link AttachmentDetacher} to remove.
+   */
+  void abort() throws IOException {
+    aborted = true;
+    disconnecting = true;
+    host.store().remove(clientId());
+    // Each of the two steps can wait for the other: a worker may hang, and the kernel's NBD client
+    // may be blocked on the worker's socket.
+    var stopped =
+        Await.start(
+            env.ioOrHere(),
+            () -> {
+              supervisor.close();
+              return true;
+            });
     try {
-      if (device.isPresent()) {
-        AttachmentStateRecord attached = record().withoutLostDevice();
-        retryWhileBusy(() -> attached.unmount(warnings(request.array()), env));
-        disconnecting = true;
-        retryWhileBusy(() -> attached.disconnect(false, env));
-        device = Optional.empty();
-        saveState(); // Another array may get the device before this process exits.
-        if (!supervisor.detach()) {
-          throw new IOException(
-              request.array()
-                  + ": the final flush failed, so the last writes may have been lost; check the file system");
-        }
-        deleteFiles();
-      } else {
-        boolean _ = supervisor.detach();
+      if (!closed || device.isListed()) { // Otherwise, the files may belong to a later attachment.
+        device.record().abort(env);
       }
+      boolean _ = Await.join(stopped);
     } finally {
-      deviceCheckTask.ifPresent(task -> task.cancel(false));
-      supervisor.close();
-      firstConnection.detach();
-      requestLog.close();
-      writebackSocket.close();
-      lock.close();
+      lifecycleLock.lock();
+      try {
+        if (!closed) {
+          closed = true;
+          release();
+        }
+      } finally {
+        lifecycleLock.unlock();
+      }
     }
   }
 
-  /** An operation that fails for as long as the device is in use. */
-  @FunctionalInterface
-  private interface Step {
-    void run() throws IOException;
-  }
-
-  private void retryWhileBusy(Step step) throws IOException {
-    long deadline = env.millis() + DEVICE_BUSY_TIMEOUT.toMillis();
-    String lastLogged = "";
-    while (true) {
-      try {
-        step.run();
-        busy = false;
-        blockedByUsers = false;
-        return;
-      } catch (CommandException e) {
-        busy = true;
-        String reason = requireNonNull(e.getMessage());
-        if (!reason.equals(lastLogged)) {
-          LOG.log(Level.WARNING, "waiting to detach: {0}", reason);
-          lastLogged = reason;
-        }
-        sync(); // Sync now, because this process may be killed before the device is free.
-        blockedByUsers = env.millis() > deadline;
-        pause();
-      }
+  /** Frees everything that this process holds for the attachment. */
+  private void release() throws IOException {
+    disconnecting = true;
+    try (var _ = lock;
+        var _ = writebackSocket) {
+      host.store().remove(clientId());
+      device.abandon();
+      supervisor.close();
+      firstConnection.ifPresent(NbdDevice::detach);
+    } finally {
+      host.remove(this);
     }
   }
 }

@@ -1,5 +1,9 @@
 package io.mirrorctl.attach;
 
+import static com.google.common.base.Strings.nullToEmpty;
+import static java.util.Objects.requireNonNullElse;
+
+import com.google.common.primitives.Ints;
 import java.io.IOException;
 import java.lang.foreign.AddressLayout;
 import java.lang.foreign.Arena;
@@ -85,11 +89,11 @@ public final class PrctlIoFlusherFlag {
 
   /**
    * Marks this process's sockets as close-on-exec, so that agents such as JMX can bind their ports
-   * again after the re-execution. The standard streams stay open, as does any socket that was
-   * passed by socket activation.
+   * again after the re-execution. The standard streams stay open, as do the sockets that systemd
+   * has passed to this process.
    */
   private static void closeSocketsOnExec() throws IOException {
-    int first = System.getenv("LISTEN_FDS") == null ? 3 : 4;
+    int first = 3 + requireNonNullElse(Ints.tryParse(nullToEmpty(System.getenv("LISTEN_FDS"))), 0);
     try (DirectoryStream<Path> open = Files.newDirectoryStream(Path.of("/proc/self/fd"))) {
       for (Path link : open) {
         int descriptor = Integer.parseInt(link.getFileName().toString());

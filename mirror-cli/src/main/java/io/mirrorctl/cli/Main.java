@@ -2,6 +2,7 @@ package io.mirrorctl.cli;
 
 import io.mirrorctl.attach.PrctlIoFlusherFlag;
 import io.mirrorctl.attach.worker.AttachWorkerMain;
+import io.mirrorctl.cli.attach.AttachServiceMain;
 import io.mirrorctl.cli.command.Mirrorctl;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.answer.ExitCode;
@@ -25,6 +26,9 @@ public final class Main {
     }
     if (args.length == 2 && args[0].equals(AttachWorkerMain.COMMAND)) {
       AttachWorkerMain.run(Path.of(args[1]));
+    }
+    if (args.length > 0 && args[0].equals(AttachServiceMain.COMMAND)) {
+      AttachServiceMain.execute(List.of(args).subList(1, args.length));
     }
     checkEnvironmentFile();
     CommandLine commandLine = Mirrorctl.commandLineFor(args);
@@ -55,6 +59,7 @@ public final class Main {
   private static boolean outlivesUpgrades(List<String> args) {
     return switch (subcommand(args)) {
       case "zookeeper", "order-shutdown", "soak", "bench", AttachWorkerMain.COMMAND -> true;
+      case AttachServiceMain.COMMAND -> true;
       default -> servesWriteback(args) || args.contains("monitor");
     };
   }
@@ -64,6 +69,8 @@ public final class Main {
     return switch (subcommand(args)) {
       case "node", "serve-disk" -> true;
       case "attach" -> args.stream().anyMatch(word -> word.startsWith("--foreground"));
+      case AttachServiceMain.COMMAND ->
+          args.equals(List.of(AttachServiceMain.COMMAND, AttachServiceMain.RUN));
       default -> false;
     };
   }

@@ -1,14 +1,12 @@
 package io.mirrorctl.cli.attach;
 
 import com.google.common.collect.ImmutableSet;
-import io.mirrorctl.attach.AttachmentProcessLauncher;
 import io.mirrorctl.attach.AttachmentStateRecord;
 import io.mirrorctl.attach.BlockDeviceAttachment;
 import io.mirrorctl.attach.BlockDeviceBackend;
 import io.mirrorctl.attach.BlockDeviceBackendSelector;
 import io.mirrorctl.attach.ExternalProgramRunner;
 import io.mirrorctl.cli.command.base.DiskSubcommand;
-import io.mirrorctl.cli.command.base.ServerLifecycle;
 import io.mirrorctl.cli.command.config.NodeConfigFile;
 import io.mirrorctl.cli.host.HostSystem;
 import io.mirrorctl.cli.output.CommandOutputReport;
@@ -42,8 +40,10 @@ import picocli.CommandLine.Parameters;
           + " through the same node when it returns. Only one host at a time can attach an"
           + " array. This command requires root. Do not put swap space on an array: it can"
           + " deadlock the host.",
-      "The log is written to /run/mirrorctl/attach/NAME/log, or to standard error with"
-          + " --foreground. $MIRRORCTL_RUNTIME_DIRECTORY replaces the directory for"
+      "Under systemd, the service mirrorctl-attachments holds the array, and journalctl -u"
+          + " mirrorctl-attachments shows the log. Otherwise, the log is written to"
+          + " /run/mirrorctl/attach/NAME/log, or to standard error with --foreground."
+          + " $MIRRORCTL_RUNTIME_DIRECTORY replaces the directory for"
           + " attachments; nodes and disk servers on this host need the same value."
     })
 public final class AttachCommand extends DiskSubcommand {
@@ -169,19 +169,17 @@ public final class AttachCommand extends DiskSubcommand {
             backend,
             mkfs.isPresent() ? Optional.empty() : directory,
             mountOptions.orElse(""),
-            waitForNode);
+            waitForNode,
+            Optional.empty(),
+            AttachmentStarter.owner(foreground));
+    var starter = new AttachmentStarter(node(), notes, Env.system());
     if (foreground) {
-      BlockDeviceAttachment attachment =
-          BlockDeviceAttachment.start(
-              request,
-              created -> ServerLifecycle.onShutdown(() -> shutDown(created, console)),
-              Env.system());
-      ServerLifecycle.serve(attachment.readyLine(), console);
+      starter.startInForeground(request, console);
       return ExitCode.DONE;
     }
     // With --at-boot, this attachment is a trial run. The trial reports errors that the service
     // would retry forever.
-    AttachmentProcessLauncher.start(request, notes);
+    starter.startInBackground(request);
     boolean keep = false;
     try {
       if (fileSystem.isPresent()) {
@@ -224,15 +222,6 @@ public final class AttachCommand extends DiskSubcommand {
                         directory.map(path -> ", mounted at " + path).orElse("")))
             .build());
     return ExitCode.DONE;
-  }
-
-  private static void shutDown(BlockDeviceAttachment attachment, Console console) {
-    attachment.announceDetach();
-    var _ = ServerLifecycle.extendStopTimeout(attachment.newProgressCheck());
-    // A closed attachment has failed, and the process then exits with the status of that failure.
-    if (!attachment.isClosed()) {
-      ServerLifecycle.closeAndExit(attachment, console);
-    }
   }
 
   private static void checkMountPoint(Path directory) throws IOException {

@@ -1,0 +1,56 @@
+package io.mirrorctl.attach;
+
+import java.io.IOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+
+/** Queries and controls the systemd units of this host's attachments. */
+final class Systemctl {
+  private Systemctl() {}
+
+  /** Returns whether systemd runs this host, and its units use the current runtime directory. */
+  static boolean managesAttachments() {
+    return AttachmentStateRecord.usesDefaultDirectory()
+        && Files.isDirectory(Path.of("/run/systemd/system"));
+  }
+
+  static boolean isHostStopping() {
+    try {
+      return ExternalProgramRunner.runUnchecked("systemctl", "is-system-running")
+          .output()
+          .equals("stopping");
+    } catch (IOException e) {
+      return false; // This host does not use systemd.
+    }
+  }
+
+  /** Returns the name of the unit that attaches an array. */
+  static String unitOf(String array) {
+    return "mirrorctl-attach@" + array + ".service";
+  }
+
+  /** Returns a property of a unit, or an empty string if systemd does not manage attachments. */
+  static String property(String unit, String name) throws IOException {
+    if (!managesAttachments()) {
+      return "";
+    }
+    ExternalProgramRunner.ExitResult result =
+        ExternalProgramRunner.runUnchecked("systemctl", "show", "--value", "-p", name, unit);
+    return result.status() == 0 ? result.output() : "";
+  }
+
+  /**
+   * Stops the unit of an array that has been detached, so that it can be started again. Units that
+   * depend on it are left alone, as they are when the process of a unit exits.
+   */
+  static void stopUnitOf(String array) throws IOException {
+    ExternalProgramRunner.run("systemctl", "stop", "--job-mode=ignore-dependencies", unitOf(array));
+  }
+
+  /** Makes the unit of an array attach the array again, unless the unit has been stopped. */
+  static void restartUnitOf(String array) throws IOException {
+    if (property(unitOf(array), "ActiveState").equals("active")) {
+      ExternalProgramRunner.run("systemctl", "try-restart", "--no-block", unitOf(array));
+    }
+  }
+}
