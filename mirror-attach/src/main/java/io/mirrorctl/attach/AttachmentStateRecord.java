@@ -451,7 +451,8 @@ public record AttachmentStateRecord(
     }
   }
 
-  AttachmentStatus status() {
+  /** Returns the state and its reason. */
+  public AttachmentStatus status() {
     return new AttachmentStatus(name, state(), since, detail());
   }
 

@@ -37,7 +37,8 @@ public record AttachmentStatus(String array, State state, Instant since, String 
     /** Requests fail because the attachment's main process has exited. */
     DEAD;
 
-    boolean isServing() {
+    /** Returns whether requests are being served. */
+    public boolean isServing() {
       return this == SERVING || this == RELOAD_FAILED;
     }
   }
