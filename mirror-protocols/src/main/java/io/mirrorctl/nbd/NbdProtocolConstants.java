@@ -235,6 +235,13 @@ public final class NbdProtocolConstants {
           + " cluster";
 
   /**
+   * A private option that asks a disk server for a Unix socket at which it needs no TLS. The data
+   * is the client's 16-bit TCP port. The server sends {@link #REP_LOCAL_SOCKET} if it has such a
+   * socket and the client has connected directly from the same host, and then an acknowledgement.
+   */
+  public static final int OPT_LOCAL_SOCKET = 0x4d52_0023;
+
+  /**
    * A private option, without data, that asks which clients use an export without TLS. The server
    * sends {@link #REP_TLS_ONLY} if it requires TLS, one {@link #REP_PLAIN_CLIENT} for each such
    * client, and an acknowledgement.
@@ -268,6 +275,9 @@ public final class NbdProtocolConstants {
 
   /** A private reply to {@link #OPT_FAILOVER}: the next part of the JSON text. */
   public static final int REP_FAILOVER = 0x4d52_0030;
+
+  /** A private reply to {@link #OPT_LOCAL_SOCKET}: the socket's absolute path in UTF-8. */
+  public static final int REP_LOCAL_SOCKET = 0x4d52_0023;
 
   /** A private reply to {@link #OPT_PLAIN_CLIENTS}: a description of a client in UTF-8. */
   public static final int REP_PLAIN_CLIENT = 0x4d52_0040;

@@ -70,6 +70,11 @@ public record NbdUri(
     return new NbdUri(tls, address, export, tlsHostname, multiConn, Optional.of(socket));
   }
 
+  /** Returns a copy of this URI without a {@link #localSocket}, as users know it. */
+  public NbdUri withoutLocalSocket() {
+    return new NbdUri(tls, address, export, tlsHostname, multiConn, Optional.empty());
+  }
+
   /** Returns a copy of this URI that does or does not require TLS. */
   public NbdUri withTls(boolean required) {
     return new NbdUri(

@@ -90,6 +90,8 @@ public final class PeerSocket implements ByteChannel, GatheringByteChannel {
   /** Whether the peer is on this host. The disconnection of a local peer is always detected. */
   private final boolean local;
 
+  private final int peerPort;
+
   /**
    * This socket's registration with the {@code MultiConnectionReader}, which may read from the
    * socket in place of the connection's own thread.
@@ -118,7 +120,9 @@ public final class PeerSocket implements ByteChannel, GatheringByteChannel {
     this.knownOpenNanos = ticker.read();
     this.lastReceivedNanos = knownOpenNanos;
     try {
-      this.local = isLocal(socket.getRemoteAddress());
+      SocketAddress peer = socket.getRemoteAddress();
+      this.local = isLocal(peer);
+      this.peerPort = peer instanceof InetSocketAddress inet ? inet.getPort() : -1;
       DEFAULT_KEEPALIVE.applyTo(socket);
       socket.configureBlocking(false);
       this.readSelector = Selector.open();
@@ -132,6 +136,11 @@ public final class PeerSocket implements ByteChannel, GatheringByteChannel {
   /** Returns whether the peer runs on this host, whichever of the host's addresses it uses. */
   public boolean isOnThisHost() {
     return local || socket.socket().getInetAddress().equals(socket.socket().getLocalAddress());
+  }
+
+  /** Returns the peer's TCP port, or -1 if this is a Unix socket. */
+  public int peerPort() {
+    return peerPort;
   }
 
   private static boolean isLocal(SocketAddress peer) {

@@ -5,6 +5,7 @@ import static io.mirrorctl.nbd.client.HandshakeOptionChannel.unsupported;
 import static java.nio.charset.StandardCharsets.UTF_8;
 
 import com.google.common.base.CharMatcher;
+import com.google.common.primitives.Shorts;
 import io.mirrorctl.core.block.BlockSizes;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.DiskServerShutdownListener.Vote;
@@ -24,6 +25,8 @@ import java.io.EOFException;
 import java.io.IOException;
 import java.net.SocketException;
 import java.nio.ByteBuffer;
+import java.nio.file.InvalidPathException;
+import java.nio.file.Path;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
@@ -378,9 +381,33 @@ final class ClientHandshake {
     return data.array();
   }
 
-  private boolean negotiateStructuredReplies() throws IOException {
+  /**
+   * Returns the path of the server's local socket, if the server offers one to this client.
+   *
+   * @param ownPort the TCP port of this end of the connection
+   */
+  Optional<Path> localSocket(int ownPort) throws IOException {
+    int option = NbdProtocolConstants.OPT_LOCAL_SOCKET;
+    Reply reply = requestFirst(option, Shorts.toByteArray((short) ownPort));
+    if (reply.type() != NbdProtocolConstants.REP_LOCAL_SOCKET) {
+      return Optional.empty();
+    }
+    server.readReply(option).requireAck();
     try {
-      return server.request(NbdProtocolConstants.OPT_STRUCTURED_REPLY).isAck();
+      return Optional.of(Path.of(UTF_8.decode(reply.data()).toString())).filter(Path::isAbsolute);
+    } catch (InvalidPathException e) {
+      return Optional.empty();
+    }
+  }
+
+  private boolean negotiateStructuredReplies() throws IOException {
+    return requestFirst(NbdProtocolConstants.OPT_STRUCTURED_REPLY).isAck();
+  }
+
+  /** Sends an option that may be the first after the start of TLS, and returns the first reply. */
+  private Reply requestFirst(int option, byte... data) throws IOException {
+    try {
+      return server.request(option, data);
     } catch (EOFException | SocketException | SSLException e) {
       if (!uri.tls()) {
         throw e;

@@ -20,6 +20,7 @@ import java.util.Collections;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
+import java.util.OptionalInt;
 import java.util.function.Consumer;
 import java.util.function.Supplier;
 
@@ -60,11 +61,12 @@ final class ClientSession {
   /**
    * The parameters from which a session is created.
    *
+   * @param route the export's URI, including any local socket
    * @param self the client's identity, which is the same on all connections
    * @param sessionIds supplies the ID of each session
    */
   record Setup(
-      NbdUri uri,
+      NbdUri route,
       NbdClientConfig config,
       DiskClientIdentity self,
       UnflushedWrites unflushed,
@@ -94,6 +96,11 @@ final class ClientSession {
       return of(uri, config, self, env);
     }
 
+    /** Returns the export's URI as users know it. */
+    NbdUri uri() {
+      return route.withoutLocalSocket();
+    }
+
     Deadline deadlineIn(Duration limit) {
       return Deadline.in(limit, env.ticker());
     }
@@ -104,7 +111,7 @@ final class ClientSession {
     }
 
     ClientHandshake startHandshake(ClientSocket socket, Deadline deadline) throws IOException {
-      return new ClientHandshake(socket, uri, config.tls(), deadline);
+      return new ClientHandshake(socket, route, config.tls(), deadline);
     }
   }
 
@@ -118,15 +125,14 @@ final class ClientSession {
   static ClientSession open(Setup setup, Optional<NegotiatedExport> previous, Deadline deadline)
       throws IOException {
     NbdClientConfig config = setup.config();
-    ClientSocket socket = ClientSocket.connect(setup.uri(), deadline);
-    List<ClientSocket> sockets = new ArrayList<>(List.of(socket));
+    Greeted first = connect(setup, deadline);
+    List<ClientSocket> sockets = new ArrayList<>(List.of(first.socket()));
     boolean opened = false;
     try {
       Map<Integer, Long> pendingFences = setup.pendingFences().pending();
       SessionId id = setup.sessionIds().get();
       DiskClientIdentity self = previous.isPresent() ? setup.self().asReconnecting() : setup.self();
-      NegotiatedExport export =
-          setup.startHandshake(socket, deadline).negotiate(self, id, pendingFences);
+      NegotiatedExport export = first.handshake().negotiate(self, id, pendingFences);
       export.checkUsable(config.readOnly());
       Optional<String> incompatibility = previous.flatMap(b -> b.incompatibilityWith(export));
       if (incompatibility.isPresent()) {
@@ -148,6 +154,37 @@ final class ClientSession {
     }
   }
 
+  /** A connection that is ready for the first option. */
+  private record Greeted(ClientSocket socket, ClientHandshake handshake) {}
+
+  /**
+   * Connects to the server. If a node has reached a disk server of its own host with TLS, it
+   * changes to that server's local socket. The node still connects to the address first, so that a
+   * wrong certificate is noticed here, and not only when another node must be fenced.
+   */
+  private static Greeted connect(Setup setup, Deadline deadline) throws IOException {
+    ClientSocket socket = ClientSocket.connect(setup.route(), deadline);
+    try {
+      ClientHandshake handshake = setup.startHandshake(socket, deadline);
+      OptionalInt port = socket.portIfEncryptedWithinHost();
+      if (port.isPresent() && setup.self() instanceof DiskClientIdentity.Member) {
+        Optional<ClientSocket> local =
+            handshake
+                .localSocket(port.getAsInt())
+                .flatMap(path -> ClientSocket.connectLocally(path, deadline));
+        if (local.isPresent()) {
+          socket.close();
+          socket = local.get();
+          handshake = setup.startHandshake(socket, deadline);
+        }
+      }
+      return new Greeted(socket, handshake);
+    } catch (IOException | RuntimeException | Error e) {
+      socket.abort();
+      throw e;
+    }
+  }
+
   /**
    * Opens a read-only session with {@link ClientHandshake#probe}. The caller may use the session
    * only for {@link #verifyDisk}.
@@ -159,7 +196,7 @@ final class ClientSession {
    */
   static Optional<ClientSession> probe(Setup setup, boolean allowUntracked, Deadline deadline)
       throws IOException {
-    ClientSocket socket = ClientSocket.connect(setup.uri(), deadline);
+    ClientSocket socket = ClientSocket.connect(setup.route(), deadline);
     boolean opened = false;
     try {
       var reader =
@@ -207,10 +244,10 @@ final class ClientSession {
       ClientSocket socket = null;
       boolean same = false;
       try {
-        socket = ClientSocket.connect(setup.uri(), attemptDeadline);
+        Greeted next = connect(setup, attemptDeadline);
+        socket = next.socket();
         same =
-            setup
-                .startHandshake(socket, attemptDeadline)
+            next.handshake()
                 .negotiate(setup.self().asReconnecting(), id, pendingFences)
                 .equals(export);
       } catch (IOException e) {

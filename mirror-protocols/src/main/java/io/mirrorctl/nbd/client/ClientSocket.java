@@ -36,6 +36,7 @@ import java.time.Duration;
 import java.util.Arrays;
 import java.util.List;
 import java.util.Optional;
+import java.util.OptionalInt;
 import java.util.concurrent.FutureTask;
 import java.util.concurrent.TimeoutException;
 import javax.net.ssl.SSLEngine;
@@ -70,6 +71,9 @@ final class ClientSocket implements Closeable {
    */
   private static final Duration ATTEMPT_TIMEOUT = Duration.ofSeconds(2);
 
+  /** The send buffer of a local socket, which, unlike that of TCP, does not grow automatically. */
+  private static final int LOCAL_SEND_BUFFER_BYTES = 1 << 20;
+
   private final SocketChannel channel;
   private final Selector selector;
   private final SelectionKey key;
@@ -100,7 +104,7 @@ final class ClientSocket implements Closeable {
    * Connects to a local socket. The result is empty if no trusted server listens there, for example
    * because the server runs an earlier release.
    */
-  private static Optional<ClientSocket> connectLocally(Path path, Deadline deadline) {
+  static Optional<ClientSocket> connectLocally(Path path, Deadline deadline) {
     ClientSocket socket = null;
     try {
       socket = connect(new Endpoint.Unix(path), deadline);
@@ -109,6 +113,7 @@ final class ClientSocket implements Closeable {
       UserPrincipal user = socket.channel.getOption(ExtendedSocketOptions.SO_PEERCRED).user();
       if (user.getName().equals("root") || user.equals(Files.getOwner(path.resolveSibling("..")))) {
         socket.usesLocalSocket = true;
+        socket.channel.setOption(StandardSocketOptions.SO_SNDBUF, LOCAL_SEND_BUFFER_BYTES);
         return Optional.of(socket);
       }
     } catch (IOException e) {
@@ -123,6 +128,16 @@ final class ClientSocket implements Closeable {
   /** Returns whether this connection, which leads to the given export, must start TLS. */
   boolean needsTls(NbdUri uri) {
     return uri.tls() && !usesLocalSocket;
+  }
+
+  /** Returns this connection's own TCP port if it uses TLS although its peer is on this host. */
+  OptionalInt portIfEncryptedWithinHost() throws IOException {
+    return tls != null
+            && channel.getLocalAddress() instanceof InetSocketAddress own
+            && channel.getRemoteAddress() instanceof InetSocketAddress peer
+            && (peer.getAddress().isLoopbackAddress() || peer.getAddress().equals(own.getAddress()))
+        ? OptionalInt.of(own.getPort())
+        : OptionalInt.empty();
   }
 
   /** Returns whether this connection uses a Unix socket. */

@@ -60,6 +60,7 @@ public final class NbdExportInfoQuery {
    */
   static DeviceException connectFailure(NbdUri uri, IOException cause) {
     IoFailure kind = cause instanceof DeviceException known ? known.failure() : IoFailure.GONE;
-    return new DeviceException(kind, uri + ": " + ServerOutageState.describe(cause), cause);
+    return new DeviceException(
+        kind, uri.withoutLocalSocket() + ": " + ServerOutageState.describe(cause), cause);
   }
 }

@@ -6,8 +6,8 @@ import java.io.IOException;
 import java.util.Optional;
 
 /**
- * The server side of the option {@code OPT_TEST_READ}. An attachment could also open the export and
- * read it, but it would then count as a client of two nodes.
+ * The server side of {@link NbdProtocolConstants#OPT_TEST_READ}. An attachment could also open the
+ * export and read it, but it would then count as a client of two nodes.
  */
 final class ExportTestRead {
   private ExportTestRead() {}

@@ -6,6 +6,7 @@ import io.mirrorctl.core.block.BlockSizes;
 import io.mirrorctl.nbd.NbdProtocolConstants;
 import java.nio.ByteBuffer;
 import java.nio.charset.StandardCharsets;
+import java.nio.file.Path;
 import java.util.UUID;
 
 /** The replies to one option, collected so that they can be sent in a single write. */
@@ -78,6 +79,10 @@ final class NbdOptionReplyWriter {
 
   void pathFault(String text) {
     writeStringReply(NbdProtocolConstants.REP_PATH_FAULT, text);
+  }
+
+  void localSocket(Path path) {
+    writeStringReply(NbdProtocolConstants.REP_LOCAL_SOCKET, path.toString());
   }
 
   void hostReport(String text) {

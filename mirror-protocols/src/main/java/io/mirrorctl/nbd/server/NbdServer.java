@@ -1,7 +1,9 @@
 package io.mirrorctl.nbd.server;
 
+import com.google.common.collect.Iterables;
 import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.nbd.NbdTls;
 import io.mirrorctl.net.ConnectionWatchdog;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.net.ListeningSocket;
@@ -13,6 +15,7 @@ import java.io.Closeable;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.nio.channels.SocketChannel;
+import java.nio.file.Path;
 import java.time.Duration;
 import java.util.List;
 import java.util.Objects;
@@ -45,17 +48,20 @@ public final class NbdServer implements Closeable {
   private static final int MAX_CONCURRENT_REFUSALS = 16;
 
   private final NbdServerContext server;
-  private final ServerTls tls;
   private final List<ListeningSocket> listeners;
+  private final Optional<ListeningSocket> localListener;
   private final Set<NbdServerConnection> connections = ConcurrentHashMap.newKeySet();
   private final ResourceUsageLimiter connectionQuota;
   private final ResourceUsageLimiter refusalQuota =
       new ResourceUsageLimiter(MAX_CONCURRENT_REFUSALS);
   private volatile boolean closed;
 
-  private NbdServer(NbdServerContext server, ServerTls tls, List<ListeningSocket> listeners) {
+  private NbdServer(
+      NbdServerContext server,
+      List<ListeningSocket> listeners,
+      Optional<ListeningSocket> localListener) {
+    this.localListener = localListener;
     this.server = server;
-    this.tls = tls;
     this.listeners = listeners;
     this.connectionQuota = new ResourceUsageLimiter(server.config().connections());
   }
@@ -84,7 +90,25 @@ public final class NbdServer implements Closeable {
   public static NbdServer start(
       NbdServerConfig config, NbdExports exports, Optional<DiskFencingEnforcer> fences, Env env)
       throws IOException {
-    return start(config, exports, fences, env, MultiConnectionReader.defaultThreshold());
+    return start(config, exports, fences, Optional.empty(), env);
+  }
+
+  /**
+   * Starts a server like {@link #start(NbdServerConfig, NbdExports, Optional, Env)}. If the server
+   * offers TLS, it also listens on a private Unix socket without TLS, to which it refers the nodes
+   * on its own host. Those nodes continue to use TLS if that socket cannot be created.
+   *
+   * @param socketDirectory the directory for that socket, which only this user may be able to enter
+   */
+  public static NbdServer start(
+      NbdServerConfig config,
+      NbdExports exports,
+      Optional<DiskFencingEnforcer> fences,
+      Optional<Path> socketDirectory,
+      Env env)
+      throws IOException {
+    return start(
+        config, exports, fences, socketDirectory, env, MultiConnectionReader.defaultThreshold());
   }
 
   /**
@@ -102,12 +126,27 @@ public final class NbdServer implements Closeable {
       Env env,
       int sharedReaderThreshold)
       throws IOException {
+    return start(config, exports, fences, Optional.empty(), env, sharedReaderThreshold);
+  }
+
+  private static NbdServer start(
+      NbdServerConfig config,
+      NbdExports exports,
+      Optional<DiskFencingEnforcer> fences,
+      Optional<Path> socketDirectory,
+      Env env,
+      int sharedReaderThreshold)
+      throws IOException {
     ServerTls tls = new ServerTls(config.tls());
     List<ListeningSocket> listeners = ListeningSocket.openAll(config.addresses(), config.allowed());
+    Optional<ListeningSocket> local =
+        socketDirectory
+            .filter(_ -> tls.isOffered())
+            .flatMap(directory -> LocalSocketOffer.listen(directory, listeners));
     try {
-      return start(config, exports, fences, env, sharedReaderThreshold, tls, listeners);
+      return start(config, exports, fences, env, sharedReaderThreshold, tls, listeners, local);
     } catch (IOException | RuntimeException | Error e) {
-      for (ListeningSocket listener : listeners) {
+      for (ListeningSocket listener : Iterables.concat(listeners, local.stream().toList())) {
         try {
           listener.close();
         } catch (IOException closeFailure) {
@@ -125,8 +164,10 @@ public final class NbdServer implements Closeable {
       Env env,
       int sharedReaderThreshold,
       ServerTls tls,
-      List<ListeningSocket> listeners)
+      List<ListeningSocket> listeners,
+      Optional<ListeningSocket> local)
       throws IOException {
+    var noTls = new ServerTls(NbdTls.OFF);
     var watchdog = new ConnectionWatchdog(env);
     var resources =
         new NbdServerContext(
@@ -139,15 +180,19 @@ public final class NbdServer implements Closeable {
             watchdog,
             new MultiConnectionReader(env, watchdog, config.connections(), sharedReaderThreshold),
             fences,
+            local.map(listener -> ((Endpoint.Unix) listener.address()).path()),
             new ShutdownAnnouncer(env.ticker()));
-    var server = new NbdServer(resources, tls, listeners);
+    var server = new NbdServer(resources, listeners, local);
     env.io().execute(resources.watchdog());
     env.io().execute(resources.sharedReader()::run);
-    for (ListeningSocket listener : listeners) {
-      env.io()
-          .execute(() -> listener.acceptAll("nbd", env, socket -> server.admit(listener, socket)));
-    }
+    listeners.forEach(listener -> server.startAccepting(listener, tls));
+    local.ifPresent(listener -> server.startAccepting(listener, noTls));
     return server;
+  }
+
+  private void startAccepting(ListeningSocket listener, ServerTls tls) {
+    Env env = server.env();
+    env.io().execute(() -> listener.acceptAll("nbd", env, socket -> admit(listener, socket, tls)));
   }
 
   /** Returns the listening addresses, including any ports that the system has chosen. */
@@ -173,7 +218,8 @@ public final class NbdServer implements Closeable {
     return server.memoryLimiter().used();
   }
 
-  private void admit(ListeningSocket listener, SocketChannel socket) throws IOException {
+  private void admit(ListeningSocket listener, SocketChannel socket, ServerTls tls)
+      throws IOException {
     String peer = listener.peer(socket);
     Optional<String> refusal = Optional.empty();
     ResourceUsageLimiter quota = connectionQuota;
@@ -249,7 +295,7 @@ public final class NbdServer implements Closeable {
   @Override
   public void close() throws IOException {
     closed = true;
-    for (ListeningSocket listener : listeners) {
+    for (ListeningSocket listener : Iterables.concat(listeners, localListener.stream().toList())) {
       listener.close();
     }
     List<NbdServerConnection> all = List.copyOf(connections);

@@ -8,12 +8,14 @@ import io.mirrorctl.net.MultiConnectionReader;
 import io.mirrorctl.net.PayloadMemoryLimiter;
 import io.mirrorctl.net.ResourceUsageLimiter;
 import io.mirrorctl.net.ServerConnectionSettings;
+import java.nio.file.Path;
 import java.util.Optional;
 
 /**
  * The resources that all connections of one NBD server share.
  *
  * @param fences decides which clients may use the export; present only on a disk server
+ * @param localSocket the private socket that the server offers to clients on its host
  */
 record NbdServerContext(
     Env env,
@@ -25,6 +27,7 @@ record NbdServerContext(
     ConnectionWatchdog watchdog,
     MultiConnectionReader sharedReader,
     Optional<DiskFencingEnforcer> fences,
+    Optional<Path> localSocket,
     ShutdownAnnouncer shutdownAnnouncer) {
 
   /** Returns the resources and limits of a connection to the given device. */

@@ -238,6 +238,8 @@ final class NbdServerHandshake {
             NbdProtocolConstants.OPT_CUT ->
             handleDiskServerOption(option, data, replies);
         case NbdProtocolConstants.OPT_SESSION -> handleSession(data, replies);
+        case NbdProtocolConstants.OPT_LOCAL_SOCKET ->
+            LocalSocketOffer.handle(server, transport.socket(), data, replies);
         case NbdProtocolConstants.OPT_CHECK_PATH -> handleCheckPath(data, replies);
         case NbdProtocolConstants.OPT_HOST_REPORT -> handleHostReport(data, replies);
         case NbdProtocolConstants.OPT_NEVER_WRITTEN -> handleNeverWritten(data, replies);

@@ -91,6 +91,15 @@ class LocalSocketTest {
   }
 
   @Test
+  void aDeviceUsesTheSocketButIsNamedAfterTheAddress() throws IOException {
+    try (var _ = listen(new Endpoint.Unix(socket));
+        NbdDevice device = NbdDevice.connect(uri, NbdClientConfig.DEFAULT, env)) {
+      assertThat(tcp.connections()).isZero();
+      assertThat(device.name()).isEqualTo("nbd://%s/vol".formatted(uri.address()));
+    }
+  }
+
+  @Test
   void theSocketSurvivesTheTextFormOfTheUri() {
     NbdUri full = uri.withTls(true).withMultiConn();
 

@@ -149,10 +149,17 @@ public final class ServeDiskCommand extends Subcommand {
           NbdServerConfig.on(addresses.toArray(Endpoint[]::new))
               .withTls(listenOptions.tls())
               .withAllowed(listenOptions.allowed()),
-          http.address());
+          http.address(),
+          Optional.of(socketDirectory()));
     } catch (IllegalArgumentException e) {
       throw usage("%s", e.getMessage());
     }
+  }
+
+  private static Path socketDirectory() {
+    return Path.of(System.getenv().getOrDefault("MIRRORCTL_RUNTIME_DIRECTORY", "/run/mirrorctl"))
+        .toAbsolutePath()
+        .resolve("disk-servers");
   }
 
   /**

@@ -7,14 +7,11 @@ import io.mirrorctl.nbd.server.NbdExports;
 import io.mirrorctl.nbd.server.NbdServer;
 import io.mirrorctl.nbd.server.NbdServerConfig;
 import io.mirrorctl.net.Endpoint;
+import io.mirrorctl.net.PrivateDirectory;
 import java.io.Closeable;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
-import java.nio.file.Files;
-import java.nio.file.LinkOption;
 import java.nio.file.Path;
-import java.nio.file.attribute.PosixFileAttributes;
-import java.nio.file.attribute.PosixFilePermissions;
 import java.util.List;
 import java.util.Optional;
 import org.jspecify.annotations.Nullable;
@@ -41,14 +38,8 @@ public final class LocalNbdSocket implements Closeable {
   synchronized void open(Path controlSocket, NbdExports exports, Env env) {
     Path socket = pathFor(controlSocket);
     Path path = requireNonNull(socket.getParent());
-    var ownerOnly = PosixFilePermissions.fromString("rwx------");
     try {
-      Files.createDirectories(path, PosixFilePermissions.asFileAttribute(ownerOnly));
-      var found = Files.readAttributes(path, PosixFileAttributes.class, LinkOption.NOFOLLOW_LINKS);
-      if (!found.permissions().equals(ownerOnly)
-          || !found.owner().equals(Files.getOwner(controlSocket))) {
-        throw new IOException(path + " is accessible to other users");
-      }
+      PrivateDirectory.create(path);
       directory = path;
       server =
           Optional.of(NbdServer.start(NbdServerConfig.on(new Endpoint.Unix(socket)), exports, env));

@@ -76,6 +76,8 @@ public final class DiskServer implements Closeable {
    * @param anonymousWriters see {@link DiskFencingEnforcer#load}
    * @param force whether to serve a disk that holds data and is not a member of an array
    * @param http the address at which the server reports its status, if any
+   * @param socketDirectory where the server creates the private socket through which the nodes on
+   *     this host avoid TLS; if empty, there is no such socket
    */
   public record Config(
       Path disk,
@@ -84,7 +86,21 @@ public final class DiskServer implements Closeable {
       boolean anonymousWriters,
       boolean force,
       NbdServerConfig nbd,
-      Optional<HttpAddress> http) {}
+      Optional<HttpAddress> http,
+      Optional<Path> socketDirectory) {
+
+    /** Creates a configuration without a private socket. */
+    public Config(
+        Path disk,
+        String export,
+        Path state,
+        boolean anonymousWriters,
+        boolean force,
+        NbdServerConfig nbd,
+        Optional<HttpAddress> http) {
+      this(disk, export, state, anonymousWriters, force, nbd, http, Optional.empty());
+    }
+  }
 
   private DiskServer(
       Config config,
@@ -156,7 +172,9 @@ public final class DiskServer implements Closeable {
       if (config.http().isPresent()) {
         http = HttpEndpoint.start(config.http().get(), metrics, env);
       }
-      NbdServer server = NbdServer.start(config.nbd(), exports, Optional.of(fences), env);
+      NbdServer server =
+          NbdServer.start(
+              config.nbd(), exports, Optional.of(fences), config.socketDirectory(), env);
       metrics.setServer(server);
       return new DiskServer(
           config, metered, disk.direct(), server, lock, metrics, Optional.ofNullable(http));
