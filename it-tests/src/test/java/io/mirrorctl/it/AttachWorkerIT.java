@@ -65,10 +65,15 @@ class AttachWorkerIT {
   @BeforeEach
   void attach() throws IOException {
     install("first");
+    attach(Jvm.mirrorctl());
+  }
+
+  private void attach(List<String> program) throws IOException {
     supervisor =
         Background.start(
             // The node is listed twice, so that the worker has another one to try.
-            mirrorctl(
+            command(
+                program,
                 "attach",
                 "v",
                 "--foreground",
@@ -91,20 +96,28 @@ class AttachWorkerIT {
   }
 
   private static List<String> mirrorctl(String... arguments) {
+    return command(Jvm.mirrorctl(), arguments);
+  }
+
+  private static List<String> command(List<String> program, String... arguments) {
     var command =
         new ArrayList<>(
             List.of(
                 "env",
                 "MIRRORCTL_RUNTIME_DIRECTORY=" + directory.resolve("run"),
                 "MIRRORCTL_LAUNCHER=" + directory.resolve("launcher")));
-    command.addAll(Jvm.mirrorctl());
+    command.addAll(program);
     command.addAll(List.of(arguments));
     return command;
   }
 
   /** Installs a version that is recognizable by an additional entry in its class path. */
   private static void install(Object entry) throws IOException {
-    var command = new ArrayList<>(Jvm.mirrorctl());
+    install(Jvm.mirrorctl(), entry);
+  }
+
+  private static void install(List<String> program, Object entry) throws IOException {
+    var command = new ArrayList<>(program);
     int classPath = command.indexOf("-cp") + 1;
     command.set(classPath, command.get(classPath) + ":" + entry);
     command.addAll(1, AttachWorkerMain.JAVA_OPTIONS);
@@ -127,9 +140,14 @@ class AttachWorkerIT {
     return ProcessHandle.of(supervisor.pid())
         .orElseThrow()
         .children()
-        .filter(child -> child.info().commandLine().orElse("").contains(AttachWorkerMain.COMMAND))
+        .filter(child -> commandLine(child).contains(AttachWorkerMain.COMMAND))
         .findFirst()
         .orElseThrow();
+  }
+
+  /** Returns the whole command line, of which {@link ProcessHandle#info} has only the first page. */
+  private static String commandLine(ProcessHandle process) {
+    return Tool.of("cat", "/proc/%d/cmdline".formatted(process.pid())).runUnchecked().out();
   }
 
   /**
@@ -206,6 +224,39 @@ class AttachWorkerIT {
       writer.awaitProgress();
       assertThat(worker().info().commandLine().orElseThrow()).contains(":second");
       awaitState("state=SERVING");
+    }
+    Tool.of("umount", mountPoint).run();
+    Tool.of("e2fsck", "-fn", file("device")).run();
+    assertThat(supervisor.terminate()).isZero();
+  }
+
+  @Test
+  void aReleasedSupervisorGetsTheCurrentWorkerButNotViceVersa() throws Exception {
+    List<String> released = ReleasedProgram.of(ReleasedProgram.FOURTH).command();
+    install(released, "released");
+    ProcessHandle current = worker();
+    Tool.of("sh", "-c", "kill -s HUP " + supervisor.pid()).run();
+    awaitState("state=RELOAD_FAILED");
+    write("notrunc,fsync").run();
+    assertThat(worker()).isEqualTo(current);
+    assertThat(supervisor.terminate()).isZero();
+    supervisor.close();
+
+    attach(released);
+    Tool.of("mkfs.ext4", "-qF", file("device")).run();
+    Tool.of("mount", file("device"), mountPoint).run();
+    try (var writer = new VerifyingWriter(mountPoint)) {
+      writer.awaitProgress();
+      ProcessHandle old = worker();
+      install("second");
+      Tool.of("sh", "-c", "kill -s HUP " + supervisor.pid()).run();
+      supervisor.await("the old worker's exit", () -> !old.isAlive());
+      writer.awaitProgress();
+      ProcessHandle victim = worker();
+      assertThat(victim.info().commandLine().orElseThrow()).contains(":second");
+      victim.destroyForcibly();
+      supervisor.await("the worker's exit", () -> !victim.isAlive());
+      writer.awaitProgress();
     }
     Tool.of("umount", mountPoint).run();
     Tool.of("e2fsck", "-fn", file("device")).run();

@@ -31,6 +31,12 @@ final class AttachWorkerSupervisor implements Closeable {
   /** The number of failures after which {@link #start} gives up. A worker may just be killed. */
   private static final int MAX_START_FAILURES = 3;
 
+  /**
+   * The same limit for sessions that end without a reason. It is higher, because a worker that has
+   * just been killed remains the current one for a moment.
+   */
+  private static final int MAX_SILENT_SESSIONS = 10;
+
   /** Callbacks to the code that manages the block device. */
   interface Device {
     /** Reports the size that the device should have. */
@@ -44,6 +50,7 @@ final class AttachWorkerSupervisor implements Closeable {
   }
 
   private final SharedWorker shared;
+  private final WorkerConfig config;
   private final AttachmentStateTracker state;
   private final Device device;
   private final Env env;
@@ -63,7 +70,8 @@ final class AttachWorkerSupervisor implements Closeable {
   /** Completes when the last session has ended. */
   private final CompletableFuture<Boolean> ended = new CompletableFuture<>();
 
-  private volatile WorkerConfig config;
+  /** Only the device's thread uses this count. */
+  private int silentSessions;
 
   /** The device's descriptors; null before the start and after the close. */
   @GuardedBy("this")
@@ -87,26 +95,6 @@ final class AttachWorkerSupervisor implements Closeable {
     this.state = state;
     this.device = device;
     this.env = env;
-  }
-
-  AttachWorkerSupervisor(
-      WorkerConfig config, Path directory, AttachmentStateTracker state, Device device, Env env) {
-    this(
-        new SharedWorker(directory.resolve(WorkerProcess.SOCKET), env), config, state, device, env);
-  }
-
-  void start(io.mirrorctl.attach.worker.NativeFileDescriptor kernel, Runnable beforeServing)
-      throws IOException {
-    start(
-        DeviceDescriptors.create(
-            kernel,
-            io.mirrorctl.attach.worker.NativeFileDescriptor.open(config.log()),
-            config.fuse()),
-        beforeServing);
-  }
-
-  void reload() {
-    shared.reload();
   }
 
   /**
@@ -150,11 +138,6 @@ final class AttachWorkerSupervisor implements Closeable {
     env.ioWhenPossible(this::supervise);
   }
 
-  /** Changes the settings, which take effect with the next reload or restart of the worker. */
-  void reconfigure(WorkerConfig config) {
-    this.config = config;
-  }
-
   private void supervise() {
     Duration delay = Duration.ZERO;
     try {
@@ -192,7 +175,9 @@ final class AttachWorkerSupervisor implements Closeable {
       }
     } catch (EOFException e) {
       // The worker has ended the session, or has exited.
-      countStartFailure("the process has exited");
+      if (!firstReport.isDone() && ++silentSessions == MAX_SILENT_SESSIONS) {
+        failStart("the process keeps exiting, or has too many open files");
+      }
     } catch (IOException e) {
       onStartFailed(String.valueOf(e.getMessage()));
     } catch (RuntimeException | OutOfMemoryError e) {

@@ -50,8 +50,10 @@ final class DeviceSession {
    * @param configuration the first message of the channel
    */
   boolean run(SupervisorWorkerChannel.Message configuration) {
+    String array = "an array";
     try {
       WorkerConfig config = WorkerConfig.decode(configuration.text());
+      array = config.nodes().getFirst().export();
       Path logFile = descriptors.log().path();
       RequestLog.checkLayout(logFile);
       supervisor.send(SupervisorWorkerChannel.Type.ALIVE, "");
@@ -66,7 +68,7 @@ final class DeviceSession {
     } catch (IOException e) {
       supervisor.send(SupervisorWorkerChannel.Type.UNABLE, String.valueOf(e.getMessage()));
     } catch (InterruptedException | RuntimeException e) {
-      LOG.log(System.Logger.Level.ERROR, "the worker has failed to serve a device", e);
+      LOG.log(System.Logger.Level.ERROR, "the worker has failed to serve " + array, e);
       supervisor.send(SupervisorWorkerChannel.Type.UNABLE, e.toString());
     }
     return false;

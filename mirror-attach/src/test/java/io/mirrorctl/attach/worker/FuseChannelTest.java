@@ -28,6 +28,9 @@ import java.util.concurrent.locks.LockSupport;
 import java.util.function.Supplier;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
+import io.mirrorctl.planted.PlantedBug;
+import org.junit.jupiter.api.Tag;
+import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
@@ -269,6 +272,20 @@ class FuseChannelTest {
     for (int seed = 0; failedReceives.get() < 10 || failedReplies.get() < 10; seed++) {
       writeAndReadBack(seed);
     }
+  }
+
+  @Tag("slow")
+  @ParameterizedTest
+  @CsvSource(
+      delimiter = '#',
+      textBlock =
+          """
+          fuse-pipe-offset: the rest of a request overwrites its start # log.dataStart(request) + data # log.dataStart(request) # expected
+          fuse-pipe-reply: the kernel copies a reply from the log # pipes != null && dataBytes > 0 # false # Input/output error
+          """)
+  void aPlantedBugIsFound(String name, String right, String wrong, String symptom) throws Exception {
+    PlantedBug.of(name, "attach/worker/FuseChannel", right, wrong)
+        .assertFoundBy("attach.worker.FuseChannelTest#aKillDuringAPageFaultFailsNoRequest", symptom);
   }
 
   @ParameterizedTest
