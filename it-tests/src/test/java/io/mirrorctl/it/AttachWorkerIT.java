@@ -145,7 +145,9 @@ class AttachWorkerIT {
         .orElseThrow();
   }
 
-  /** Returns the whole command line, of which {@link ProcessHandle#info} has only the first page. */
+  /**
+   * Returns the whole command line, of which {@link ProcessHandle#info} has only the first page.
+   */
   private static String commandLine(ProcessHandle process) {
     return Tool.of("cat", "/proc/%d/cmdline".formatted(process.pid())).runUnchecked().out();
   }

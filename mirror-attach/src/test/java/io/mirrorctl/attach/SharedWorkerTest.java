@@ -166,7 +166,8 @@ class SharedWorkerTest {
   void anAdoptedDeviceIsServedOnlyAfterThePreviousWorkerHasEnded() throws IOException {
     SocketDevice device = attach("vol");
     device.write(1);
-    try (var restarted = new SharedWorker(directory.resolve("other"), () -> installed, Env.system())) {
+    try (var restarted =
+        new SharedWorker(directory.resolve("other"), () -> installed, Env.system())) {
       device.supervise(restarted).adopt(device.descriptors);
       device.awaitState(RESTARTING, "has not exited");
       device.write(2);
@@ -290,7 +291,10 @@ class SharedWorkerTest {
         session.send(SupervisorWorkerChannel.Type.SERVE, "0");
         assertThat(List.of(session.receive(), session.receive(), session.receive()))
             .extracting(SupervisorWorkerChannel.Message::type)
-            .containsExactly(SupervisorWorkerChannel.Type.ALIVE, SupervisorWorkerChannel.Type.READY, SupervisorWorkerChannel.Type.NO_NODE);
+            .containsExactly(
+                SupervisorWorkerChannel.Type.ALIVE,
+                SupervisorWorkerChannel.Type.READY,
+                SupervisorWorkerChannel.Type.NO_NODE);
 
         for (int i = 0; i < 100; i++) {
           control.send(SupervisorWorkerChannel.Type.PING, "");

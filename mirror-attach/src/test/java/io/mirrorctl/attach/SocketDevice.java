@@ -71,7 +71,8 @@ final class SocketDevice implements AttachWorkerSupervisor.Device, AutoCloseable
     await()
         .atMost(TestTimeout.AFTER)
         .until(() ->
-            states.stream().anyMatch(seen -> seen.state() == state && seen.reason().contains(reason)));
+            states.stream()
+                .anyMatch(seen -> seen.state() == state && seen.reason().contains(reason)));
   }
 
   /** Sends a request to fill a sector with a value, which is also the sector's number. */

@@ -11,6 +11,7 @@ import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.HostPrerequisites;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.planted.PlantedBug;
 import java.io.IOException;
 import java.io.UncheckedIOException;
 import java.lang.foreign.FunctionDescriptor;
@@ -28,13 +29,12 @@ import java.util.concurrent.locks.LockSupport;
 import java.util.function.Supplier;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
-import io.mirrorctl.planted.PlantedBug;
 import org.junit.jupiter.api.Tag;
-import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.ValueSource;
 
 /** Only child processes access the file, as {@link FuseChannel} requires. */
@@ -283,9 +283,11 @@ class FuseChannelTest {
           fuse-pipe-offset: the rest of a request overwrites its start # log.dataStart(request) + data # log.dataStart(request) # expected
           fuse-pipe-reply: the kernel copies a reply from the log # pipes != null && dataBytes > 0 # false # Input/output error
           """)
-  void aPlantedBugIsFound(String name, String right, String wrong, String symptom) throws Exception {
+  void aPlantedBugIsFound(String name, String right, String wrong, String symptom)
+      throws Exception {
     PlantedBug.of(name, "attach/worker/FuseChannel", right, wrong)
-        .assertFoundBy("attach.worker.FuseChannelTest#aKillDuringAPageFaultFailsNoRequest", symptom);
+        .assertFoundBy(
+            "attach.worker.FuseChannelTest#aKillDuringAPageFaultFailsNoRequest", symptom);
   }
 
   @ParameterizedTest
