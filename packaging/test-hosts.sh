@@ -6,6 +6,8 @@ work=$(mktemp -d "${TMPDIR:-/var/tmp}/mirrorctl-hosts.XXXXXX")
 readonly work prefix=mirrorctl-$$
 declare -A supervisors=()
 disk_loops=() cgroups=()
+# A scenario can list further Debian packages for its hosts, and further units whose logs are printed after a failure.
+extra_packages=() logged_units=()
 
 fail() {
   printf 'packaging/try-cluster: %s\n' "$1" >&2
@@ -27,11 +29,12 @@ await() {
 
 # Builds the system that all hosts start from, with the package $1 installed.
 prepare_image() {
-  if [[ -n ${BASE_IMAGE:-} ]]; then
+  local packages=(systemd systemd-sysv dbus e2fsprogs procps "${extra_packages[@]}")
+  if [[ -n ${BASE_IMAGE:-} ]] && dpkg-query --admindir="$BASE_IMAGE/var/lib/dpkg" --status "${packages[@]}" &>/dev/null; then
     cp -a "$BASE_IMAGE" "$work/image"
   else
     local attempts=0
-    until mmdebstrap --quiet --variant=minbase --include=systemd,systemd-sysv,dbus,e2fsprogs,procps bookworm "$work/image"; do
+    until mmdebstrap --quiet --variant=minbase --include="${packages[*]}" bookworm "$work/image"; do
       ((++attempts < 3)) || fail "cannot download Debian; see the messages above"
       rm -rf --one-file-system "$work/image"
     done
@@ -84,7 +87,7 @@ boot() {
     exec unshare --mount --propagation private bash -c 'drop_inherited_mounts "$0"; exec "$@"' "$work" \
       systemd-nspawn --quiet --boot --register=no --keep-unit --link-journal=no --resolv-conf=off \
       --console=read-only -M "$prefix-$host" -D "$work/$host" --network-namespace-path="/run/netns/$prefix-$host" \
-      --bind /dev/fuse --bind /dev/loop-control
+      --capability=CAP_NET_ADMIN --bind /dev/fuse --bind /dev/loop-control
   ) >>"$work/$host.console" 2>&1 </dev/null &
   supervisors[$host]=$!
   await "$host to boot" on "$host" systemctl is-active basic.target
@@ -168,13 +171,32 @@ cut_power() {
   kill -KILL "$(init_of "$1")" || true
   wait "${supervisors[$1]}" || true
   unset "supervisors[$1]"
+  ip -n "$prefix-$1" address flush dev eth0 dynamic # The network namespace outlives the host.
+}
+
+# set_frozen HOST 1|0: suspends or resumes all processes of a host. Its clocks and its network stack keep running.
+set_frozen() {
+  local tree
+  for tree in /sys/fs/cgroup{,/unified}; do
+    [[ ! -e $tree/$prefix-$1/cgroup.freeze ]] || echo "$2" >"$tree/$prefix-$1/cgroup.freeze"
+  done
+}
+
+# Drops the traffic of a host, whose link stays up.
+isolate() {
+  ip -n "$prefix" link set "$1" nomaster
+}
+
+reconnect() {
+  ip -n "$prefix" link set "$1" master switch
 }
 
 remove_hosts() {
   local status=$? host
   set +e
   for host in "${!supervisors[@]}"; do
-    ((status == 0)) || on "$host" "journalctl --no-pager -n 300 -u 'mirrorctl*' -u data.mount -u writer" >&2
+    set_frozen "$host" 0
+    ((status == 0)) || on "$host" "journalctl --no-pager -n 300 -u 'mirrorctl*' -u data.mount -u writer ${logged_units[*]/#/-u }" >&2
   done
   for host in "${!supervisors[@]}"; do cut_power "$host"; done
   ((${#disk_loops[@]} == 0)) || losetup -d "${disk_loops[@]}"

@@ -136,6 +136,15 @@ record DeviceUnmounter(String array, Path disk, Consumer<String> notes) {
     return "%s: %s has files open in %s; stop it first".formatted(array, user, mount.path());
   }
 
+  /** Thaws the mounted file systems, except where another file system is in the way. */
+  void thawMounted() throws IOException {
+    for (MountPoint mount : MountPoint.of(disk)) {
+      if (mount.obstacles(MountPoint.all()).isEmpty()) {
+        thaw(mount);
+      }
+    }
+  }
+
   private void thaw(MountPoint mount) throws IOException {
     // A FUSE file system cannot be frozen, and opening it could block.
     if (!mount.isFuseMount() && thaw(mount.path())) {

@@ -54,13 +54,16 @@ final class OpenFileProcessFinder {
    * same path on another file system, such as the directory beneath the mount.
    */
   static Optional<String> describeFirstUserOfMount(Path directory) {
+    return usersOfMount(directory).findFirst().map(OpenFileProcessFinder::describe);
+  }
+
+  /** Returns all processes that {@link #describeFirstUserOfMount} could describe. */
+  static Stream<ProcessHandle> usersOfMount(Path directory) {
     return ProcessHandle.allProcesses()
         .filter(process ->
             hasLink(
                 process.pid(),
-                link -> pointsInto(List.of(directory), link) && onSameDevice(link, directory)))
-        .findFirst()
-        .map(OpenFileProcessFinder::describe);
+                link -> pointsInto(List.of(directory), link) && onSameDevice(link, directory)));
   }
 
   private static boolean onSameDevice(Path first, Path second) {
@@ -82,7 +85,7 @@ final class OpenFileProcessFinder {
         .toList();
   }
 
-  private static String describe(ProcessHandle process) {
+  static String describe(ProcessHandle process) {
     return "process %d (%s)".formatted(process.pid(), program(process));
   }
 

@@ -26,6 +26,7 @@ import java.util.Optional;
 import java.util.function.Consumer;
 import java.util.stream.Stream;
 import picocli.CommandLine.Command;
+import picocli.CommandLine.Mixin;
 import picocli.CommandLine.Option;
 import picocli.CommandLine.Parameters;
 
@@ -123,6 +124,8 @@ public final class AttachCommand extends DiskSubcommand {
       description = "The node's control socket. Default: $MIRRORCTL_SOCKET, or the standard path.")
   private Optional<Path> socket;
 
+  @Mixin private FailoverOptions failover;
+
   @Override
   protected ExitCode run(Console console) throws IOException, InterruptedException {
     AttachmentStateRecord.requireRoot();
@@ -140,6 +143,10 @@ public final class AttachCommand extends DiskSubcommand {
         mountPoint.isPresent()
             ? Optional.of(mountPoint.get().toFile().getCanonicalFile().toPath())
             : mountPoint;
+    if (parseArgument(failover::isGiven)) {
+      attachWithFailover(array, directory, fileSystem, console);
+      return ExitCode.DONE;
+    }
     Consumer<String> notes = text -> console.note("%s: %s", array, text);
     var boot = new SystemdMountConfig(HostSystem.local(), array);
     Optional<SystemdMountConfig.Plan> plan =
@@ -152,6 +159,30 @@ public final class AttachCommand extends DiskSubcommand {
       boot.install(plan.get(), notes);
       return printAttached(array, directory, console);
     }
+    attach(array, directory, fileSystem, atBoot, console);
+    if (foreground) {
+      return ExitCode.DONE;
+    }
+    if (plan.isPresent()) {
+      boot.install(plan.get(), notes);
+    }
+    return printAttached(array, directory, console);
+  }
+
+  /**
+   * Attaches the array, and formats and mounts it as requested.
+   *
+   * @param trial whether to detach it again. A trial reports errors that a service would retry
+   *     forever
+   */
+  private void attach(
+      String array,
+      Optional<Path> directory,
+      Optional<BlankDeviceFormatter> fileSystem,
+      boolean trial,
+      Console console)
+      throws IOException, InterruptedException {
+    Consumer<String> notes = text -> console.note("%s: %s", array, text);
     BlockDeviceAttachment.checkNotAttached(array, directory);
     if (directory.isPresent()) {
       checkMountPoint(directory.get());
@@ -175,10 +206,8 @@ public final class AttachCommand extends DiskSubcommand {
     var starter = new AttachmentStarter(node(), notes, Env.system());
     if (foreground) {
       starter.startInForeground(request, console);
-      return ExitCode.DONE;
+      return;
     }
-    // With --at-boot, this attachment is a trial run. The trial reports errors that the service
-    // would retry forever.
     starter.startInBackground(request);
     boolean keep = false;
     try {
@@ -197,16 +226,40 @@ public final class AttachCommand extends DiskSubcommand {
               directory.get().toString());
         }
       }
-      keep = !atBoot;
+      keep = !trial;
     } finally {
       if (!keep) {
         AttachmentStateRecord.find(array).orElseThrow().detach(false, notes, Env.system());
       }
     }
-    if (plan.isPresent()) {
-      boot.install(plan.get(), notes);
+  }
+
+  private void attachWithFailover(
+      String array,
+      Optional<Path> directory,
+      Optional<BlankDeviceFormatter> fileSystem,
+      Console console)
+      throws IOException, InterruptedException {
+    if (directory.isEmpty() || foreground) {
+      throw usage("--failover requires --at DIR, and cannot be combined with --foreground");
     }
-    return printAttached(array, directory, console);
+    var command =
+        parseArgument(() ->
+            new FailoverAttach(
+                HostSystem.local(),
+                array,
+                directory.get(),
+                mountOptions.orElse(""),
+                failover,
+                via,
+                Optional.of(node().socket()).filter(_ -> nbd.isEmpty()),
+                console,
+                Env.system()));
+    var _ = BlockDeviceBackendSelector.select(via, _ -> {});
+    command.run(
+        nodes(array, console),
+        diskTls().equals(NbdClientTls.DEFAULT),
+        () -> attach(array, directory, fileSystem, true, console));
   }
 
   private static ExitCode printAttached(String array, Optional<Path> directory, Console console)
@@ -224,7 +277,7 @@ public final class AttachCommand extends DiskSubcommand {
     return ExitCode.DONE;
   }
 
-  private static void checkMountPoint(Path directory) throws IOException {
+  static void checkMountPoint(Path directory) throws IOException {
     if (Files.notExists(directory)) {
       return;
     }

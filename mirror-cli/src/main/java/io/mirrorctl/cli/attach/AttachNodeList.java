@@ -1,5 +1,6 @@
 package io.mirrorctl.cli.attach;
 
+import io.mirrorctl.attach.failover.FailoverConfig;
 import io.mirrorctl.cli.command.base.WaitReasonPrinter;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.core.env.Env;
@@ -104,6 +105,11 @@ record AttachNodeList(List<NbdUri> nodes, NbdClientTls tls) {
       }
       return Optional.empty();
     }
+  }
+
+  /** Returns this list as the failover supervisor stores it. */
+  FailoverConfig.Nodes forFailover() {
+    return new FailoverConfig.Nodes(nodes, tls);
   }
 
   /** Returns the URI of an array at a node's address or URL. */

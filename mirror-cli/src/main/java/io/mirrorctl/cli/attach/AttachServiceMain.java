@@ -5,12 +5,16 @@ import io.mirrorctl.attach.AttachmentOwner;
 import io.mirrorctl.attach.AttachmentService;
 import io.mirrorctl.attach.AttachmentServiceClient;
 import io.mirrorctl.attach.AttachmentStateRecord;
+import io.mirrorctl.attach.failover.FailoverConfig;
+import io.mirrorctl.attach.failover.FailoverSupervisor;
 import io.mirrorctl.cli.command.base.ServerLifecycle;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.CommandFailure;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.answer.TerminalTextEscaper;
+import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.control.NodeClient;
 import io.mirrorctl.node.daemon.process.SystemdNotifier;
 import java.io.IOException;
 import java.nio.file.Files;
@@ -68,12 +72,21 @@ public final class AttachServiceMain {
 
   private static void run(Env env) throws IOException, InterruptedException {
     var service = new AttachmentService(env);
+    FailoverSupervisor.start(service, AttachServiceMain::discover, env);
     Runtime.getRuntime().addShutdownHook(new Thread(() -> onSignal(service), "mirror-shutdown"));
     SystemdNotifier manager = SystemdNotifier.ofEnvironment();
     service.run(() -> {
       manager.notifyReady("mirrorctl attach --list shows the arrays");
       manager.startWatchdog(env);
     });
+  }
+
+  private static FailoverConfig.Nodes discover(Path socket, String array)
+      throws IOException, InterruptedException {
+    var node = new NodeClient(socket);
+    // A node that does not run the array would list only itself.
+    var _ = node.call(new NodeRequest.Detail(array));
+    return AttachNodeList.query(node, array).forFailover();
   }
 
   /** Detaches the arrays, unless systemd is going to pass them to a new supervisor. */

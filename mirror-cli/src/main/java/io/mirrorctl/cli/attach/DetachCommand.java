@@ -30,7 +30,8 @@ public final class DetachCommand extends Subcommand {
 
   @Option(
       names = "--forget",
-      description = "Also reverse attach --at-boot, so that the array stays detached.")
+      description =
+          "Also reverse attach --at-boot or --failover, so that the array stays detached.")
   private boolean forget;
 
   @Override
@@ -39,17 +40,29 @@ public final class DetachCommand extends Subcommand {
     Consumer<String> notes = text -> console.note("%s: %s", name, text);
     var boot = new SystemdMountConfig(HostSystem.local(), array(name));
     boolean removesUnits = forget && boot.exists();
+    var failover = new FailoverDetach(HostSystem.local(), name, notes, Env.system());
+    boolean hasFailover = failover.isInstalled();
+    if (hasFailover) {
+      failover.leave(force);
+    }
     Optional<AttachmentStateRecord> attached = AttachmentStateRecord.find(name);
     if (attached.isPresent()) {
       attached.get().detach(force, notes, Env.system());
-    } else if (!removesUnits) {
+    } else if (!removesUnits && !hasFailover) {
       throw new CommandException(
           ExitCode.FAILED,
           name
               + ": the array is not attached on this host; mirrorctl attach --list shows the attached arrays");
     }
+    if (hasFailover && forget) {
+      failover.forget(force);
+    }
     if (removesUnits) {
       boot.remove(notes);
+    } else if (hasFailover && !forget) {
+      console.note(
+          "this host will stand by for %1$s again at the next boot; to prevent that, run mirrorctl detach %1$s --forget",
+          name);
     } else if (boot.isEnabled()) {
       console.note(
           "%1$s will be attached again at the next boot; to prevent that, run mirrorctl detach %1$s --forget",

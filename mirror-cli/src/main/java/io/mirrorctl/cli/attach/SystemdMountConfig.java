@@ -93,11 +93,8 @@ record SystemdMountConfig(HostSystem host, String array) {
           "--at-boot requires systemd, which is not running; have your init system run mirrorctl attach %s --foreground --wait"
               .formatted(array));
     }
-    if (plan.directory().isPresent() && isInFstab(plan.directory().get())) {
-      throw new CommandException(
-          ExitCode.PROTECTED,
-          "/etc/fstab has an entry for %s; remove it, or choose another directory"
-              .formatted(plan.directory().get()));
+    if (plan.directory().isPresent()) {
+      checkNotInFstab(plan.directory().get());
     }
     List<String> installed = installedFiles();
     for (String file : Iterables.concat(installed, plan.files().keySet())) {
@@ -113,6 +110,15 @@ record SystemdMountConfig(HostSystem host, String array) {
       }
     }
     return installed.size() == plan.files().size();
+  }
+
+  void checkNotInFstab(Path directory) throws IOException {
+    if (isInFstab(directory)) {
+      throw new CommandException(
+          ExitCode.PROTECTED,
+          "/etc/fstab has an entry for %s; remove it, or choose another directory"
+              .formatted(directory));
+    }
   }
 
   private boolean isInFstab(Path directory) throws IOException {
@@ -139,7 +145,7 @@ record SystemdMountConfig(HostSystem host, String array) {
     host.programs().run(command);
   }
 
-  private void protect(Path directory, Consumer<String> notes) {
+  void protect(Path directory, Consumer<String> notes) {
     try {
       host.run("chattr", "+i", directory.toString());
     } catch (IOException e) {
@@ -181,7 +187,7 @@ record SystemdMountConfig(HostSystem host, String array) {
     host.run("systemctl", "daemon-reload");
   }
 
-  private void unprotect(String directory, Consumer<String> notes) {
+  void unprotect(String directory, Consumer<String> notes) {
     try {
       host.run("chattr", "-i", directory);
     } catch (IOException e) {
@@ -189,7 +195,7 @@ record SystemdMountConfig(HostSystem host, String array) {
     }
   }
 
-  private List<String> installedFiles() throws IOException {
+  List<String> installedFiles() throws IOException {
     List<String> candidates = new ArrayList<>(List.of(optionsFile()));
     if (Files.isDirectory(host.path(UNIT_DIRECTORY))) {
       try (DirectoryStream<Path> units =

@@ -4,6 +4,8 @@ import com.google.common.collect.ImmutableList;
 import com.google.common.collect.ImmutableSet;
 import io.mirrorctl.cli.attach.AttachCommand;
 import io.mirrorctl.cli.attach.DetachCommand;
+import io.mirrorctl.cli.attach.FailoverCommand;
+import io.mirrorctl.cli.attach.MoveCommand;
 import io.mirrorctl.cli.bench.BenchCommand;
 import io.mirrorctl.cli.command.array.ArrayCommands;
 import io.mirrorctl.cli.command.array.AssembleCommand;
@@ -56,6 +58,7 @@ public enum CommandGroup {
       ArrayCommands.Sync.class,
       ArrayCommands.Wait.class),
   USE("Use an array on this host", AttachCommand.class, DetachCommand.class),
+  FAILOVER("Failover", MoveCommand.class, FailoverCommand.class),
   DISKS(
       "Member disks",
       MemberCommands.Add.class,

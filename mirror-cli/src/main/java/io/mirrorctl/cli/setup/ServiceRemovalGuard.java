@@ -25,7 +25,7 @@ record ServiceRemovalGuard(HostSystem host, HostNetwork network, NodeClient node
     Optional<String> enabled =
         firstEntry(
                 "/etc/systemd/system/multi-user.target.wants",
-                path -> path.getFileName().toString().startsWith("mirrorctl-attach@"))
+                path -> path.getFileName().toString().matches("mirrorctl-(attach|failover)@.*"))
             .map(unit -> unit.substring(unit.indexOf('@') + 1, unit.lastIndexOf('.')));
     Optional<String> array = attached.or(() -> enabled);
     if (array.isPresent()) {

@@ -1,0 +1,89 @@
+package io.mirrorctl.attach;
+
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.node.answer.CommandException;
+import java.io.IOException;
+import java.nio.file.Path;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Optional;
+import java.util.function.Consumer;
+
+/**
+ * The steps that free an attached device of its users, for a caller that decides itself what to do
+ * about a busy file system. Each step does nothing if the array is not attached.
+ *
+ * @param notes receives a message for each file system that is thawed
+ */
+public record DeviceRelease(String array, Consumer<String> notes, Env env) {
+  /** Thaws the device's mounted file systems. */
+  public void thaw() throws IOException {
+    Optional<Path> device = device();
+    if (device.isPresent()) {
+      new DeviceUnmounter(array, device.get(), notes).thawMounted();
+    }
+  }
+
+  /**
+   * Unmounts all file systems on the device.
+   *
+   * @throws CommandException if one is in use; the message names the processes that can be found
+   */
+  public void unmount() throws IOException {
+    Optional<AttachmentStateRecord> attached = AttachmentStateRecord.find(array);
+    if (attached.isPresent()) {
+      try {
+        attached.get().unmount(notes, env);
+      } catch (CommandException e) {
+        List<String> users = users().stream().map(OpenFileProcessFinder::describe).toList();
+        throw users.size() < 2
+            ? e
+            : new CommandException(
+                e.code(),
+                "%s: the array is in use by %s; stop them first"
+                    .formatted(array, String.join(", ", users)),
+                e);
+      }
+    }
+  }
+
+  /**
+   * Kills the processes that have the device, or a file on it, open. A process that merely has the
+   * mount in its namespace is spared, because every sandboxed service does.
+   */
+  public void killUsers() throws IOException {
+    users().forEach(ProcessHandle::destroyForcibly);
+  }
+
+  private List<ProcessHandle> users() throws IOException {
+    List<ProcessHandle> users = new ArrayList<>();
+    Optional<Path> device = device();
+    if (device.isPresent()) {
+      users.addAll(
+          OpenFileProcessFinder.findUsers(BlockDeviceBackend.withPartitions(device.get())));
+      for (MountPoint mount : MountPoint.of(device.get())) {
+        // At a path that another file system hides, the search would find the users of that one.
+        if (mount.obstacles(MountPoint.all()).stream()
+            .noneMatch(other -> mount.path().startsWith(other.path()))) {
+          OpenFileProcessFinder.usersOfMount(mount.path()).forEach(users::add);
+        }
+      }
+    }
+    return users.stream()
+        .filter(user -> user.pid() != 1 && !user.equals(ProcessHandle.current()))
+        .distinct()
+        .toList();
+  }
+
+  /** Makes the device's cached data durable. */
+  public void sync() throws IOException {
+    Optional<AttachmentStateRecord> attached = AttachmentStateRecord.find(array);
+    if (attached.isPresent()) {
+      attached.get().sync();
+    }
+  }
+
+  private Optional<Path> device() throws IOException {
+    return AttachmentStateRecord.find(array).flatMap(AttachmentStateRecord::device);
+  }
+}

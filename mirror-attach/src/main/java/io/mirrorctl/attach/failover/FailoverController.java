@@ -1,0 +1,394 @@
+package io.mirrorctl.attach.failover;
+
+import com.google.common.base.Ticker;
+import io.mirrorctl.attach.AttachmentStatus;
+import io.mirrorctl.attach.failover.FailoverDirectory.File;
+import io.mirrorctl.attach.failover.FailoverDirectory.Request;
+import io.mirrorctl.attach.failover.GuardedServices.Snapshot;
+import io.mirrorctl.core.env.Await;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.nbd.ExclusiveClientAttachLock.Client;
+import io.mirrorctl.nbd.failover.FailoverHost;
+import io.mirrorctl.nbd.failover.FailoverLease;
+import io.mirrorctl.nbd.failover.FailoverLease.Checkpoint;
+import io.mirrorctl.node.answer.CommandException;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.time.Duration;
+import java.util.Optional;
+import java.util.concurrent.CompletableFuture;
+
+/**
+ * Carries out the decisions of one array's {@link FailoverLease} on this host. The array is
+ * attached, mounted, guarded and served in that order, and stopped in the reverse order.
+ *
+ * <p>Every action can be repeated from its beginning, which is how it continues after an error or a
+ * restart of the supervisor. The guard, not this class, stops the services at the lease's deadline.
+ *
+ * <p>Threading: the actions run one at a time in an {@link ActionSequence}. An action can block on
+ * the device, so an abort begins on other threads.
+ */
+final class FailoverController implements FailoverHost {
+  private static final System.Logger LOG = System.getLogger(FailoverController.class.getName());
+
+  private static final Duration STEP_INTERVAL = Duration.ofMillis(100);
+  private static final Duration ATTACH_INTERVAL = Duration.ofMillis(250);
+  private static final Duration WATCH_INTERVAL = Duration.ofSeconds(1);
+
+  /** The attempts to unmount, which give a program that is about to exit the time to do so. */
+  private static final int UNMOUNT_ATTEMPTS = 3;
+
+  private static final Duration UNMOUNT_INTERVAL = Duration.ofMillis(500);
+
+  /** The attempts to start the guard. One can fail because the lease was renewed too late. */
+  private static final int GUARD_ATTEMPTS = 3;
+
+  /** The reports to the lease; see the methods of {@link FailoverLease}. */
+  interface Reports {
+    void started();
+
+    void failed(String reason);
+
+    void stopped();
+
+    void stopFailed(String reason);
+
+    void refused(String reason);
+  }
+
+  private final FailoverConfig config;
+  private final FailoverDirectory files;
+  private final ArrayDevice device;
+  private final Systemd systemd;
+  private final GuardedServices units;
+  private final Reports lease;
+  private final ActionSequence actions;
+  private final Env env;
+  private volatile boolean guardRuns;
+
+  FailoverController(
+      FailoverConfig config,
+      FailoverDirectory files,
+      ArrayDevice device,
+      Systemd systemd,
+      Reports lease,
+      Ticker clock,
+      Env env) {
+    this.config = config;
+    this.files = files;
+    this.device = device;
+    this.systemd = systemd;
+    this.units = new GuardedServices(config, files, systemd, clock);
+    this.lease = lease;
+    this.actions = new ActionSequence(config.array(), env);
+    this.env = env;
+  }
+
+  /** Continues from the state of the previous supervisor, before the lease calls this object. */
+  void restore(Checkpoint checkpoint) throws IOException {
+    if (checkpoint.phase().isHolder()) {
+      units.restore(checkpoint.deadlineNanos());
+    }
+    // In the other phases, the lease repeats its last request or makes the next one.
+    if (checkpoint.phase() == FailoverLease.Phase.FAILED) {
+      actions.begin(this::awaitRepair);
+    }
+  }
+
+  /** Returns whether this host has the service address, as far as this class knows. */
+  boolean hasAddress() {
+    return guardRuns && units.hasValidLease();
+  }
+
+  @Override
+  public void save(Checkpoint checkpoint) {
+    try {
+      files.write(File.LEASE, checkpoint.encode());
+      units.setDeadline(checkpoint.deadlineNanos());
+    } catch (IOException e) {
+      log(Level.ERROR, "cannot store the lease, so the services will be stopped: " + e);
+    }
+  }
+
+  @Override
+  public boolean mayAcquire() {
+    try {
+      return files.request().equals(Optional.of(Request.RUN))
+          && !device.isAttachedWithoutFailover();
+    } catch (IOException e) {
+      return false;
+    }
+  }
+
+  @Override
+  public void start(Client client) {
+    actions.begin(action -> {
+      if (files.read(File.STARTED).isEmpty() || units.snapshot().hasLostGuard()) {
+        files.delete(File.STARTED);
+        log(Level.INFO, "this host holds the array, and starts its services");
+        attach(client, action);
+        startUnits(action);
+      }
+      action.report(lease::started);
+      watch(action);
+    });
+  }
+
+  private void attach(Client client, ActionSequence.Action action) throws IOException {
+    String logged = "";
+    while (true) {
+      awaitUnlessStopping(action);
+      try {
+        device.attach(client);
+        return;
+      } catch (IOException e) {
+        String reason = String.valueOf(e.getMessage());
+        if (!reason.equals(logged)) {
+          log(Level.WARNING, "waiting to attach: " + reason);
+          logged = reason;
+        }
+        action.pause(ATTACH_INTERVAL);
+      }
+    }
+  }
+
+  /** A host that is shutting down starts nothing, and will soon be asked to leave. */
+  private void awaitUnlessStopping(ActionSequence.Action action) throws IOException {
+    while (systemd.isHostStopping()) {
+      action.pause(WATCH_INTERVAL);
+    }
+    action.check();
+  }
+
+  /** Starts the mount, the guard and the services, or waits until an operator has done so. */
+  private void startUnits(ActionSequence.Action action) throws IOException {
+    Optional<String> failure = tryStartUnits(action);
+    for (int attempt = 1; failure.isPresent() && isGuardToBlame(attempt); attempt++) {
+      action.pause(WATCH_INTERVAL);
+      failure = tryStartUnits(action);
+    }
+    if (failure.isPresent()) {
+      fail(failure.get(), action);
+    }
+    action.check();
+    files.write(File.STARTED, "");
+  }
+
+  private boolean isGuardToBlame(int attempts) throws IOException {
+    Snapshot now = units.snapshot();
+    return !units.hasValidLease()
+        || (attempts < GUARD_ATTEMPTS && now.mount().isActive() && !now.guard().isActive());
+  }
+
+  private Optional<String> tryStartUnits(ActionSequence.Action action) throws IOException {
+    guardRuns = false;
+    while (!isReadyToStart()) {
+      action.pause(STEP_INTERVAL);
+    }
+    awaitUnlessStopping(action);
+    units.resetFailures();
+    try {
+      units.prepareGuard();
+    } catch (IOException e) {
+      return Optional.of(String.valueOf(e.getMessage()));
+    }
+    units.permit(true);
+    if (!startUnit(config.mountUnit(), action) || !device.isMountedAt(config.directory())) {
+      return Optional.of(GuardedServices.describe(config.mountUnit(), "has not mounted the array"));
+    }
+    if (!startUnit(units.guard(), action)) {
+      return Optional.of(GuardedServices.describe(units.guard(), "did not start"));
+    }
+    guardRuns = true;
+    for (String unit : config.units()) {
+      if (!startUnit(unit, action)) {
+        return Optional.of(GuardedServices.describe(unit, "did not start"));
+      }
+    }
+    return Optional.empty();
+  }
+
+  /** Processes that were killed end only when their I/O completes, and must not meet new ones. */
+  private boolean isReadyToStart() throws IOException {
+    if (!units.hasValidLease() || !checkDevice().isServing()) {
+      return false;
+    }
+    Snapshot now = units.snapshot();
+    return now.guard().isActive() || now.isDown();
+  }
+
+  private boolean startUnit(String unit, ActionSequence.Action action) throws IOException {
+    action.check();
+    return action.await(Await.start(env::ioWhenPossible, () -> units.start(unit)));
+  }
+
+  /** Returns the state of the attachment, and reports it to the lease if it cannot recover. */
+  private AttachmentStatus.State checkDevice() throws IOException {
+    Optional<AttachmentStatus> status = device.status();
+    AttachmentStatus.State state =
+        status.map(AttachmentStatus::state).orElse(AttachmentStatus.State.DEAD);
+    if (state == AttachmentStatus.State.FAILED) {
+      lease.refused(status.orElseThrow().detail());
+    } else if (state == AttachmentStatus.State.DEAD) {
+      lease.refused("the device has been removed");
+    }
+    return state;
+  }
+
+  /** Watches the running services until the lease requests another action. */
+  private void watch(ActionSequence.Action action) throws IOException {
+    while (true) {
+      var _ = checkDevice();
+      Snapshot now = units.snapshot();
+      guardRuns = now.guard().isActive();
+      Optional<String> failure = units.findFailure(now);
+      if (failure.isPresent()) {
+        fail(failure.get(), action);
+      } else if (now.hasLostGuard()) {
+        awaitUnlessStopping(action);
+        log(Level.WARNING, "the guard has ended, so the services are started again");
+        files.delete(File.STARTED);
+        startUnits(action);
+      }
+      action.pause(WATCH_INTERVAL);
+    }
+  }
+
+  /** Reports a failure, and returns if an operator repairs it while this host keeps the array. */
+  private void fail(String reason, ActionSequence.Action action) throws IOException {
+    awaitUnlessStopping(action);
+    var _ = checkDevice(); // A service also fails if its host has been displaced.
+    log(Level.ERROR, reason);
+    files.delete(File.STARTED);
+    action.report(() -> lease.failed(reason));
+    stopServices(action);
+    awaitServices(action);
+  }
+
+  private void awaitRepair(ActionSequence.Action action) throws IOException {
+    awaitServices(action);
+    watch(action);
+  }
+
+  private void awaitServices(ActionSequence.Action action) throws IOException {
+    do {
+      action.pause(WATCH_INTERVAL);
+      var _ = checkDevice();
+    } while (!units.areAllActive(units.snapshot()));
+    files.write(File.STARTED, "");
+    action.report(lease::started);
+  }
+
+  @Override
+  public void lapse() {
+    log(Level.WARNING, "the lease has run out, because no node has confirmed its renewal");
+    guardRuns = false;
+  }
+
+  @Override
+  public void stop(boolean force) {
+    actions.begin(action -> {
+      log(Level.INFO, "stopping the services to release the array");
+      files.delete(File.STARTED);
+      device.thaw();
+      stopServices(action);
+      units.permit(false);
+      units.stop(config.mountUnit());
+      Optional<String> busy = unmount(force, action);
+      if (busy.isPresent() && !force) {
+        log(Level.WARNING, "keeping the array: " + busy.get());
+        action.report(() -> lease.stopFailed(busy.get()));
+        return;
+      }
+      try {
+        if (busy.isPresent()) {
+          log(Level.WARNING, "writing back and failing the device: " + busy.get());
+          device.sync();
+        } else {
+          device.detach();
+        }
+      } catch (IOException e) {
+        log(Level.ERROR, "data that was not synced may have been lost: " + e.getMessage());
+      }
+      device.abort();
+      log(Level.INFO, "released the array");
+      action.report(lease::stopped);
+    });
+  }
+
+  private void stopServices(ActionSequence.Action action) throws IOException {
+    for (String unit : config.units().reversed()) {
+      var _ = action.await(inBackground(() -> units.stop(unit)));
+    }
+    // This also stops a service that a socket or an operator has started again.
+    var _ = action.await(inBackground(() -> units.stop(units.guard())));
+    while (!units.snapshot().isDown()) {
+      action.pause(STEP_INTERVAL);
+      units.beginStop();
+    }
+    guardRuns = false;
+  }
+
+  /** Unmounts the device, and returns the obstacle if that fails. */
+  private Optional<String> unmount(boolean force, ActionSequence.Action action) throws IOException {
+    for (int attempt = 1; ; attempt++) {
+      try {
+        device.unmount();
+        return Optional.empty();
+      } catch (CommandException e) {
+        if (attempt == UNMOUNT_ATTEMPTS) {
+          return Optional.of(String.valueOf(e.getMessage()));
+        }
+        if (force) {
+          log(Level.WARNING, "killing the programs that use the array: " + e.getMessage());
+          device.killUsers();
+        }
+        action.pause(UNMOUNT_INTERVAL);
+      }
+    }
+  }
+
+  @Override
+  public void abort(String reason) {
+    log(Level.WARNING, "giving up the array, and its unsynced data: " + reason);
+    guardRuns = false;
+    // These calls also unblock the previous action. Neither waits for the other.
+    CompletableFuture<?> aborted = inBackground(device::abort);
+    CompletableFuture<?> killed =
+        inBackground(() -> {
+          units.permit(false);
+          units.kill();
+        });
+    actions.begin(action -> {
+      var _ = action.await(CompletableFuture.allOf(aborted, killed).handle((_, _) -> true));
+      // The previous action may have attached the array or started a unit in the meantime.
+      files.delete(File.STARTED);
+      units.permit(false);
+      device.abort();
+      while (!units.snapshot().isDown()) {
+        units.kill();
+        action.pause(STEP_INTERVAL);
+      }
+      units.stop(config.mountUnit());
+      units.resetFailures();
+      action.report(lease::stopped);
+    });
+  }
+
+  private interface Step {
+    void run() throws IOException;
+  }
+
+  private CompletableFuture<?> inBackground(Step step) {
+    return Await.start(
+        env::ioWhenPossible,
+        () -> {
+          step.run();
+          return true;
+        });
+  }
+
+  private void log(Level level, String text) {
+    LOG.log(level, "{0}: {1}", config.array(), text);
+  }
+}

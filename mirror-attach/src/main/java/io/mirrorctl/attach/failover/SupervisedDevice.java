@@ -1,0 +1,135 @@
+package io.mirrorctl.attach.failover;
+
+import io.mirrorctl.attach.AttachmentOwner;
+import io.mirrorctl.attach.AttachmentService;
+import io.mirrorctl.attach.AttachmentStateRecord;
+import io.mirrorctl.attach.AttachmentStatus;
+import io.mirrorctl.attach.BlockDeviceAttachment;
+import io.mirrorctl.attach.BlockDeviceBackendSelector;
+import io.mirrorctl.attach.DeviceRelease;
+import io.mirrorctl.attach.failover.FailoverConfig.Nodes;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.nbd.ExclusiveClientAttachLock.Client;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.nio.file.Path;
+import java.util.Optional;
+import java.util.function.Supplier;
+
+/** An array's device as the host's {@link AttachmentService} provides it. */
+final class SupervisedDevice implements ArrayDevice {
+  private static final System.Logger LOG = System.getLogger(SupervisedDevice.class.getName());
+
+  private final FailoverConfig config;
+  private final Supplier<Nodes> nodes;
+  private final AttachmentService attachments;
+  private final DeviceRelease release;
+
+  SupervisedDevice(
+      FailoverConfig config, Supplier<Nodes> nodes, AttachmentService attachments, Env env) {
+    this.config = config;
+    this.nodes = nodes;
+    this.attachments = attachments;
+    this.release = new DeviceRelease(config.array(), this::note, env);
+  }
+
+  private void note(String text) {
+    LOG.log(Level.WARNING, "{0}: {1}", config.array(), text);
+  }
+
+  private Optional<BlockDeviceAttachment> find() {
+    return attachments
+        .find(config.array())
+        .filter(attachment -> attachment.owner() == AttachmentOwner.FAILOVER);
+  }
+
+  @Override
+  public Optional<AttachmentStatus> status() {
+    return find().map(attachment -> attachment.record().status());
+  }
+
+  /** The record is read instead of asking the service, which would wait for its recovery. */
+  @Override
+  public boolean isAttachedWithoutFailover() throws IOException {
+    return AttachmentStateRecord.find(config.array())
+        .filter(record -> record.status().state() != AttachmentStatus.State.DEAD)
+        .filter(record ->
+            record.service().filter(entry -> entry.owner() == AttachmentOwner.FAILOVER).isEmpty())
+        .isPresent();
+  }
+
+  @Override
+  public void attach(Client client) throws IOException {
+    Optional<BlockDeviceAttachment> existing = find();
+    if (existing.isPresent()) {
+      if (existing.get().clientId().equals(client.id())) {
+        return;
+      }
+      abort();
+    }
+    Nodes current = nodes.get();
+    var _ =
+        attachments.attach(
+            new BlockDeviceAttachment.Request(
+                config.array(),
+                current.uris(),
+                current.tls(),
+                BlockDeviceBackendSelector.select(config.via(), this::note),
+                Optional.empty(),
+                "",
+                false,
+                Optional.of(client.id()),
+                AttachmentOwner.FAILOVER),
+            this::note);
+  }
+
+  @Override
+  public boolean isMountedAt(Path directory) throws IOException {
+    Optional<BlockDeviceAttachment> attachment = find();
+    return attachment.isPresent() && attachment.get().record().mounts().contains(directory);
+  }
+
+  @Override
+  public void thaw() throws IOException {
+    if (find().isPresent()) {
+      release.thaw();
+    }
+  }
+
+  @Override
+  public void unmount() throws IOException {
+    if (find().isPresent()) {
+      release.unmount();
+    }
+  }
+
+  @Override
+  public void killUsers() throws IOException {
+    if (find().isPresent()) {
+      release.killUsers();
+    }
+  }
+
+  @Override
+  public void sync() throws IOException {
+    if (find().isPresent()) {
+      release.sync();
+    }
+  }
+
+  @Override
+  public void detach() throws IOException {
+    Optional<BlockDeviceAttachment> attachment = find();
+    if (attachment.isPresent()) {
+      attachment.get().announceDetach();
+      attachment.get().close();
+    }
+  }
+
+  @Override
+  public void abort() throws IOException {
+    if (!isAttachedWithoutFailover()) {
+      attachments.abort(config.array());
+    }
+  }
+}

@@ -1,0 +1,299 @@
+package io.mirrorctl.attach.failover;
+
+import static io.mirrorctl.attach.failover.ModelHost.GUARD;
+import static io.mirrorctl.attach.failover.ModelHost.MOUNT;
+import static io.mirrorctl.attach.failover.ModelHost.SERVICES;
+import static java.util.Objects.requireNonNull;
+import static java.util.concurrent.TimeUnit.SECONDS;
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.awaitility.Awaitility.await;
+
+import com.google.common.base.Ticker;
+import io.mirrorctl.attach.AttachmentStatus;
+import io.mirrorctl.attach.failover.FailoverDirectory.File;
+import io.mirrorctl.core.env.Await;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.nbd.ExclusiveClientAttachLock.Client;
+import io.mirrorctl.nbd.NbdClientTls;
+import io.mirrorctl.nbd.failover.FailoverLease.Checkpoint;
+import io.mirrorctl.nbd.failover.FailoverLease.Phase;
+import java.io.IOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.time.Duration;
+import java.util.List;
+import java.util.Optional;
+import java.util.UUID;
+import java.util.concurrent.BlockingQueue;
+import java.util.concurrent.Callable;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.LinkedBlockingQueue;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
+
+class FailoverControllerTest {
+  private static final Client CLIENT = new Client(new UUID(1, 2), "h1");
+  private static final String DB = SERVICES.getFirst();
+  private static final String WEB = SERVICES.getLast();
+  private static final long LEASE = Duration.ofSeconds(15).toNanos();
+  private static final FailoverConfig CONFIG =
+      new FailoverConfig(
+          "vol",
+          new UUID(3, 4),
+          Path.of("/data"),
+          MOUNT,
+          SERVICES,
+          SERVICES,
+          Optional.empty(),
+          Optional.empty(),
+          new FailoverConfig.Nodes(List.of(), NbdClientTls.DEFAULT),
+          Optional.empty());
+
+  @TempDir Path directory;
+  private final ModelHost host = new ModelHost();
+  private final BlockingQueue<String> reports = new LinkedBlockingQueue<>();
+  private volatile long now;
+  private FailoverDirectory files;
+  private FailoverController controller;
+
+  @BeforeEach
+  void createController() {
+    files = new FailoverDirectory(directory);
+    Ticker clock =
+        new Ticker() {
+          @Override
+          public long read() {
+            return now;
+          }
+        };
+    controller = new FailoverController(CONFIG, files, host, host, new Log(), clock, Env.system());
+  }
+
+  @AfterEach
+  void endActions() throws InterruptedException {
+    reports.clear();
+    controller.abort("the test has ended");
+    while (!nextReport().equals("stopped")) {}
+  }
+
+  @Test
+  void aMoveStopsEverythingInTheReverseOrder() throws Exception {
+    assertThat(start())
+        .containsExactly(
+            "attach", "start " + MOUNT, "start " + GUARD, "start " + DB, "start " + WEB);
+    assertThat(files.read(File.DEADLINE)).isPresent();
+
+    controller.stop(false);
+
+    assertThat(nextReport()).isEqualTo("stopped");
+    assertThat(host.takeEvents())
+        .containsExactly("stop " + WEB, "stop " + DB, "stop " + GUARD, "stop " + MOUNT, "detach");
+    controller.save(checkpoint(Phase.STOPPING, 2 * LEASE));
+    assertThat(files.read(File.DEADLINE)).isEmpty();
+  }
+
+  @Test
+  void aBusyMountIsKeptUnlessTheStopIsForced() throws Exception {
+    var _ = start();
+    host.busy = true;
+
+    controller.stop(false);
+    assertThat(nextReport()).isEqualTo("stopFailed process 7");
+    assertThat(host.takeEvents()).doesNotContain("kill users", "detach", "abort");
+    assertThat(start()).containsExactly("start " + GUARD, "start " + DB, "start " + WEB);
+
+    controller.stop(true);
+    assertThat(nextReport()).isEqualTo("stopped");
+    assertThat(host.takeEvents()).endsWith("kill users", "detach");
+  }
+
+  @Test
+  void aMountThatStaysBusyIsSyncedBeforeItIsAborted() throws Exception {
+    var _ = start();
+    host.busy = true;
+    host.usersCanBeKilled = false;
+
+    controller.stop(true);
+
+    assertThat(nextReport()).isEqualTo("stopped");
+    assertThat(host.takeEvents()).endsWith("sync", "abort");
+  }
+
+  @Test
+  void anAbortEndsAStopThatWaitsForIo() throws Exception {
+    var _ = start();
+    host.io = new CompletableFuture<>();
+    controller.stop(false);
+    until(() -> host.io.getNumberOfDependents() > 0);
+
+    controller.abort("displaced");
+
+    assertThat(nextReport()).isEqualTo("stopped");
+    assertThat(host.takeEvents()).endsWith("abort").doesNotContain("detach");
+  }
+
+  @Test
+  void aRevokedHolderKillsItsServices() throws Exception {
+    var _ = start();
+    host.deviceState = AttachmentStatus.State.FAILED;
+    assertThat(nextReport()).isEqualTo("refused");
+
+    controller.abort("revoked");
+
+    until(() -> reports.contains("stopped"));
+    assertThat(host.takeEvents())
+        .containsExactlyInAnyOrder("abort", "kill " + GUARD, "kill " + DB, "kill " + WEB);
+    assertThat(files.read(File.DEADLINE)).isEmpty();
+  }
+
+  @Test
+  void afterALapseTheServicesRestartInPlaceOnceANodeServes() throws Exception {
+    var _ = start();
+    now = LEASE;
+    host.deviceState = AttachmentStatus.State.WAITING_FOR_NODE;
+    host.set("failed", GUARD, DB, WEB);
+    controller.lapse();
+    until(() -> files.read(File.STARTED).isEmpty());
+
+    controller.save(checkpoint(Phase.STARTING, 2 * LEASE));
+    controller.start(CLIENT);
+    awaitQueries(3);
+    assertThat(host.takeEvents()).isEmpty();
+    host.deviceState = AttachmentStatus.State.SERVING;
+
+    assertThat(nextReport()).isEqualTo("started");
+    assertThat(host.takeEvents()).containsExactly("start " + GUARD, "start " + DB, "start " + WEB);
+  }
+
+  @Test
+  void aServiceThatAnOperatorHasStoppedIsLeftAlone() throws Exception {
+    var _ = start();
+    Files.writeString(directory.resolve("stopped-" + DB), "1\n");
+    host.set("failed", DB);
+    host.set("dead", WEB);
+
+    controller.start(CLIENT);
+    assertThat(nextReport()).isEqualTo("started");
+    awaitQueries(3);
+
+    assertThat(host.takeEvents()).isEmpty();
+    assertThat(reports).isEmpty();
+  }
+
+  @Test
+  void aFailedServiceKeepsTheMountAndCanBeRepairedInPlace() throws Exception {
+    var _ = start();
+    host.set("failed", DB);
+
+    assertThat(nextReport()).startsWith("failed " + DB);
+    until(() -> host.hasEvent("stop " + GUARD));
+    awaitQueries(3);
+    assertThat(host.takeEvents()).containsExactly("stop " + WEB, "stop " + GUARD);
+
+    host.set("running", GUARD, DB, WEB);
+    assertThat(nextReport()).isEqualTo("started");
+  }
+
+  @Test
+  void endlessRestartsAreAFailure() throws Exception {
+    var _ = start();
+    awaitQueries(3);
+
+    host.addRestarts(GuardedServices.MAX_RESTARTS);
+
+    assertThat(nextReport()).startsWith("failed " + DB);
+  }
+
+  @Test
+  void aMountThatFailsStartsNoService() throws Exception {
+    host.breakUnit(MOUNT);
+    controller.save(checkpoint(Phase.STARTING, LEASE));
+    controller.start(CLIENT);
+
+    assertThat(nextReport()).startsWith("failed " + MOUNT);
+    assertThat(host.takeEvents()).containsExactly("attach", "start " + MOUNT);
+  }
+
+  @Test
+  void aHostThatShutsDownAttachesNothing() throws Exception {
+    host.stopping = true;
+    controller.save(checkpoint(Phase.STARTING, LEASE));
+    controller.start(CLIENT);
+
+    awaitQueries(3);
+
+    assertThat(host.takeEvents()).isEmpty();
+  }
+
+  @Test
+  void aRestartedSupervisorKeepsTheGuardAndWatchesTheServices() throws Exception {
+    host.attach(CLIENT);
+    host.set("running", MOUNT, GUARD, DB, WEB);
+    files.write(File.STARTED, "");
+    files.write(File.DEADLINE, "1");
+
+    controller.restore(checkpoint(Phase.RUNNING, LEASE));
+    controller.save(checkpoint(Phase.RUNNING, 2 * LEASE));
+    controller.start(CLIENT);
+
+    assertThat(nextReport()).isEqualTo("started");
+    assertThat(files.read(File.DEADLINE).map(Long::parseLong).orElseThrow()).isGreaterThan(30_000);
+    host.set("failed", WEB);
+    assertThat(nextReport()).startsWith("failed " + WEB);
+  }
+
+  private List<String> start() throws IOException, InterruptedException {
+    controller.save(checkpoint(Phase.STARTING, LEASE));
+    controller.start(CLIENT);
+    assertThat(nextReport()).isEqualTo("started");
+    assertThat(files.read(File.STARTED)).isPresent();
+    return host.takeEvents();
+  }
+
+  private String nextReport() throws InterruptedException {
+    return requireNonNull(reports.poll(Await.DEFAULT_TIMEOUT.toSeconds(), SECONDS), "no report");
+  }
+
+  private void awaitQueries(int count) {
+    int before = host.queries();
+    until(() -> host.queries() >= before + count);
+  }
+
+  private static void until(Callable<Boolean> condition) {
+    await().atMost(Await.DEFAULT_TIMEOUT).until(condition);
+  }
+
+  private static Checkpoint checkpoint(Phase phase, long deadline) {
+    return new Checkpoint(
+        CLIENT.id(), 1, phase, deadline, 15_000, Optional.empty(), Optional.empty(), false);
+  }
+
+  private final class Log implements FailoverController.Reports {
+    @Override
+    public void started() {
+      reports.add("started");
+    }
+
+    @Override
+    public void failed(String reason) {
+      reports.add("failed " + reason);
+    }
+
+    @Override
+    public void stopped() {
+      reports.add("stopped");
+    }
+
+    @Override
+    public void stopFailed(String reason) {
+      reports.add("stopFailed " + reason);
+    }
+
+    @Override
+    public void refused(String reason) {
+      reports.add("refused");
+    }
+  }
+}

@@ -1,0 +1,189 @@
+package io.mirrorctl.attach.failover;
+
+import io.mirrorctl.attach.AttachmentStatus;
+import io.mirrorctl.attach.ExternalProgramRunner.ExitResult;
+import io.mirrorctl.nbd.ExclusiveClientAttachLock.Client;
+import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.answer.ExitCode;
+import java.io.IOException;
+import java.nio.file.Path;
+import java.time.Instant;
+import java.util.ArrayList;
+import java.util.HashMap;
+import java.util.HashSet;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.Set;
+import java.util.concurrent.CompletableFuture;
+import java.util.stream.Collectors;
+
+/**
+ * A model of the units and the device of one array, which records what is done to them. The
+ * scenarios of {@code packaging/try-cluster} run the same cases with a real systemd.
+ */
+final class ModelHost implements Systemd, ArrayDevice {
+  static final String MOUNT = "data.mount";
+  static final String GUARD = "mirrorctl-guard@vol.service";
+  static final List<String> SERVICES = List.of("db.service", "web.service");
+
+  private final List<String> events = new ArrayList<>();
+  private final Map<String, String> subStates = new HashMap<>();
+  private final Set<String> broken = new HashSet<>();
+  private int restarts;
+  private int queries;
+  private boolean attached;
+
+  volatile AttachmentStatus.State deviceState = AttachmentStatus.State.SERVING;
+  volatile boolean stopping;
+  volatile boolean busy;
+  volatile boolean usersCanBeKilled = true;
+
+  /** An unmount waits for this future, which an abort completes. */
+  volatile CompletableFuture<Void> io = CompletableFuture.completedFuture(null);
+
+  /** Returns and forgets the actions so far. */
+  synchronized List<String> takeEvents() {
+    List<String> taken = List.copyOf(events);
+    events.clear();
+    return taken;
+  }
+
+  synchronized boolean hasEvent(String event) {
+    return events.contains(event);
+  }
+
+  /** Returns how often the controller has queried systemd or the device. */
+  synchronized int queries() {
+    return queries;
+  }
+
+  synchronized void set(String subState, String... units) {
+    List.of(units).forEach(unit -> subStates.put(unit, subState));
+  }
+
+  synchronized boolean runs(String unit) {
+    return "running".equals(subStates.get(unit));
+  }
+
+  synchronized void breakUnit(String unit) {
+    broken.add(unit);
+  }
+
+  synchronized void addRestarts(int count) {
+    restarts += count;
+  }
+
+  @Override
+  public synchronized ExitResult systemctl(List<String> arguments) {
+    List<String> units = arguments.subList(arguments.indexOf("--") + 1, arguments.size());
+    switch (arguments.getFirst()) {
+      case "is-system-running" -> {
+        queries++;
+        return new ExitResult(0, stopping ? "stopping" : "running");
+      }
+      case "show" -> {
+        queries++;
+        return new ExitResult(0, units.stream().map(this::show).collect(Collectors.joining("\n")));
+      }
+      case "start" -> {
+        String unit = units.getFirst();
+        if (!runs(unit)) {
+          events.add("start " + unit);
+          set(broken.contains(unit) ? "failed" : "running", unit);
+        }
+        return new ExitResult(runs(unit) ? 0 : 1, "");
+      }
+      case "stop" -> units.forEach(unit -> end(unit, "stop", "dead"));
+      case "kill" -> units.forEach(unit -> end(unit, "kill", "failed"));
+      case "reset-failed" -> units.forEach(unit -> subStates.remove(unit, "failed"));
+      default -> throw new AssertionError(arguments);
+    }
+    return new ExitResult(0, "");
+  }
+
+  private void end(String unit, String verb, String subState) {
+    if (runs(unit) && !(unit.equals(MOUNT) && busy)) {
+      events.add(verb + " " + unit);
+      set(subState, unit);
+    }
+  }
+
+  private String show(String unit) {
+    return "Id=%s\nActiveState=%s\nSubState=%s\nJob=\nInvocationID=1\nNRestarts=%d\n"
+        .formatted(
+            unit,
+            runs(unit) ? "active" : "inactive",
+            subStates.getOrDefault(unit, "dead"),
+            restarts);
+  }
+
+  @Override
+  public synchronized Optional<AttachmentStatus> status() {
+    queries++;
+    return Optional.of(new AttachmentStatus("vol", deviceState, Instant.EPOCH, "revoked"))
+        .filter(_ -> attached);
+  }
+
+  @Override
+  public boolean isAttachedWithoutFailover() {
+    return false;
+  }
+
+  @Override
+  public synchronized void attach(Client client) {
+    if (!attached) {
+      events.add("attach");
+      attached = true;
+    }
+  }
+
+  @Override
+  public boolean isMountedAt(Path directory) {
+    return runs(MOUNT);
+  }
+
+  @Override
+  public void thaw() {}
+
+  @Override
+  public void unmount() throws IOException {
+    io.join();
+    if (busy) {
+      throw new CommandException(ExitCode.FAILED, "process 7");
+    }
+    set("dead", MOUNT);
+  }
+
+  @Override
+  public synchronized void killUsers() {
+    if (usersCanBeKilled) {
+      events.add("kill users");
+      busy = false;
+    }
+  }
+
+  @Override
+  public synchronized void sync() {
+    events.add("sync");
+  }
+
+  @Override
+  public synchronized void detach() {
+    remove("detach");
+  }
+
+  @Override
+  public synchronized void abort() {
+    remove("abort");
+    io.complete(null);
+  }
+
+  private void remove(String event) {
+    if (attached) {
+      events.add(event);
+      attached = false;
+      set("dead", MOUNT);
+    }
+  }
+}

@@ -1,0 +1,135 @@
+package io.mirrorctl.cli.attach;
+
+import io.mirrorctl.cli.output.Console;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.format.MdUuid;
+import io.mirrorctl.nbd.NbdUri;
+import io.mirrorctl.nbd.client.FailoverClient;
+import io.mirrorctl.nbd.client.NbdClientConfig;
+import io.mirrorctl.nbd.client.NbdDevice;
+import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.daemon.ArrayDetail;
+import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.control.NodeClient;
+import java.io.IOException;
+import java.nio.file.Path;
+import java.time.Duration;
+import java.util.Optional;
+import java.util.UUID;
+import java.util.regex.Matcher;
+import java.util.regex.Pattern;
+
+/**
+ * Checks that an array and its cluster are fit for failover.
+ *
+ * @param socket the control socket of the local node, or empty if the user has listed the nodes
+ */
+record FailoverClusterCheck(
+    String array, AttachNodeList nodes, Optional<Path> socket, Console console, Env env) {
+  private static final Pattern UUID_TEXT = Pattern.compile("UUID ([0-9a-f]{8}(:[0-9a-f]{8}){3})");
+
+  /** The beginning of the export description by which a disk server identifies itself. */
+  private static final String DISK_SERVER = "disk ";
+
+  /**
+   * Runs the checks, and returns the UUID of the array.
+   *
+   * @param force whether to accept a cluster that is not known to have fencing
+   */
+  UUID run(boolean force) throws IOException, InterruptedException {
+    if (socket.isEmpty()) {
+      checkReleases();
+      UUID uuid = exportedUuid();
+      if (!force) {
+        throw unfenced(
+            "fencing cannot be checked with --nbd; verify that all members are on disk servers, or that the nodes use --fence");
+      }
+      return uuid;
+    }
+    var node = new NodeClient(socket.get());
+    ArrayDetail detail = node.call(new NodeRequest.Detail(array));
+    if (!detail.bitmap().kind().equals("clustered")) {
+      throw new CommandException(
+          ExitCode.FAILED,
+          "%s is not clustered, so no other host could take it over; use --at-boot instead, or see mirrorctl help bitmap"
+              .formatted(array));
+    }
+    checkReleases();
+    if (!force && !hasFenceOption(node)) {
+      for (ArrayDetail.Member member : detail.members()) {
+        if (!isOnDiskServer(member.path())) {
+          throw unfenced(
+              "nothing fences the member %s; see mirrorctl help fencing".formatted(member.path()));
+        }
+      }
+    }
+    return MdUuid.parse(detail.uuid());
+  }
+
+  private CommandException unfenced(String reason) {
+    return new CommandException(
+        ExitCode.PROTECTED,
+        "%s: %s. Without fencing, a host that was paused can overwrite the data of its successor. To accept that risk, add --force"
+            .formatted(array, reason));
+  }
+
+  private void checkReleases() throws IOException {
+    for (NbdUri uri : nodes.nodes()) {
+      boolean supported;
+      try (var client = new FailoverClient(uri, config(), env)) {
+        supported = client.isSupported();
+      } catch (IOException e) {
+        console.note("%s: cannot check the node at %s: %s", array, uri.address(), e.getMessage());
+        continue;
+      }
+      if (!supported) {
+        throw new CommandException(
+            ExitCode.FAILED,
+            "%s: the node at %s does not support failover, because it runs an earlier release or is not in a cluster; upgrade and restart it"
+                .formatted(array, uri.address()));
+      }
+    }
+  }
+
+  private UUID exportedUuid() throws IOException {
+    var failure = new IOException("no node reports the UUID of " + array);
+    for (NbdUri uri : nodes.nodes()) {
+      try {
+        Matcher found = UUID_TEXT.matcher(description(uri));
+        if (found.find()) {
+          return MdUuid.parse(found.group(1));
+        }
+      } catch (IOException e) {
+        failure = e;
+      }
+    }
+    throw failure;
+  }
+
+  private static boolean hasFenceOption(NodeClient node) throws IOException, InterruptedException {
+    return node.call(new NodeRequest.Fencing()).required()
+        || String.valueOf(node.call(new NodeRequest.Config()).get("fence"))
+            .contains("reservations");
+  }
+
+  /** A server that is down cannot be checked, and must not keep a host from standing by. */
+  private boolean isOnDiskServer(String member) {
+    try {
+      return NbdUri.hasNbdScheme(member)
+          && description(NbdUri.parse(member)).startsWith(DISK_SERVER);
+    } catch (IOException e) {
+      return true;
+    }
+  }
+
+  private String description(NbdUri uri) throws IOException {
+    try (NbdDevice export = NbdDevice.connect(uri, config().withReadOnly(true), env)) {
+      return export.description();
+    }
+  }
+
+  private NbdClientConfig config() {
+    return NbdClientConfig.DEFAULT.withTls(nodes.tls()).withRetryLimit(Duration.ZERO);
+  }
+}

@@ -1,0 +1,112 @@
+package io.mirrorctl.cli.attach;
+
+import io.mirrorctl.cli.command.base.NodeSubcommand;
+import io.mirrorctl.cli.output.CommandOutputReport;
+import io.mirrorctl.cli.output.Console;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.nbd.failover.FailoverRecord;
+import io.mirrorctl.nbd.failover.FailoverRecord.Candidate;
+import io.mirrorctl.nbd.failover.FailoverRecord.Holder;
+import io.mirrorctl.nbd.failover.FailoverRequest;
+import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.answer.ExitCode;
+import java.io.IOException;
+import java.util.List;
+import java.util.Optional;
+import java.util.stream.Stream;
+import picocli.CommandLine.Command;
+import picocli.CommandLine.Option;
+import picocli.CommandLine.Parameters;
+
+/** The {@code failover} command, which shows, suspends and resumes an array's failover. */
+@Command(
+    name = "failover",
+    description = {
+      "Show, pause or resume the failover of an array.",
+      "The array must have been attached with --failover. Without an option, this command shows"
+          + " the holder and the standbys."
+    })
+public final class FailoverCommand extends NodeSubcommand {
+  @Parameters(paramLabel = "NAME", description = "The array.")
+  private String name;
+
+  @Option(names = "--pause", description = "Suspend takeovers, for example during maintenance.")
+  private boolean pause;
+
+  @Option(
+      names = "--resume",
+      description = "Allow takeovers again, and clear the recorded failures of all hosts.")
+  private boolean resume;
+
+  @Option(
+      names = "--forget",
+      paramLabel = "HOST",
+      description =
+          "Withdraw a host that is offline for good. On a running host, use detach --forget.")
+  private Optional<String> forget;
+
+  @Override
+  protected ExitCode run(Console console) throws IOException, InterruptedException {
+    if (Stream.of(pause, resume, forget.isPresent()).filter(given -> given).count() > 1) {
+      throw usage("specify only one of --pause, --resume and --forget");
+    }
+    try (var cluster = FailoverCluster.open(array(name), node(), Env.system())) {
+      FailoverRecord record = cluster.read();
+      if (!record.inUse()) {
+        throw new CommandException(
+            ExitCode.FAILED,
+            "%1$s has no failover; to set it up, run mirrorctl attach %1$s --at DIR --failover on each host"
+                .formatted(name));
+      }
+      if (pause || resume) {
+        record = cluster.run(new FailoverRequest.Pause(cluster.uuid(), pause));
+      } else if (forget.isPresent()) {
+        checkOffline(record, forget.get());
+        record = cluster.run(new FailoverRequest.Withdraw(cluster.uuid(), forget.get()));
+      }
+      console.print(report(record));
+    }
+    return ExitCode.DONE;
+  }
+
+  private void checkOffline(FailoverRecord record, String host) throws CommandException {
+    Optional<Candidate> candidate = record.candidate(host);
+    if (candidate.isEmpty()) {
+      throw new CommandException(
+          ExitCode.FAILED,
+          "%s is not a failover host of %s; these are: %s"
+              .formatted(host, name, String.join(", ", names(record.candidates()))));
+    }
+    if (candidate.get().state() == FailoverRecord.State.ONLINE) {
+      throw new CommandException(
+          ExitCode.FAILED,
+          "%s is online, and would enroll again; run mirrorctl detach %s --forget there"
+              .formatted(host, name));
+    }
+  }
+
+  private static List<String> names(List<Candidate> hosts) {
+    return hosts.stream().map(Candidate::host).toList();
+  }
+
+  private CommandOutputReport report(FailoverRecord record) {
+    Optional<String> holder = record.holder().map(Holder::host);
+    List<String> standbys = names(record.standbys());
+    CommandOutputReport.Builder report =
+        CommandOutputReport.builder()
+            .field("name", "Name", name)
+            .field("holder", "Holder", holder.orElse(null), holder.orElse("none"))
+            .data("running", record.holder().filter(Holder::running).isPresent())
+            .field(
+                "standbys",
+                "Standbys",
+                standbys,
+                standbys.isEmpty() ? "none" : String.join(", ", standbys))
+            .field("paused", "Takeovers", record.paused(), record.paused() ? "paused" : "allowed");
+    for (Candidate host : record.candidates()) {
+      host.failure()
+          .ifPresent(failure -> report.text("Failure on " + host.host(), failure.reason()));
+    }
+    return report.build();
+  }
+}

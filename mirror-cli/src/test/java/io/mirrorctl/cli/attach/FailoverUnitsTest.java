@@ -1,0 +1,142 @@
+package io.mirrorctl.cli.attach;
+
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatIllegalArgumentException;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
+
+import io.mirrorctl.attach.failover.FailoverConfig;
+import io.mirrorctl.attach.failover.ServiceAddress;
+import io.mirrorctl.cli.host.FakeSystemd;
+import io.mirrorctl.cli.host.SystemdUnitEscaper;
+import io.mirrorctl.nbd.NbdClientTls;
+import io.mirrorctl.nbd.NbdUri;
+import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.answer.ExitCode;
+import java.io.IOException;
+import java.net.InetAddress;
+import java.nio.file.Path;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.UUID;
+import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.ValueSource;
+
+class FailoverUnitsTest {
+  private static final String UNITS = "/etc/systemd/system/";
+
+  @TempDir Path directory;
+  private FakeSystemd system;
+  private FailoverUnits units;
+
+  @BeforeEach
+  void createHost() throws IOException {
+    system = new FakeSystemd(directory);
+    units = new FailoverUnits(system.host, "vol");
+  }
+
+  @Test
+  void unitsAreInstalledOnceAndRemovedCompletely() throws IOException {
+    system.host.write(UNITS + "db@a\\x2db.service.d/own.conf", "[Service]\n");
+    FailoverConfig config = config("vol", "/srv/a-b 5%ä", "db@a\\x2db.service", "web.socket");
+
+    install(units, config);
+    Map<Path, String> installed = system.files();
+    install(units, config);
+
+    assertThat(system.files()).isEqualTo(installed);
+    assertThat(units.config()).contains(config);
+    assertThat(read(config.mountUnit())).contains("Where=/srv/a-b 5%%ä\n");
+    assertThat(read("mirrorctl-guard@vol.service.d/mirrorctl-failover.conf"))
+        .contains("BindsTo=srv-a\\x2db\\x205\\x25\\xc3\\xa4.mount\n");
+    assertThat(read("web.socket.d/mirrorctl-failover.conf"))
+        .contains("BindsTo=mirrorctl-guard@vol.service\n", "DefaultDependencies=no\n");
+    units.remove(_ -> {});
+    assertThat(system.files().values()).containsExactly("[Service]\n");
+    assertThat(system.commands)
+        .filteredOn(command -> command.startsWith("chattr"))
+        .containsExactly("chattr +i /srv/a-b 5%ä", "chattr -i /srv/a-b 5%ä");
+  }
+
+  @Test
+  void otherSettingsAndTheUnitsOfAnotherArrayAreRefused() throws IOException {
+    install(units, config("vol", "/data", "db.service"));
+    Map<Path, String> installed = system.files();
+    var other = new FailoverUnits(system.host, "other");
+
+    assertProtected(units, config("vol", "/data"));
+    assertProtected(other, config("other", "/other", "db.service"));
+    assertProtected(other, config("other", "/data"));
+
+    assertThat(other.otherArrayWith(InetAddress.ofLiteral("192.0.2.50"))).isPresent();
+    assertThat(units.otherArrayWith(InetAddress.ofLiteral("192.0.2.50"))).isEmpty();
+    assertThat(system.files()).isEqualTo(installed);
+  }
+
+  @Test
+  void mountOptionsCannotAddSettings() {
+    assertThatIllegalArgumentException()
+        .isThrownBy(() -> units.plan(config("vol", "/data"), "ro\nWhat=/dev/sda"));
+  }
+
+  @ParameterizedTest
+  @ValueSource(
+      strings = {
+        "",
+        "a b",
+        "a\nb",
+        "../a",
+        "a*",
+        "a%n",
+        "a$b",
+        "db@",
+        "db@.service",
+        "multi-user.target",
+        "mirrorctl@node",
+        "mirrorctl-guard@vol"
+      })
+  void unsuitableUnitNamesAreRefused(String name) {
+    assertThatIllegalArgumentException().isThrownBy(() -> FailoverOptions.unitName(name));
+  }
+
+  @Test
+  void aNameWithoutATypeIsAService() {
+    assertThat(FailoverOptions.unitName("php8.2-fpm")).isEqualTo("php8.2-fpm.service");
+    assertThat(FailoverOptions.unitName("web.socket")).isEqualTo("web.socket");
+  }
+
+  private void assertProtected(FailoverUnits target, FailoverConfig config) {
+    assertThatThrownBy(() -> install(target, config))
+        .isInstanceOfSatisfying(
+            CommandException.class, e -> assertThat(e.code()).isEqualTo(ExitCode.PROTECTED));
+  }
+
+  private static void install(FailoverUnits target, FailoverConfig config) throws IOException {
+    Map<String, String> plan = target.plan(config, "noatime");
+    target.check(config, plan, List.of());
+    target.write(config, plan, _ -> {});
+  }
+
+  private String read(String file) throws IOException {
+    return system.host.read(UNITS + file).orElseThrow();
+  }
+
+  private static FailoverConfig config(String array, String directory, String... services) {
+    return new FailoverConfig(
+        array,
+        new UUID(1, 2),
+        Path.of(directory),
+        SystemdUnitEscaper.mountUnit(Path.of(directory)),
+        List.of(services),
+        List.of(services),
+        Optional.of(ServiceAddress.parse("192.0.2.50/24")),
+        Optional.empty(),
+        new FailoverConfig.Nodes(
+            List.of(NbdUri.parse("nbd://h1/vol"), NbdUri.parse("nbd://h2/vol")),
+            NbdClientTls.DEFAULT),
+        Optional.of(Path.of("/run/mirrorctl/node.sock")));
+  }
+}
