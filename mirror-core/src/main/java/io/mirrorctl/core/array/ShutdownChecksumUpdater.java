@@ -48,7 +48,7 @@ final class ShutdownChecksumUpdater {
    * pages simply stay marked as out of date.
    */
   void run() {
-    if (updater.nextStaleRange(0).isEmpty()) {
+    if (updater.nextStaleRange(0).isEmpty() && !updater.hasNotes()) {
       return;
     }
     try (ClusterPort.Permit permit = cluster.beginRepair();

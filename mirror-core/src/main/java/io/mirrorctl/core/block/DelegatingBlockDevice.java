@@ -76,6 +76,11 @@ public abstract class DelegatingBlockDevice implements VolatileCacheDevice {
   }
 
   @Override
+  public boolean isOnThisHost() {
+    return !(device instanceof VolatileCacheDevice disk) || disk.isOnThisHost();
+  }
+
+  @Override
   public Optional<DiskServerSessionRecovery> sessionRecovery() {
     return device instanceof VolatileCacheDevice disk ? disk.sessionRecovery() : Optional.empty();
   }

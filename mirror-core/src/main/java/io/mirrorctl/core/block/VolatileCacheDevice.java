@@ -40,6 +40,14 @@ public interface VolatileCacheDevice extends BlockDevice {
   }
 
   /**
+   * Returns whether requests reach the device without crossing the network, because it is attached
+   * to this host or its server runs there. Does not block.
+   */
+  default boolean isOnThisHost() {
+    return !isRemote();
+  }
+
+  /**
    * Notifies the device that other nodes might be waiting for the device's requests to complete.
    * Normally, a device that notices an outage early allows its requests extra time for retries. If
    * the device is currently disconnected, this method cancels the extra retry time. Does not block.

@@ -112,6 +112,16 @@ public final class BlockChecksums {
     return true;
   }
 
+  /** Returns whether every block has a checksum. */
+  public boolean isComplete() {
+    for (int value : values) {
+      if (value == NONE) {
+        return false;
+      }
+    }
+    return true;
+  }
+
   /** Returns whether both instances have a checksum for the given block, and the two differ. */
   public boolean contradicts(BlockChecksums other, long block) {
     int own = get(block);

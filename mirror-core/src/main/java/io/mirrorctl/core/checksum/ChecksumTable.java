@@ -19,6 +19,7 @@ import java.util.Optional;
 import java.util.Set;
 import java.util.SortedMap;
 import java.util.TreeMap;
+import java.util.function.Supplier;
 import org.jspecify.annotations.Nullable;
 
 /**
@@ -155,18 +156,34 @@ public final class ChecksumTable {
    * keep their checksums.
    */
   public synchronized void invalidate(SectorRange range) {
+    invalidate(range, false);
+  }
+
+  /**
+   * Invalidates checksums like {@link #invalidate(SectorRange)}, for a write that will record new
+   * ones. A page stays known even if all its blocks are stale for the moment.
+   */
+  public synchronized void invalidateUntilWritten(SectorRange range) {
+    invalidate(range, true);
+  }
+
+  private void invalidate(SectorRange range, boolean keepsPages) {
     long first = range.startBytes() / BLOCK_BYTES;
     long end =
         Math.min(area.blocks(), Math.ceilDiv(range.end(), BLOCK_BYTES / SectorRange.SECTOR_BYTES));
     for (long block = first; block < end; ) {
       int page = area.pageOf(block);
       long start = (long) page * area.valuesPerPage();
-      invalidate(page, (int) (block - start), (int) Math.min(end - start, area.valuesPerPage()));
+      invalidate(
+          page,
+          (int) (block - start),
+          (int) Math.min(end - start, area.valuesPerPage()),
+          keepsPages);
       block = start + area.valuesPerPage();
     }
   }
 
-  private void invalidate(int page, int from, int to) {
+  private void invalidate(int page, int from, int to, boolean keepsPage) {
     if (unknownPages.get(page) && !updatesByPage.containsKey(page)) {
       return;
     }
@@ -174,7 +191,8 @@ public final class ChecksumTable {
     int before = updates.memoryBytes();
     updates.invalidate(from, to);
     refreshPageState(page, updates, before);
-    if (updateBytes > budgetBytes || updates.staleBlocks() == area.valueCount(page)) {
+    if (updateBytes > budgetBytes
+        || (!keepsPage && updates.staleBlocks() == area.valueCount(page))) {
       markUnknown(page, page + 1);
     }
   }
@@ -403,6 +421,27 @@ public final class ChecksumTable {
     return values;
   }
 
+  /**
+   * Returns the checksums of a range, for a caller that has its own cache of stored pages.
+   *
+   * @param stored supplies the stored checksums of the range. It is called under the table's lock,
+   *     so no page is {@linkplain #markStored recorded as stored} in the meantime
+   */
+  public synchronized BlockChecksums withChanges(Supplier<BlockChecksums> stored) {
+    BlockChecksums values = stored.get();
+    for (long block = values.firstBlock(); block < values.endBlock(); ) {
+      int page = area.pageOf(block);
+      long start = (long) page * area.valuesPerPage();
+      boolean isStoredValid = needsStoredPage(page);
+      PendingChecksumUpdates updates = updatesByPage.get(page);
+      for (; block < Math.min(values.endBlock(), start + area.valuesPerPage()); block++) {
+        int base = isStoredValid ? values.get(block) : NONE;
+        values.set(block, updates == null ? base : updates.get((int) (block - start), base));
+      }
+    }
+    return values;
+  }
+
   private static int valueOf(int index, @Nullable PendingChecksumUpdates updates, Page base) {
     return updates == null ? base.value(index) : updates.get(index, base.value(index));
   }
@@ -511,7 +550,7 @@ public final class ChecksumTable {
 
   /** Schedules the computation of the checksums that are missing from a stored page. */
   public synchronized void invalidateGaps(int page, Page stored) {
-    gapsIn(page, stored).stream().forEach(index -> invalidate(page, index, index + 1));
+    gapsIn(page, stored).stream().forEach(index -> invalidate(page, index, index + 1, false));
     clearGapCount(page);
   }
 
@@ -626,6 +665,11 @@ public final class ChecksumTable {
       }
     }
     return blocks;
+  }
+
+  /** Returns the number of unstored checksums in the pages that are ready to be stored. */
+  public synchronized long unstoredBlocks() {
+    return pendingPages.stream().mapToLong(page -> updatesByPage.get(page).unstoredBlocks()).sum();
   }
 
   /** Returns whether the unstored changes use more than half of their memory budget. */

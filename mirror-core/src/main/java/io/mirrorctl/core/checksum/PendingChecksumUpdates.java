@@ -127,6 +127,10 @@ final class PendingChecksumUpdates {
     return stale == null ? -1 : stale.nextSetBit(from);
   }
 
+  int unstoredBlocks() {
+    return count;
+  }
+
   int staleBlocks() {
     return stale == null ? 0 : stale.cardinality();
   }

@@ -37,6 +37,7 @@ public final class ReadChecksumCache {
   private final long capacity;
   private final Ticker ticker;
   private final LinkedHashMap<Integer, CachedPage> pages = new LinkedHashMap<>(16, 0.75f, true);
+  private long evictions;
 
   public ReadChecksumCache(int valuesPerPage, long budgetBytes, Ticker ticker) {
     this.valuesPerPage = valuesPerPage;
@@ -83,11 +84,34 @@ public final class ReadChecksumCache {
     return values;
   }
 
-  /** Caches a page that was just read from the members. */
-  public synchronized void put(int index, Page page) {
+  /**
+   * Returns the cached checksums of a range, like {@link #checksumsOf}, but none unless all its
+   * pages are fresh. A fresh page was read from the members after its last eviction.
+   */
+  public synchronized BlockChecksums freshChecksumsOf(SectorRange range) {
+    BlockChecksums none = BlockChecksums.none(range);
+    int end = (int) Math.ceilDiv(none.endBlock(), valuesPerPage);
+    return hasFreshPages((int) (none.firstBlock() / valuesPerPage), end)
+        ? checksumsOf(range)
+        : none;
+  }
+
+  /** Returns a number that increases with every eviction. */
+  public synchronized long evictions() {
+    return evictions;
+  }
+
+  /**
+   * Caches a page that was just read from the members.
+   *
+   * @param evictionsBefore the result of {@link #evictions} before the read. If it has changed, the
+   *     page may already be outdated, and is cached as expired
+   */
+  public synchronized void put(int index, Page page, long evictionsBefore) {
+    long loadedAt = ticker.read() - (evictions == evictionsBefore ? 0 : LIFETIME_NANOS);
     CachedPage old = pages.get(index);
     BitSet outdated = old != null && old.page.equals(page) ? old.outdated : new BitSet();
-    pages.put(index, new CachedPage(page, ticker.read(), outdated, new BitSet()));
+    pages.put(index, new CachedPage(page, loadedAt, outdated, new BitSet()));
     if (pages.size() > capacity) {
       pages.pollFirstEntry();
     }
@@ -112,6 +136,13 @@ public final class ReadChecksumCache {
 
   /** Removes a page from the cache, because the page has changed on the members. */
   public synchronized void evict(int index) {
+    evictions++;
     pages.remove(index);
+  }
+
+  /** Removes pages from the cache, like {@link #evict(int)}. */
+  public synchronized void evict(BitSet indexes) {
+    evictions++;
+    pages.keySet().removeIf(indexes::get);
   }
 }

@@ -37,6 +37,9 @@ final class ChecksumComputeAction implements SyncThread.Action {
    */
   private static final long PAUSE_NANOS = TimeUnit.SECONDS.toNanos(30);
 
+  /** The pause between passes while a sole writer is short of memory for unstored checksums. */
+  private static final long URGENT_PAUSE_NANOS = TimeUnit.SECONDS.toNanos(1);
+
   /**
    * The speed limiter counts every range as at least this many bytes, because even a short range
    * costs a seek.
@@ -51,6 +54,7 @@ final class ChecksumComputeAction implements SyncThread.Action {
   private final Env env;
   private volatile long position;
   private volatile long pausedUntil;
+  private volatile long urgentPausedUntil;
 
   ChecksumComputeAction(MirrorArray array, boolean isShared, SyncThread thread, Env env) {
     this.scrubbing = array.scrubbing();
@@ -60,6 +64,7 @@ final class ChecksumComputeAction implements SyncThread.Action {
     this.thread = thread;
     this.env = env;
     this.pausedUntil = env.ticker().read();
+    this.urgentPausedUntil = pausedUntil;
   }
 
   @Override
@@ -68,14 +73,18 @@ final class ChecksumComputeAction implements SyncThread.Action {
         NAME, position, scrubbing.sizeSectors(), limiter.bytesPerSecond(), paused, 0);
   }
 
-  /** Returns whether there are checksums to compute now. Does not block. */
+  /** Returns whether there are checksums to compute or to store now. Does not block. */
   boolean isDue() {
-    return env.ticker().read() - pausedUntil >= 0 && updater.nextRangeToCompute(0, 1).isPresent();
+    long now = env.ticker().read();
+    return (now - pausedUntil >= 0
+            && (updater.nextRangeToCompute(0, 1).isPresent() || updater.hasIdleNotes()))
+        || (now - urgentPausedUntil >= 0 && updater.hasTooManyNotes());
   }
 
   /** Suspends the computation for {@link #PAUSE_NANOS}. */
   void pause() {
     pausedUntil = env.ticker().read() + PAUSE_NANOS;
+    urgentPausedUntil = pausedUntil;
   }
 
   /**
@@ -88,6 +97,7 @@ final class ChecksumComputeAction implements SyncThread.Action {
         position = 0;
         if (isShared) {
           pause();
+          urgentPausedUntil = env.ticker().read() + URGENT_PAUSE_NANOS;
         }
       }
     } finally {

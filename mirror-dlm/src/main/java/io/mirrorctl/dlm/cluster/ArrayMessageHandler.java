@@ -35,6 +35,7 @@ import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Executor;
 import java.util.function.Consumer;
+import java.util.function.Supplier;
 import java.util.stream.Collectors;
 
 /**
@@ -54,6 +55,7 @@ final class ArrayMessageHandler implements MessageListener {
   private final Executor sequence;
   private final Consumer<String> halt;
   private volatile Optional<ArrayControl> control = Optional.empty();
+  private volatile Supplier<Answer> claimAnswer = () -> Answer.refused("the node is joining");
 
   /** The assembled array. This reference is kept even after the array has been closed. */
   private volatile Optional<ArrayControl> assembled = Optional.empty();
@@ -125,6 +127,11 @@ final class ArrayMessageHandler implements MessageListener {
   void halt() {
     halted = true;
     close();
+  }
+
+  /** Sets the source of this node's answers to nodes that want to become the sole writer. */
+  void answerClaimsWith(Supplier<Answer> source) {
+    claimAnswer = source;
   }
 
   boolean isHalted() {
@@ -222,6 +229,9 @@ final class ArrayMessageHandler implements MessageListener {
       case ClusterMessage.ResyncStart _,
           ClusterMessage.BitmapNeedsSync _,
           ClusterMessage.ChangeCapacity _ -> {}
+      case ClusterMessage.Application message when message.equals(ChecksumMessages.claim()) -> {
+        return claimAnswer.get();
+      }
       case ClusterMessage.Application message -> {
         return pathCheck
             .partitions()

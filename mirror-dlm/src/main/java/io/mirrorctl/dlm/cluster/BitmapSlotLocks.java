@@ -19,6 +19,7 @@ import java.util.Set;
 import java.util.TreeMap;
 import java.util.TreeSet;
 import java.util.concurrent.CompletableFuture;
+import java.util.stream.IntStream;
 
 /**
  * The locks of an array's slots. A node holds the lock of its slot in PW mode for as long as it
@@ -32,6 +33,7 @@ final class BitmapSlotLocks implements ArrayTokenLock.ActivePeerSource {
   private final Lockspace lockspace;
   private final Map<Integer, Lock> locks = new HashMap<>();
   private volatile Snapshot lastSnapshot = new Snapshot(Map.of(), Set.of());
+  private volatile Runnable freeSlotListener = () -> {};
 
   /**
    * The state of the other nodes' slots.
@@ -58,8 +60,31 @@ final class BitmapSlotLocks implements ArrayTokenLock.ActivePeerSource {
 
   private Lock lock(int slot) {
     synchronized (locks) {
-      return locks.computeIfAbsent(slot, s -> lockspace.lock(BitmapSlotLockValueBlock.lockName(s)));
+      return locks.computeIfAbsent(slot, this::newLock);
     }
+  }
+
+  private Lock newLock(int slot) {
+    String name = BitmapSlotLockValueBlock.lockName(slot);
+    return slot == lockspace.slot()
+        ? lockspace.lock(name)
+        : lockspace.lock(name, _ -> freeSlotListener.run());
+  }
+
+  /** Returns the locks of all slots except this node's own and the given ones. */
+  List<Lock> locksOfOtherSlots(Set<Integer> except) {
+    return IntStream.range(0, lockspace.view().slots().size())
+        .filter(slot -> slot != lockspace.slot() && !except.contains(slot))
+        .mapToObj(this::lock)
+        .toList();
+  }
+
+  /**
+   * Sets the listener that runs, on the event loop, when a joining node waits for one of the {@link
+   * #locksOfOtherSlots} that this node holds.
+   */
+  void onFreeSlotWanted(Runnable listener) {
+    freeSlotListener = listener;
   }
 
   /** Returns the slots that other nodes occupy, as far as this node currently knows. */

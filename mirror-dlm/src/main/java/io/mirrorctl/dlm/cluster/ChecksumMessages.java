@@ -45,6 +45,7 @@ final class ChecksumMessages {
 
   private static final byte QUERY = 1;
   private static final byte CHANGE = 2;
+  private static final byte CLAIM = 6;
   private static final int QUERY_BYTES = 13;
   private static final int CHANGE_BYTES = 9;
   private static final Pattern REPLY = Pattern.compile("w([0-9a-f]{3})([0-9a-f]{32})");
@@ -81,6 +82,18 @@ final class ChecksumMessages {
   static Application change(long neededSectors) {
     return new Application(
         Bytes.of(buffer(CHANGE_BYTES).put(CHANGE).putLong(neededSectors).array()));
+  }
+
+  /** Returns a message that asks all other nodes to yield to the sender as the sole writer. */
+  static Application claim() {
+    return new Application(Bytes.of(new byte[] {CLAIM}));
+  }
+
+  /**
+   * Returns whether a refusal means that the node runs a release that does not know the message.
+   */
+  static boolean isUnrecognized(String reason) {
+    return reason.equals(UNRECOGNIZED_REASON) || reason.startsWith(UNKNOWN_MESSAGE_PREFIX);
   }
 
   private static ByteBuffer buffer(int bytes) {

@@ -71,6 +71,8 @@ public final class ClusterArray implements Mirror {
       PartitionResolver partitions,
       ClusterResyncPermitIssuer permits,
       DeadNodeTakeover takeover,
+      SoleWriterLocks soleWriterLocks,
+      SoleWriterPolicy soleWriterPolicy,
       ArrayMessageHandler messageHandler,
       NewDiskFencingGuard newDiskGuard,
       DiskFailureRecordStore failures,
@@ -109,7 +111,10 @@ public final class ClusterArray implements Mirror {
     this.halt = halt;
     this.device =
         new ClusterArrayDevice(
-            components.array().device(), components.ranges(), this::diagnoseFailure);
+            components.array().device(),
+            components.soleWriterPolicy(),
+            components.ranges(),
+            this::diagnoseFailure);
   }
 
   /**
@@ -159,9 +164,21 @@ public final class ClusterArray implements Mirror {
     return components.channel().lockspace();
   }
 
-  /** Sets the source of information about this node's clients, which decide a partition. */
+  /**
+   * Sets the source of information about this node's clients. They decide a partition, and keep
+   * other nodes from displacing this node as the sole writer.
+   */
   public void setClients(ArrayClients clients) {
     components.partitions().setClients(clients);
+    components.soleWriterPolicy().setClients(clients);
+  }
+
+  /**
+   * Returns whether this node is currently the only one that can write; see
+   * docs/protocols/sole-writer.md.
+   */
+  public boolean isSoleWriter() {
+    return haltReason.isEmpty() && components.control().soleWriter().isInPeriod();
   }
 
   /** Returns whether another node is also using the array, as far as this node knows. */
@@ -328,6 +345,7 @@ public final class ClusterArray implements Mirror {
     boolean clean;
     try (ArrayTokenLock.Handle held = components.token().acquire()) {
       components.changes().recoverInterruptedChange(held);
+      components.soleWriterLocks().endAnyPeriod();
       failure = closeArray();
       clean =
           failure == null
@@ -369,6 +387,7 @@ public final class ClusterArray implements Mirror {
    */
   private void quiesce(String reason) {
     device.drain(reason);
+    components.soleWriterLocks().stop();
     components.permits().stop();
     components.sync().close();
     // Stop takeovers, because bits adopted after this point would be recorded in no node's slot.

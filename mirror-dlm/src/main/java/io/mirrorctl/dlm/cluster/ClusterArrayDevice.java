@@ -31,7 +31,17 @@ import java.util.function.Supplier;
  * request waits for another node while the other node waits for this one.
  */
 final class ClusterArrayDevice implements BlockDevice {
+  /** A step that every read and write passes before it takes any lock. */
+  interface Admission {
+    /** Admits a request if that needs no waiting, and returns whether it did. */
+    boolean tryAdmit(boolean isWrite);
+
+    /** Waits until the request is admitted. */
+    void admit(boolean isWrite) throws IOException;
+  }
+
   private final BlockDevice device;
+  private final Admission admission;
   private final Optional<ClusterRangeLockManager> ranges;
   private final Supplier<CompletableFuture<RetryDiagnosis>> outlook;
   private final ReentrantLock lock = new ReentrantLock();
@@ -52,9 +62,11 @@ final class ClusterArrayDevice implements BlockDevice {
    */
   ClusterArrayDevice(
       BlockDevice device,
+      Admission admission,
       Optional<ClusterRangeLockManager> ranges,
       Supplier<CompletableFuture<RetryDiagnosis>> outlook) {
     this.device = device;
+    this.admission = admission;
     this.ranges = ranges;
     this.outlook = outlook;
   }
@@ -66,11 +78,14 @@ final class ClusterArrayDevice implements BlockDevice {
   private void runWithRangeLocks(
       LockMode mode, long offset, long length, ClusterRangeLockManager.Request request)
       throws IOException {
-    if (ranges.isPresent()) {
-      counted(() -> ranges.get().runLocked(mode, offset, length, request));
-    } else {
-      counted(request);
-    }
+    counted(() -> {
+      admission.admit(mode == LockMode.PW);
+      if (ranges.isPresent()) {
+        ranges.get().runLocked(mode, offset, length, request);
+      } else {
+        request.run();
+      }
+    });
   }
 
   private void counted(ClusterRangeLockManager.Request request) throws IOException {
@@ -216,7 +231,7 @@ final class ClusterArrayDevice implements BlockDevice {
 
   @Override
   public boolean start(Batch batch, long offset, ByteBuffer buffer, Transfer transfer) {
-    if (!tryBeginRequest()) {
+    if (!admission.tryAdmit(transfer.isWrite()) || !tryBeginRequest()) {
       return false;
     }
     LockMode mode = transfer.isWrite() ? LockMode.PW : LockMode.PR;

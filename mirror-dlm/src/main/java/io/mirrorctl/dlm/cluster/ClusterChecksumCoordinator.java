@@ -176,8 +176,7 @@ final class ClusterChecksumCoordinator {
       return "member %d has no room for the checksums there; if the disk was enlarged, rescan it on that host"
           .formatted(tooSmall.getAsInt());
     }
-    return reason.equals(ChecksumMessages.UNRECOGNIZED_REASON)
-            || reason.startsWith(ChecksumMessages.UNKNOWN_MESSAGE_PREFIX)
+    return ChecksumMessages.isUnrecognized(reason)
         ? "it runs an earlier release, which cannot follow a change of the checksums; upgrade it, or stop the array there first"
         : reason;
   }

@@ -404,6 +404,13 @@ final class ClusteredArrayJoiner {
       changes.recoverInterruptedChange(held);
       ArrayControl control = messageHandler.control().orElseThrow();
       var sync = new SyncThread(mirror, port, node.env());
+      var soleWriterLocks =
+          new SoleWriterLocks(
+              lockspace, slots, token, pendingTakeovers, control.soleWriter(), node.env());
+      var soleWriterPolicy =
+          new SoleWriterPolicy(name, soleWriterLocks, control.soleWriter(), node.env());
+      takeover.setSoleWriter(soleWriterLocks);
+      messageHandler.answerClaimsWith(soleWriterPolicy::answerClaim);
       array =
           new ClusterArray(
               new ClusterArray.Components(
@@ -419,6 +426,8 @@ final class ClusteredArrayJoiner {
                   partitions,
                   permits,
                   takeover,
+                  soleWriterLocks,
+                  soleWriterPolicy,
                   messageHandler,
                   newDiskGuard,
                   new ClusterDiskFailureStore(node.lockspaceContext(), uuid),

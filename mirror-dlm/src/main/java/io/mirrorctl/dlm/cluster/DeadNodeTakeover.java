@@ -51,6 +51,7 @@ final class DeadNodeTakeover {
   private final Executor sequence;
   private final AtomicBoolean scheduled = new AtomicBoolean();
   private final ReentrantLock lock = new ReentrantLock();
+  private volatile Optional<SoleWriterLocks> soleWriter = Optional.empty();
   private boolean stopped;
   private Duration retryDelay = BACKOFF.first();
 
@@ -75,6 +76,11 @@ final class DeadNodeTakeover {
     this.checksums = checksums;
     this.env = env;
     this.sequence = MoreExecutors.newSequentialExecutor(env::ioWhenPossible);
+  }
+
+  /** Sets the locks that end a sole writer's period. They exist once the array is assembled. */
+  void setSoleWriter(SoleWriterLocks locks) {
+    soleWriter = Optional.of(locks);
   }
 
   /** Starts a background task that performs any pending takeovers. Returns immediately. */
@@ -152,6 +158,10 @@ final class DeadNodeTakeover {
 
   private void adoptAll(ArrayControl array) throws IOException {
     Map<Integer, SlotState.NeedsTakeover> waiting = slots.slotsAwaitingTakeover();
+    // While this node joins, it has not yielded, and no node is the sole writer.
+    if (!waiting.isEmpty() && soleWriter.isPresent()) {
+      soleWriter.get().endAnyPeriod();
+    }
     for (SlotState.NeedsTakeover departed : waiting.values()) {
       // The node may have been declared dead by another survivor, which may use other disks.
       fencer.fence(departed);

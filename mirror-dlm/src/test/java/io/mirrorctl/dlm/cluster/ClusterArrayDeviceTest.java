@@ -28,6 +28,17 @@ import org.junit.jupiter.api.Test;
 
 /** Tests the errors that clients receive for requests that their node cannot execute. */
 class ClusterArrayDeviceTest {
+  private static final ClusterArrayDevice.Admission ADMIT_ALL =
+      new ClusterArrayDevice.Admission() {
+        @Override
+        public boolean tryAdmit(boolean isWrite) {
+          return true;
+        }
+
+        @Override
+        public void admit(boolean isWrite) {}
+      };
+
   private final CompletableFuture<RetryDiagnosis> outlook = new CompletableFuture<>();
   private final List<Outcome> outcomes = new ArrayList<>();
 
@@ -44,7 +55,7 @@ class ClusterArrayDeviceTest {
                   ((Transfer) arguments[3]).ended(new Failed(cause));
                   return true;
                 });
-    var device = new ClusterArrayDevice(array, Optional.empty(), () -> outlook);
+    var device = new ClusterArrayDevice(array, ADMIT_ALL, Optional.empty(), () -> outlook);
     Batch batch = Batch.withoutFiles();
     assertThat(
             device.start(batch, 0, ByteBuffer.allocate(512), Transfer.write(false, outcomes::add)))
@@ -62,7 +73,7 @@ class ClusterArrayDeviceTest {
                 (_, _, _) -> {
                   throw new DeviceException(failure, "cannot");
                 });
-    new ClusterArrayDevice(array, Optional.empty(), () -> outlook).flush();
+    new ClusterArrayDevice(array, ADMIT_ALL, Optional.empty(), () -> outlook).flush();
   }
 
   /** No data is lost on the disks. */
@@ -95,7 +106,7 @@ class ClusterArrayDeviceTest {
   @Test
   void aLossIsVisibleToOtherClientsWhileItsCauseIsBeingDetermined() throws Exception {
     var disk = new SimDisk("disk", 4096);
-    var device = new ClusterArrayDevice(disk, Optional.empty(), () -> outlook);
+    var device = new ClusterArrayDevice(disk, ADMIT_ALL, Optional.empty(), () -> outlook);
     var one = new LostWriteReporter(device);
     var other = new LostWriteReporter(device);
     disk.inject(SimFault.flushes(IoFailure.OTHER));

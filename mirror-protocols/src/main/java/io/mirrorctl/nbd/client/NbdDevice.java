@@ -80,6 +80,7 @@ public final class NbdDevice
   private final ReconnectingServerLink link;
   private final NegotiatedExport export;
   private final ClientSession.Setup setup;
+  private final boolean isOnThisHost;
   private final AtomicReference<@Nullable DiskServerShutdownPoller> poller =
       new AtomicReference<>();
 
@@ -100,6 +101,9 @@ public final class NbdDevice
     this.pathCheck = new ServerDiskPathStabilityCheck(setup, link);
     this.link = link;
     this.setup = setup;
+    // Only cluster nodes need the result. The name has just been resolved, so it is cached.
+    this.isOnThisHost =
+        setup.config().node().isPresent() && ServerLocation.isThisHost(setup.uri().address());
     this.export = link.export();
     this.features = Set.copyOf(export.features(setup.config().readOnly()));
     this.adminClient =
@@ -232,6 +236,11 @@ public final class NbdDevice
   @Override
   public boolean isRemote() {
     return true;
+  }
+
+  @Override
+  public boolean isOnThisHost() {
+    return isOnThisHost;
   }
 
   @Override

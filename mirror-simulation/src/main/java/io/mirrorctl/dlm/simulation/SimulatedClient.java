@@ -18,6 +18,7 @@ import java.util.OptionalInt;
 import java.util.SplittableRandom;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutionException;
+import java.util.stream.IntStream;
 
 /**
  * A simulated client that accesses the array through any node, and follows the rules for sharing a
@@ -27,6 +28,7 @@ import java.util.concurrent.ExecutionException;
  */
 final class SimulatedClient {
   private static final int SECTOR = 512;
+  private static final int BLOCK_SECTORS = 8;
 
   private final int number;
   private final SimulatedCluster cluster;
@@ -57,6 +59,10 @@ final class SimulatedClient {
         int maxPauseMicros =
             cluster.isFinalPhase() ? 5 * load.maxPauseMicros() : load.maxPauseMicros();
         sleepMicros(random.nextInt(random.nextInt(200) == 0 ? 3_000_000 : maxPauseMicros));
+        if (load.pattern() == SimulationProfile.AccessPattern.SOLE_WRITER) {
+          accessBlocks();
+          continue;
+        }
         boolean followsCopy = load.pattern().isCopying() && random.nextInt(4) > 0;
         SimulatedHost.Incarnation node = pickNode(followsCopy);
         int stripes =
@@ -77,12 +83,37 @@ final class SimulatedClient {
         } else if (request < 40) {
           read(node, first, 1 + random.nextInt(8));
         } else {
-          write(node, first + number);
+          write(node, first + number, 1);
         }
       }
       idle = true;
     } catch (InterruptedException e) {
       throw new IllegalStateException("unexpected interrupt of a simulated client", e);
+    }
+  }
+
+  /** Sends one request of the pattern {@link SimulationProfile.AccessPattern#SOLE_WRITER}. */
+  private void accessBlocks() throws InterruptedException {
+    List<SimulatedHost.Incarnation> nodes = awaitServingNodes();
+    SimulatedHost.Incarnation other = nodes.get(random.nextInt(nodes.size()));
+    int region = cluster.regionStart(other.host());
+    SimulatedHost.Incarnation writer = nodes.get(region / SimulatedCluster.CLIENTS % nodes.size());
+    int firstBlock = region / BLOCK_SECTORS;
+    boolean isWholeBlock = random.nextInt(3) > 0;
+    int skip = isWholeBlock ? 0 : random.nextInt(BLOCK_SECTORS);
+    int count = isWholeBlock ? BLOCK_SECTORS : 1 + random.nextInt(BLOCK_SECTORS - skip);
+    int request = random.nextInt(100);
+    if (request < load.flushPercent()) {
+      flush(writer);
+    } else if (request < 70) {
+      int block = firstBlock + random.nextInt(SimulatedCluster.REGION_SECTORS / BLOCK_SECTORS);
+      read(random.nextInt(4) == 0 ? other : writer, block * BLOCK_SECTORS + skip, count);
+    } else {
+      // Every node has to serve a write before the run can end.
+      boolean strays =
+          cluster.isFinalPhase() ? !other.host().hasServed() : random.nextInt(300) == 0;
+      int block = firstBlock + Math.floorMod(number - firstBlock, SimulatedCluster.CLIENTS);
+      write(strays ? other : writer, block * BLOCK_SECTORS + skip, count);
     }
   }
 
@@ -309,7 +340,7 @@ final class SimulatedClient {
     }
   }
 
-  /** Writes a sector, and returns whether the node acknowledged the write. */
+  /** Writes the data at a sector, and returns whether the node acknowledged the write. */
   private boolean tryWrite(
       SimulatedHost.Incarnation node, int sector, ByteBuffer data, boolean durable)
       throws InterruptedException {
@@ -329,7 +360,7 @@ final class SimulatedClient {
                   durable ? WriteOption.ONLY_DURABLE : WriteOption.NONE);
           return null;
         };
-    ByteBuffer buffer = ByteBuffer.allocate(SECTOR).put(data.duplicate()).flip();
+    ByteBuffer buffer = ByteBuffer.allocate(data.remaining()).put(data.duplicate()).flip();
     List<CompletableFuture<Void>> responses = new ArrayList<>();
     responses.add(
         batched
@@ -351,36 +382,38 @@ final class SimulatedClient {
     return written;
   }
 
-  private boolean tryDiscard(SimulatedHost.Incarnation node, int sector, boolean durable)
+  private boolean tryDiscard(SimulatedHost.Incarnation node, int sector, int count, boolean durable)
       throws InterruptedException {
     return sendRequest(
             node,
             device -> {
               device.discard(
                   (long) sector * SECTOR,
-                  SECTOR,
+                  (long) count * SECTOR,
                   durable ? WriteOption.ONLY_DURABLE : WriteOption.NONE);
               return true;
             })
         .isPresent();
   }
 
-  private void write(SimulatedHost.Incarnation first, int sector) throws InterruptedException {
+  private void write(SimulatedHost.Incarnation first, int sector, int count)
+      throws InterruptedException {
     boolean durable = random.nextInt(4) == 0;
     boolean zero = random.nextInt(8) == 0;
-    ByteBuffer data = oracle.issue(sector, 1, zero);
+    ByteBuffer data = oracle.issue(sector, count, zero);
     SimulatedHost.Incarnation node = first;
     while (true) {
       int powerCuts = cluster.powerCuts();
       boolean done =
-          zero ? tryDiscard(node, sector, durable) : tryWrite(node, sector, data, durable);
+          zero ? tryDiscard(node, sector, count, durable) : tryWrite(node, sector, data, durable);
       if (done && powerCuts == cluster.powerCuts()) {
         cluster
             .trace()
             .log("client %d has written sector %d through %s", number, sector, node.toString());
-        oracle.acknowledge(sector, 1, durable);
+        oracle.acknowledge(sector, count, durable);
         node.host().markServed();
-        cluster.bitmapChecker().onWriteAcknowledged(sector);
+        IntStream.range(sector, sector + count)
+            .forEach(cluster.bitmapChecker()::onWriteAcknowledged);
         return;
       }
       while (!node.isDrained()) {

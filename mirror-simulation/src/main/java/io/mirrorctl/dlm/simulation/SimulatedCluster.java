@@ -186,6 +186,11 @@ final class SimulatedCluster {
     return ending;
   }
 
+  /** Makes the clients stop after their current requests. */
+  void stopClients() {
+    ending = true;
+  }
+
   /** Records that a node died while it was executing an operator's command. */
   void onCommandInterrupted() {
     commandInterrupted = true;
@@ -427,7 +432,7 @@ final class SimulatedCluster {
     setLatencies(FINAL_LATENCY_MICROS, FINAL_LATENCY_MICROS);
     await("all members are in sync again while clients write", this::isInSyncOnAllNodes);
     checksums.ifPresent(ChecksumInvariantChecker::saveContent);
-    ending = true;
+    stopClients();
     await(
         "all client requests have completed",
         () -> clients.stream().allMatch(SimulatedClient::isIdle));

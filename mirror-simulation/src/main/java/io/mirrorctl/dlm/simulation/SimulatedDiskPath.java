@@ -84,6 +84,9 @@ final class SimulatedDiskPath implements VolatileCacheDevice {
     /** Returns whether disks are accessed through disk servers. */
     boolean isRemote();
 
+    /** Returns whether the disk is in the node's own host. */
+    boolean isOnThisHost(SimulatedSharedDisk disk);
+
     /** Returns whether the node is connected to the disk's server. */
     boolean isConnectedTo(SimulatedSharedDisk disk);
 
@@ -193,6 +196,11 @@ final class SimulatedDiskPath implements VolatileCacheDevice {
   @Override
   public boolean isRemote() {
     return incarnation.isRemote();
+  }
+
+  @Override
+  public boolean isOnThisHost() {
+    return incarnation.isOnThisHost(disk);
   }
 
   @Override

@@ -354,6 +354,30 @@ final class SimulatedHost {
                                 writer, next.changes, next.disk.name(), this, request.changes))));
   }
 
+  /**
+   * Checks that no other node changes data while this host's node is the sole writer. Copying
+   * between the members is allowed, and is recognized by its window.
+   */
+  private void checkSoleWriter(SectorRange onDisk, Incarnation writer) {
+    Incarnation own = incarnation.filter(one -> one != writer).orElse(null);
+    ClusterArray array = own == null ? null : own.array.orElse(null);
+    if (own == null || array == null || onDisk.isEmpty() || !array.isSoleWriter()) {
+      return;
+    }
+    var range =
+        SectorRange.ofLength(onDisk.start() - SimulatedCluster.DATA_OFFSET / 512, onDisk.length());
+    boolean isCopy =
+        array.array().windows().values().stream().flatMap(List::stream).anyMatch(range::overlaps);
+    if (!isCopy && own.isLeased()) {
+      cluster
+          .simulation()
+          .fail(
+              new AssertionError(
+                  "I19: %s writes sectors %s while %s is the sole writer"
+                      .formatted(writer, range, this)));
+    }
+  }
+
   /** The clients that {@link #reportClients} has set. */
   private final class ReportedClients implements ArrayClients {
     @Override
@@ -704,6 +728,7 @@ final class SimulatedHost {
       inFlight++;
       if (isData) {
         cluster.hosts().forEach(host -> host.checkNoOverlappingWrite(request, this));
+        cluster.hosts().forEach(host -> host.checkSoleWriter(changes, this));
         dataRequests.add(request);
       }
       return () -> {
@@ -717,6 +742,11 @@ final class SimulatedHost {
       return cluster.profile().faults().contains(SimulatedFaultType.SWAPPED_DISK)
           || cluster.profile().faults().contains(SimulatedFaultType.SHORT_DISCONNECT)
           || cluster.profile().hasSessions();
+    }
+
+    @Override
+    public boolean isOnThisHost(SimulatedSharedDisk disk) {
+      return cluster.disks().indexOf(disk) == number - 1;
     }
 
     @Override

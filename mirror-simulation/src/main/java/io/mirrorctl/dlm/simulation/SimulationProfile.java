@@ -97,7 +97,12 @@ public record SimulationProfile(
      */
     CONTENDED,
     /** Like {@link #CONTENDED}, but clients write the shared sectors as one atomic block. */
-    ATOMIC;
+    ATOMIC,
+    /**
+     * Nearly all writes go to one node, which changes together with the region. Each client has
+     * whole checksum blocks of its own, and writes them completely or in part.
+     */
+    SOLE_WRITER;
 
     /** Returns whether most requests go to the region that is being copied between members. */
     boolean isCopying() {
@@ -184,6 +189,28 @@ public record SimulationProfile(
           .with(new Load(AccessPattern.SEPARATE_REGIONS, 10, 700, 40_000, 2))
           .withMinCopyRate(1 << 20)
           .continuingFor(2000);
+
+  /** One node at a time is the sole writer, while nodes die, pause, leave, check and rebuild. */
+  private static final SimulationProfile SOLE_WRITER =
+      CHECKSUMS
+          .named("sole-writer")
+          .with(
+              ImmutableList.of(
+                  REPAIRING_CHECK,
+                  REPAIRING_CHECK,
+                  KILL,
+                  KILL,
+                  PAUSE,
+                  CUT,
+                  EXPIRE,
+                  STOP_ARRAY,
+                  LEAVE,
+                  POWER_CUT,
+                  FAIL_MEMBER,
+                  ADD,
+                  REPLACE))
+          .with(new Load(AccessPattern.SOLE_WRITER, 10, 4000, 40_000, 2))
+          .continuingFor(5000);
 
   /** Partitions between the hosts last until a node serves the array. No operator intervenes. */
   private static final SimulationProfile PARTITIONS =
@@ -496,7 +523,23 @@ public record SimulationProfile(
                       KILL,
                       PAUSE,
                       POWER_CUT))
-              .at(TriggerPoint.REQUEST, TriggerPoint.WRITE));
+              .at(TriggerPoint.REQUEST, TriggerPoint.WRITE),
+          SOLE_WRITER,
+          // Under a sole writer, checksums are turned on and off, the array grows, and disks fail.
+          SOLE_WRITER
+              .named("sole-writer-changes")
+              .with(
+                  ImmutableList.of(
+                      TOGGLE_CHECKSUMS,
+                      MOVE_CHECKSUMS,
+                      MOVE_CHECKSUMS,
+                      REPAIRING_CHECK,
+                      BAD_SECTORS,
+                      BAD_EVERYWHERE,
+                      LOST_DISK,
+                      LOST_PATH,
+                      HANGING_DISK,
+                      KILL)));
 
   /**
    * All profiles. Each scenario appears twice: with a thread per request, and with batched

@@ -72,6 +72,11 @@ public final class MeteredDisk extends MeteredDevice
   }
 
   @Override
+  public boolean isOnThisHost() {
+    return !(device() instanceof VolatileCacheDevice disk) || disk.isOnThisHost();
+  }
+
+  @Override
   public Optional<DiskServerSessionRecovery> sessionRecovery() {
     return device() instanceof VolatileCacheDevice disk ? disk.sessionRecovery() : Optional.empty();
   }

@@ -329,6 +329,9 @@ final class ArrayWaitChainBuilder {
     if (resource.equals("resync")) {
       return "its turn to copy between members";
     }
+    if (resource.equals("writer")) {
+      return "the sole writer to release the array";
+    }
     if (resource.equals("users")) {
       return "NBD writers or a LUN to release the array";
     }

@@ -148,7 +148,7 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
   public Optional<Status> status() {
     return subsystem.map(active ->
         new Status(
-            active.coverage().coveredBytes(),
+            active.coverage().coveredBytes(active.soleWriter().isInPeriod()),
             verify,
             corruptionReporter.corruptBlocksByDisk(),
             corruptionReporter.unresolved()));
@@ -667,6 +667,7 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
    * updated.
    */
   public void discardChecksums(SectorRange range) {
+    subsystem.ifPresent(active -> active.soleWriter().forgetPieces(range));
     subsystem.ifPresent(active -> active.table().markUnknown(range));
   }
 }

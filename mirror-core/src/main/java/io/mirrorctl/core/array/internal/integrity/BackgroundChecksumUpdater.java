@@ -25,7 +25,8 @@ import java.util.function.IntPredicate;
  * data). A node does not release the resync permit between computing a checksum page and storing
  * it. Checksum pages are therefore stored in the order in which their data was read. A block can be
  * overwritten after it has been read to compute a checksum page. In that case, the node that wrote
- * the block keeps the page marked as outdated.
+ * the block keeps the page marked as outdated. A sole writer keeps notes between turns; see {@link
+ * SoleWriterChecksums}.
  *
  * <p>Threading: one thread does the work that needs the resync permit, and another calls {@link
  * #tick}. The other methods may be called from any thread.
@@ -140,7 +141,40 @@ public final class BackgroundChecksumUpdater {
 
   /** Returns whether the array has checksums and all nodes have finished computing them. */
   public boolean isComplete() {
-    return checksums.subsystem().filter(subsystem -> subsystem.coverage().isComplete()).isPresent();
+    return checksums
+        .subsystem()
+        .filter(
+            subsystem -> subsystem.coverage().isComplete() && !subsystem.soleWriter().hasNotes())
+        .isPresent();
+  }
+
+  /** Returns whether this node is a sole writer with notes that {@link #endTurn} would store. */
+  public boolean hasNotes() {
+    return withNotes().isPresent();
+  }
+
+  /** Returns whether some of the {@linkplain #hasNotes notes} describe data that is idle. */
+  public boolean hasIdleNotes() {
+    ChecksumSubsystem subsystem = withNotes().orElse(null);
+    if (subsystem == null) {
+      return false;
+    }
+    int page = subsystem.table().nextPendingPage(0);
+    while (page >= 0 && !subsystem.writer().isIdle(page)) {
+      page = subsystem.table().nextPendingPage(page + 1);
+    }
+    return page >= 0;
+  }
+
+  /** Returns whether the {@linkplain #hasNotes notes} will soon exceed their memory budget. */
+  public boolean hasTooManyNotes() {
+    return withNotes().filter(subsystem -> subsystem.table().isUnderMemoryPressure()).isPresent();
+  }
+
+  private Optional<ChecksumSubsystem> withNotes() {
+    return checksums
+        .subsystem()
+        .filter(subsystem -> subsystem.soleWriter().hasNotes() && subsystem.writer().mayStore());
   }
 
   /** Rounds {@code sector} down to the start of the range that its checksum page covers. */
@@ -205,7 +239,7 @@ public final class BackgroundChecksumUpdater {
       }
     } finally {
       if (subsystem != null && cluster.isShared()) {
-        subsystem.table().invalidateUnstored();
+        subsystem.soleWriter().discardUnprotectedNotes();
       }
     }
   }
@@ -216,7 +250,9 @@ public final class BackgroundChecksumUpdater {
       pages = Set.copyOf(computedPages);
       computedPages.clear();
     }
-    subsystem.writer().store(page -> cluster.isShared() || pages.contains(page), Long.MAX_VALUE);
+    // A sole writer can have many pages to store, and keeps those for which there is no time.
+    long limitNanos = subsystem.soleWriter().isInPeriod() ? STOP_TIMEOUT_NANOS : Long.MAX_VALUE;
+    subsystem.writer().store(page -> cluster.isShared() || pages.contains(page), limitNanos);
   }
 
   /**
@@ -236,6 +272,7 @@ public final class BackgroundChecksumUpdater {
     }
     if (cluster.isShared()) {
       subsystem.coverage().pollMarks();
+      subsystem.soleWriter().findPeerPages();
     } else {
       long nanos = TimeUnit.SECONDS.toNanos(bitmap.header().daemonSleep());
       boolean isMemoryLow = subsystem.table().isUnderMemoryPressure();

@@ -131,10 +131,12 @@ final class ChecksumCoverageTracker {
   /**
    * Returns the number of bytes that have checksums. A page that another node has marked as
    * outdated counts as having no checksums.
+   *
+   * @param storedOnly whether to omit unstored checksums, which other nodes cannot use
    */
-  synchronized long coveredBytes() {
+  synchronized long coveredBytes(boolean storedOnly) {
     ChecksumArea area = table.area();
-    long uncovered = table.uncoveredBlocks(peerMarks);
+    long uncovered = table.uncoveredBlocks(peerMarks) + (storedOnly ? table.unstoredBlocks() : 0);
     return uncovered >= area.blocks() ? 0 : area.arrayBytes() - uncovered * BLOCK_BYTES;
   }
 

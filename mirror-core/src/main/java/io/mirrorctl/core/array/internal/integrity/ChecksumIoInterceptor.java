@@ -25,7 +25,8 @@ import java.util.Optional;
  * <p>On a shared array, a writer cannot know a block's final checksum, because another node might
  * write the same block concurrently. A write to a shared array therefore only marks the block's
  * checksum as stale. The checksum is marked as stale before the write starts, so that other nodes
- * can detect writes in flight. {@link ClusteredReadVerifier} explains how reads are verified.
+ * can detect writes in flight. A sole writer is the exception ({@link SoleWriterChecksums}). {@link
+ * ClusteredReadVerifier} explains how reads are verified.
  *
  * <p>Offsets are in bytes from the start of the array. Each buffer is accessed starting at its
  * current position, and the position does not change.
@@ -66,6 +67,11 @@ public final class ChecksumIoInterceptor implements DataIntegrityHook {
    */
   @Override
   public Runnable beforeWrite(ParallelMemberIo.Write write) {
+    Optional<SoleWriterChecksums> soleWriter = soleWriter();
+    if (soleWriter.isPresent()) {
+      write.bytes().pin(); // The members receive the same copy as the checksums.
+      return soleWriter.get().beforeWrite(write.offset(), write.bytes().source());
+    }
     if (!cluster.isShared() && checksums.subsystem().isPresent()) {
       write.bytes().pin();
     }
@@ -79,12 +85,23 @@ public final class ChecksumIoInterceptor implements DataIntegrityHook {
     if (subsystem == null) {
       return () -> {};
     }
+    if (subsystem.soleWriter().isInPeriod()) {
+      return subsystem.soleWriter().beforeZeroing(range);
+    }
     return cluster.isShared()
         ? invalidateBeforeWrite(subsystem, range)
         : recordAfterWrite(subsystem, BlockChecksums.ofZeroes(range));
   }
 
+  private Optional<SoleWriterChecksums> soleWriter() {
+    return checksums
+        .subsystem()
+        .map(ChecksumSubsystem::soleWriter)
+        .filter(SoleWriterChecksums::isInPeriod);
+  }
+
   private static Runnable invalidateBeforeWrite(ChecksumSubsystem subsystem, SectorRange range) {
+    subsystem.soleWriter().forgetPieces(range);
     subsystem.table().invalidate(range);
     return () -> {};
   }

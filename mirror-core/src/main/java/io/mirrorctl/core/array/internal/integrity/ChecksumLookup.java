@@ -146,6 +146,10 @@ public final class ChecksumLookup {
     }
   }
 
+  PeerWrittenBlockFinder peers() {
+    return peers;
+  }
+
   /** Implements {@link PeerChecksumRequestHandler#writtenBlocks}. */
   BitSet writtenBlocks(long first, int count) {
     SectorRange range = SectorRange.coveringBytes(first * BLOCK_BYTES, (long) count * BLOCK_BYTES);

@@ -14,7 +14,8 @@ public record ChecksumSubsystem(
     ChecksumLookup lookup,
     ChecksumCoverageTracker coverage,
     ClusteredReadVerifier clusteredVerifier,
-    ChecksumVerifier verifier) {
+    ChecksumVerifier verifier,
+    SoleWriterChecksums soleWriter) {
 
   /** Returns the current area, which changes when the array grows. */
   public ChecksumArea area() {

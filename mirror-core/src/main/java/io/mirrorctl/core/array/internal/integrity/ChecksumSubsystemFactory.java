@@ -105,14 +105,7 @@ public final class ChecksumSubsystemFactory {
             new LocklessMirrorComparison(members, gate, env.io()),
             new ChecksumPageReadThrottle(ticker)),
         new ChecksumVerifier(
-            access,
-            members,
-            gate,
-            writes,
-            bitmap,
-            cluster,
-            copyReader,
-            lookup,
-            corruptionReporter));
+            access, members, gate, writes, bitmap, cluster, copyReader, lookup, corruptionReporter),
+        new SoleWriterChecksums(table, readCache, lookup, bitmap));
   }
 }

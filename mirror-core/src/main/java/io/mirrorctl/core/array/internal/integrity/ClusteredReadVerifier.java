@@ -2,6 +2,7 @@ package io.mirrorctl.core.array.internal.integrity;
 
 import static io.mirrorctl.core.format.ChecksumArea.BLOCK_BYTES;
 
+import com.google.common.util.concurrent.Striped;
 import io.mirrorctl.core.array.internal.io.SectorAlignmentAdapter;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.checksum.BlockChecksums;
@@ -13,6 +14,7 @@ import java.nio.ByteBuffer;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
+import java.util.concurrent.locks.Lock;
 
 /**
  * Verifies reads from a shared array against its checksums. The verification has up to three steps:
@@ -40,6 +42,7 @@ final class ClusteredReadVerifier {
   private final ReadChecksumCache readCache;
   private final LocklessMirrorComparison comparison;
   private final ChecksumPageReadThrottle throttle;
+  private final Striped<Lock> pageLocks = Striped.lock(64);
 
   ClusteredReadVerifier(
       ChecksumTable table,
@@ -74,6 +77,23 @@ final class ClusteredReadVerifier {
         || readCache.hasFreshPages(first - 1, first);
   }
 
+  /** Reads the checksum pages of a range if {@link #needsPages} requires them. */
+  void readPagesIfNeeded(SectorRange range, boolean verifyAll) throws IOException {
+    if (!needsPages(range, verifyAll)) {
+      return;
+    }
+    // The concurrent requests of a sequential reader would all read the same pages.
+    Lock lock = pageLocks.get(table.area().endPage(range));
+    lock.lock();
+    try {
+      if (!readCache.hasFreshPages(table.area().firstPage(range), table.area().endPage(range))) {
+        readPages(range);
+      }
+    } finally {
+      lock.unlock();
+    }
+  }
+
   private void readPages(SectorRange range) throws IOException {
     ChecksumArea area = table.area();
     int page = area.firstPage(range);
@@ -86,8 +106,9 @@ final class ClusteredReadVerifier {
       end++;
     }
     long startNanos = throttle.begin();
+    long evictions = readCache.evictions();
     for (ChecksumStorage.StoredPage found : storage.readPages(page, end - page, true)) {
-      readCache.put(page++, found.newest());
+      readCache.put(page++, found.newest(), evictions);
     }
     throttle.end(startNanos);
   }
@@ -125,9 +146,7 @@ final class ClusteredReadVerifier {
   Optional<SectorRange> findDisputedRange(long offset, ByteBuffer data, boolean verifyAll)
       throws IOException {
     SectorRange blocks = SectorAlignmentAdapter.coveringBlocks(offset, data.remaining());
-    if (needsPages(SectorRange.coveringBytes(offset, data.remaining()), verifyAll)) {
-      readPages(blocks);
-    }
+    readPagesIfNeeded(SectorRange.coveringBytes(offset, data.remaining()), verifyAll);
     boolean hasPartialBlocks =
         verifyAll
             && blocks.lengthBytes() > data.remaining()

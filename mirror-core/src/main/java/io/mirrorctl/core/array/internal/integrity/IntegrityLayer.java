@@ -82,6 +82,7 @@ public record IntegrityLayer(
         new OnDemandBlockReconciler(
             unshared, checksums.reconciler(), members, readSelector, io.rangeLock(), bitmap),
         corruptionDetector,
+        new SoleWriterReadProof(checksums),
         new HoleVerifyingExtentReader(members, membership.gate(), checksums::subsystem, isShared),
         range -> {
           corruptionDetector.recordWrite(range);

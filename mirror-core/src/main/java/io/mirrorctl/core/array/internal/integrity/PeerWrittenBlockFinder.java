@@ -51,6 +51,24 @@ final class PeerWrittenBlockFinder {
     return written;
   }
 
+  /**
+   * Returns the checksum pages that a bit or a mark of another slot covers. The caller must ensure
+   * that no takeover occurs during the call.
+   */
+  BitSet findCoveredPages() throws IOException {
+    ChecksumArea area = storage.area();
+    var all = new SectorRange(0, bitmap.geometry().syncSizeSectors());
+    var pages = new BitSet();
+    for (int slot = 0; slot < area.slots(); slot++) {
+      if (slot != cluster.slot()) {
+        // The bits come first, for the reason given in writtenBy.
+        dirtyIn(slot, all).forEach(chunk -> pages.set(area.firstPage(chunk), area.endPage(chunk)));
+        pages.or(storage.readMarks(slot));
+      }
+    }
+    return pages;
+  }
+
   private void collect(SectorRange range, List<SectorRange> written) throws IOException {
     for (int slot = 0; slot < storage.area().slots(); slot++) {
       if (slot != cluster.slot()) {

@@ -50,6 +50,7 @@ public final class ArrayIoPath {
   private final ReadRepair repair;
   private final DataIntegrityHook integrityHook;
   private final ReadMemberSelector readSelector;
+  private final LocalMemberReader localReader;
   private final ClientIoResyncHook resyncHook;
   private final ReadDataVerifier readVerifier;
   private final AllocationMapReader extents;
@@ -75,6 +76,7 @@ public final class ArrayIoPath {
       MaxMemberSectorSize maxSectorSize,
       BitmapTrackedWrite.SharedState writeState,
       ReadMemberSelector readSelector,
+      LocalMemberReader localReader,
       ReadRepair repair,
       DataIntegrityHook integrityHook,
       ClientIoResyncHook resyncHook,
@@ -88,6 +90,7 @@ public final class ArrayIoPath {
     this.maxSectorSize = maxSectorSize;
     this.writeState = writeState;
     this.readSelector = readSelector;
+    this.localReader = localReader;
     this.repair = repair;
     this.integrityHook = integrityHook;
     this.resyncHook = resyncHook;
@@ -121,6 +124,10 @@ public final class ArrayIoPath {
   /** Returns whether reads lock their ranges, as writes do. */
   boolean readsLockRanges() {
     return clientSizeLimit != Long.MAX_VALUE;
+  }
+
+  LocalMemberReader localReader() {
+    return localReader;
   }
 
   ReadRepair repair() {
@@ -216,13 +223,17 @@ public final class ArrayIoPath {
   }
 
   /**
-   * Reads data from the members that {@link ReadMemberSelector} selects, and verifies it. After a
-   * read error, this method falls back to other members.
+   * Reads data through the {@link LocalMemberReader} or from the members that {@link
+   * ReadMemberSelector} selects, and verifies it. After a read error, this method falls back to
+   * other members.
    *
    * @param rangeHeld whether the caller already holds the lock for the {@linkplain
    *     DataIntegrityHook#rangeToLock range}
    */
   public void read(long offset, ByteBuffer into, boolean rangeHeld) throws IOException {
+    if (localReader.read(offset, into, rangeHeld)) {
+      return;
+    }
     ByteBuffer all = into.duplicate();
     SectorRange range = SectorRange.coveringBytes(offset, into.remaining());
     long failedBefore = failedWrites();

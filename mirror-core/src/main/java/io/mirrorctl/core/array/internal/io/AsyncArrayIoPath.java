@@ -4,6 +4,7 @@ import io.mirrorctl.core.array.internal.member.DiskRequest;
 import io.mirrorctl.core.array.internal.member.DiskRequest.SlowReadException;
 import io.mirrorctl.core.array.internal.member.DiskWatchdog;
 import io.mirrorctl.core.array.internal.member.Member;
+import io.mirrorctl.core.array.internal.member.MirrorLeg;
 import io.mirrorctl.core.array.internal.member.ParallelMemberIo;
 import io.mirrorctl.core.array.internal.membership.MemberIoQuiesceGate;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
@@ -265,8 +266,14 @@ public final class AsyncArrayIoPath {
       long failedBefore = ioPath.failedWrites();
       MemberSet set = members.current();
       int length = into.remaining();
+      Optional<MirrorLeg> local = ioPath.localReader().select(set, offset, length);
+      if (local.isPresent() && !LocalMemberReader.isWholeBlocks(offset, length)) {
+        return false;
+      }
       ReadMemberSelector.Part part =
-          readSelector.splitByMember(set, offset, length, 1, false).getFirst();
+          local.isPresent()
+              ? new ReadMemberSelector.Part(local.get(), offset, length)
+              : readSelector.splitByMember(set, offset, length, 1, false).getFirst();
       Member member = part.leg().member();
       if (part.length() == length
           && !ioPath.resyncHook().awaitsResync(SectorRange.coveringBytes(offset, length))
@@ -274,8 +281,9 @@ public final class AsyncArrayIoPath {
           && transfer.mayBegin()) {
         Read read = new Read(set, part, failedBefore, into, transfer, rangeHold);
         member
-            .newReadRequest(offset, into, readSelector.hasAlternative(set, part))
-            .submit(batch, false, read);
+            .newReadRequest(
+                offset, into, local.isPresent() || readSelector.hasAlternative(set, part))
+            .submit(batch, false, local.isPresent() ? read::endedOnLocalMember : read);
         started = true;
       }
     } catch (IOException e) {
@@ -335,6 +343,16 @@ public final class AsyncArrayIoPath {
         end(Transfer.Outcome.DONE);
       } else {
         env.ioWhenPossible(() -> end(completeBlocking(failure, good)));
+      }
+    }
+
+    /** Ends a read from the member that {@link LocalMemberReader} has selected. */
+    private void endedOnLocalMember(@Nullable Throwable failure) {
+      gate.exit();
+      if (failure == null && ioPath.localReader().accepts(part.offset(), into)) {
+        end(Transfer.Outcome.DONE);
+      } else {
+        env.ioWhenPossible(() -> end(completeBlocking(null, false)));
       }
     }
 

@@ -76,6 +76,7 @@ public record IoLayer(
       DataIntegrityHook integrity,
       ClientIoResyncHook resync,
       ReadDataVerifier readVerifier,
+      IdenticalCopyProof identicalCopies,
       AllocationMapReader extents,
       Consumer<SectorRange> onWritten) {}
 
@@ -107,6 +108,13 @@ public record IoLayer(
               member.maxSectorSize(),
               writeState,
               reads.selector(),
+              new LocalMemberReader(
+                  membership.members(),
+                  membership.gate(),
+                  reads.selector(),
+                  reads.repair(),
+                  hooks.integrity(),
+                  hooks.identicalCopies()),
               reads.repair(),
               hooks.integrity(),
               hooks.resync(),

@@ -382,6 +382,7 @@ public final class MirroredWriteOperation {
     gate.enter();
     while (!suspended.tryEnter(range)) {
       gate.exit();
+      suspended.reclaimWrites();
       suspended.awaitFree(range);
       gate.enter();
     }

@@ -2,14 +2,17 @@ package io.mirrorctl.core.array.internal.io;
 
 import com.google.common.base.Ticker;
 import io.mirrorctl.core.array.ArrayWait;
+import io.mirrorctl.core.array.internal.member.IoTask;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
+import java.io.IOException;
 import java.io.InterruptedIOException;
 import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Optional;
 import java.util.TreeMap;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.Condition;
@@ -41,6 +44,13 @@ public final class SuspendedWriteRanges {
   private final boolean shared;
   private final Ticker ticker;
   private String closeReason;
+
+  /**
+   * The action that obtains the right to write again, or empty unless this node has yielded to a
+   * sole writer. Set only under the lock.
+   */
+  private volatile Optional<IoTask> reclaim = Optional.empty();
+
   private volatile BiConsumer<List<SectorRange>, List<SectorRange>> listener = (_, _) -> {};
 
   /** A waiting write. Instances are compared by identity. */
@@ -80,8 +90,8 @@ public final class SuspendedWriteRanges {
   }
 
   /**
-   * Registers a write as in flight, unless another node is copying part of its range. Returns
-   * whether the write was registered.
+   * Registers a write as in flight, unless another node is copying part of its range or is the sole
+   * writer. Returns whether the write was registered.
    */
   public boolean tryEnter(SectorRange range) {
     if (!shared) {
@@ -89,6 +99,9 @@ public final class SuspendedWriteRanges {
     }
     lock.lock();
     try {
+      if (reclaim.isPresent() && !range.isEmpty()) {
+        return false;
+      }
       if (isSuspended(range)) {
         return false;
       }
@@ -96,6 +109,38 @@ public final class SuspendedWriteRanges {
       return true;
     } finally {
       lock.unlock();
+    }
+  }
+
+  /**
+   * Suspends all writes in favor of a sole writer, unless a write is in flight.
+   *
+   * @param action runs before the next write, and must call {@link #endYield} or throw
+   * @return whether writes are suspended
+   */
+  public boolean tryYield(IoTask action) {
+    lock.lock();
+    try {
+      boolean isIdle = inFlight.stream().allMatch(SectorRange::isEmpty);
+      if (isIdle) {
+        reclaim = Optional.of(action);
+      }
+      return isIdle;
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  /** Ends the suspension that {@link #tryYield} has begun. */
+  public void endYield() {
+    reclaim = Optional.empty();
+  }
+
+  /** Obtains the right to write, if this node has yielded it. */
+  void reclaimWrites() throws IOException {
+    Optional<IoTask> action = reclaim;
+    if (action.isPresent()) {
+      action.get().run();
     }
   }
 

@@ -7,6 +7,7 @@ import io.mirrorctl.core.array.ArrayControl;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.PeerChecksumRequestHandler;
+import io.mirrorctl.core.array.SoleWriterControl;
 import io.mirrorctl.core.array.internal.atomic.DeadNodeAtomicWriteReplayer;
 import io.mirrorctl.core.array.internal.integrity.ArrayChecksumManager;
 import io.mirrorctl.core.array.internal.io.ArrayIoHalter;
@@ -566,5 +567,10 @@ public final class PeerRequestHandler implements ArrayControl {
   @Override
   public PeerChecksumRequestHandler checksums() {
     return checksums;
+  }
+
+  @Override
+  public SoleWriterControl soleWriter() {
+    return new SoleWriterRequestHandler(members, checksums, suspended);
   }
 }

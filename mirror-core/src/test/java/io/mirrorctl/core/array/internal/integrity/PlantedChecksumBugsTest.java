@@ -196,7 +196,7 @@ class PlantedChecksumBugsTest {
                 "C14",
                 "a node keeps its pending checksums after its maintenance turn ends",
                 "array/internal/integrity/BackgroundChecksumUpdater",
-                "subsystem.table().invalidateUnstored();",
+                "subsystem.soleWriter().discardUnprotectedNotes();",
                 ""),
             "internal.integrity.SharedChecksumsTest#aNodeDiscardsAPartlyComputedPageAfterItsTurn",
             STALE_CHECKSUM),
