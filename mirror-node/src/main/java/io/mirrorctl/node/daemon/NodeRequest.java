@@ -162,6 +162,13 @@ public sealed interface NodeRequest<A> {
   @JsonTypeName("disk-names")
   record DiskNames() implements Query<ShortDiskNames> {}
 
+  /**
+   * Reports which host has each array attached, by array name. Nodes of earlier releases reject
+   * this request.
+   */
+  @JsonTypeName("holders")
+  record Holders() implements Query<Map<String, ArrayHolder>> {}
+
   /** Stops an array. The response is sent once the array's disks have been closed. */
   @JsonTypeName("stop")
   record Stop(String array) implements NodeRequest<Nothing> {

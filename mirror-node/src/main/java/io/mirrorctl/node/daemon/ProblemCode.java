@@ -124,6 +124,18 @@ public enum ProblemCode {
       null,
       "An attached device is not being served. A node that runs as root on the same host reports this.",
       "Make sure that a node serves the array and is reachable from this host."),
+  FAILOVER_NO_HOLDER(
+      Severity.CRITICAL,
+      Scope.ARRAY,
+      null,
+      "No host runs the services of an array that uses failover.",
+      "Start a host that has attached the array with --failover. It takes over automatically."),
+  FAILOVER_FAILED(
+      Severity.CRITICAL,
+      Scope.ARRAY,
+      null,
+      "The mount or a service has failed on a host. This is a warning once another host has taken over.",
+      "Fix the cause on that host, and run `failover ARRAY --resume`."),
   ARRAY_DEGRADED(
       Severity.WARNING,
       Scope.ARRAY,
@@ -226,6 +238,18 @@ public enum ProblemCode {
       null,
       "An attachment still runs the previous version, because the installed one did not start.",
       "Repair the installation, and reload the attachment."),
+  FAILOVER_NO_STANDBY(
+      Severity.WARNING,
+      Scope.ARRAY,
+      null,
+      "No other host could take over the services of an array.",
+      "Run the same `attach --failover` command on another host."),
+  FAILOVER_PAUSED(
+      Severity.WARNING,
+      Scope.ARRAY,
+      null,
+      "Failover is paused, so no standby takes over.",
+      "Run `failover ARRAY --resume` when the maintenance is finished."),
   CHECK_FAILED(
       Severity.WARNING,
       Scope.NODE,

@@ -10,6 +10,7 @@ import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.cli.output.OutputSeverity;
 import io.mirrorctl.node.answer.ByteSize;
 import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.daemon.ArrayHolder;
 import io.mirrorctl.node.daemon.ArraySummary;
 import io.mirrorctl.node.daemon.DiskIoMethodStatus;
 import io.mirrorctl.node.daemon.Health;
@@ -79,6 +80,7 @@ public final class StatusCommand extends NodeSubcommand {
                     risks,
                     health,
                     targets(),
+                    sendIfSupported(new NodeRequest.Holders()).orElse(Map.of()),
                     sendIfSupported(new NodeRequest.DiskIo()).orElse(null)));
     health.ifPresent(known -> report.addAll(HealthReportFormatter.of(known, console)));
     console.print(report.build());
@@ -119,10 +121,17 @@ public final class StatusCommand extends NodeSubcommand {
       Map<String, List<String>> risks,
       Optional<Health> health,
       List<TargetStatus> targets,
+      Map<String, ArrayHolder> holders,
       @Nullable DiskIoMethodStatus diskIo) {
     CommandOutputReport.Builder report = CommandOutputReport.builder();
     if (!console.isHumanReadable()) {
-      report.items("arrays", arrays.stream().map(array -> summary(array, risks, targets)).toList());
+      report.items(
+          "arrays",
+          arrays.stream()
+              .map(array ->
+                  summary(
+                      array, risks, targets, holders.getOrDefault(array.name(), ArrayHolder.NONE)))
+              .toList());
       return diskIo == null
           ? report.data("diskIo", null).build()
           : report.group("diskIo", diskIo(diskIo)).build();
@@ -137,6 +146,7 @@ public final class StatusCommand extends NodeSubcommand {
             OutputSeverity.BAD);
         continue;
       }
+      ArrayHolder holder = holders.getOrDefault(array.name(), ArrayHolder.NONE);
       Optional<Problem> critical =
           health.stream()
               .flatMap(known -> known.local().problems().stream())
@@ -144,7 +154,7 @@ public final class StatusCommand extends NodeSubcommand {
                   problem.severity() == Severity.CRITICAL && problem.array().equals(array.name()))
               .findFirst();
       report.line(
-          "%s : %s%s raid1 %s [%d/%d] [%s]%s%s%s%s%s"
+          "%s : %s%s raid1 %s [%d/%d] [%s]%s%s%s%s%s%s"
               .formatted(
                   array.name(),
                   array.state(),
@@ -159,10 +169,12 @@ public final class StatusCommand extends NodeSubcommand {
                   array.sync().map(sync -> "  " + ArrayStatusFormatter.sync(sync)).orElse(""),
                   alias(array),
                   lun(TargetStatusFormatter.text(array.name(), targets)),
+                  ArrayHolderFormatter.suffix(holder),
                   critical.map(problem -> "  CRITICAL: " + problem.code()).orElse("")),
           critical.isPresent() || array.inSync() == 0
               ? OutputSeverity.BAD
               : array.hasAllMembers() ? OutputSeverity.PLAIN : OutputSeverity.WARNING);
+      ArrayHolderFormatter.lines(holder).forEach(report::line);
       if (health.isEmpty()) {
         risks
             .getOrDefault(array.name(), List.of())
@@ -202,7 +214,10 @@ public final class StatusCommand extends NodeSubcommand {
   }
 
   private static CommandOutputReport summary(
-      ArraySummary array, Map<String, List<String>> risks, List<TargetStatus> targets) {
+      ArraySummary array,
+      Map<String, List<String>> risks,
+      List<TargetStatus> targets,
+      ArrayHolder holder) {
     CommandOutputReport.Builder report =
         CommandOutputReport.builder()
             .data("name", array.name())
@@ -219,6 +234,9 @@ public final class StatusCommand extends NodeSubcommand {
     if (risks.containsKey(array.name())) {
       report.data("risks", risks.get(array.name()));
     }
-    return report.addAll(TargetStatusFormatter.lun(array.name(), targets)).build();
+    return report
+        .addAll(TargetStatusFormatter.lun(array.name(), targets))
+        .addAll(ArrayHolderFormatter.data(holder))
+        .build();
   }
 }

@@ -9,6 +9,7 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.daemon.Health;
 import io.mirrorctl.node.daemon.Problem;
 import io.mirrorctl.node.daemon.Severity;
+import java.time.Instant;
 import java.time.ZoneId;
 import java.time.format.DateTimeFormatter;
 import java.util.List;
@@ -70,6 +71,11 @@ public final class HealthReportFormatter {
       case WARNING -> OutputSeverity.WARNING;
       case CRITICAL -> OutputSeverity.BAD;
     };
+  }
+
+  /** Formats a point in time as status output shows it. */
+  public static String time(Instant time) {
+    return TIME.format(time);
   }
 
   private static CommandOutputReport data(Problem problem) {

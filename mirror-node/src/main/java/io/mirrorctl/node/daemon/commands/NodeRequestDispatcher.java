@@ -97,7 +97,7 @@ public final class NodeRequestDispatcher {
     this.remembered = remembered;
     this.addressRegistry = addressRegistry;
     this.management = new ArrayManagementCommands(slots, arrays, iscsi, peerDiskLocator, env);
-    this.stopCheck = new OkToStopCheck(arrays, slots, env);
+    this.stopCheck = new OkToStopCheck(arrays, slots, health.holders(), env);
     this.syncWaits = new SyncWaitRequestHandler(arrays, slots, events, env);
     this.eventStreamer = new MonitorEventStreamer(arrays, health, events);
     this.incidents = new IncidentRecords(config, slots.membership());
@@ -142,6 +142,7 @@ public final class NodeRequestDispatcher {
           new ArrayPlacementFinder(slots.membership(), arrays, remembered, health).find(r);
       case NodeRequest.Discover _ -> addressRegistry.topology(remembered.sharedNames());
       case NodeRequest.DiskNames _ -> health.diskNames();
+      case NodeRequest.Holders _ -> health.holders().current();
       case NodeRequest.Detail r -> detail(arrays.find(r.array()));
       case NodeRequest.Status r ->
           r.setNames() ? status() : status().stream().map(ArraySummary::withoutSetName).toList();

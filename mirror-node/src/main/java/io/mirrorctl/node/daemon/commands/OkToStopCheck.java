@@ -5,8 +5,10 @@ import io.mirrorctl.core.array.ArrayStatus.MemberStatus;
 import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.env.HostName;
 import io.mirrorctl.core.env.Timeouts;
 import io.mirrorctl.dlm.zookeeper.ServerStatus;
+import io.mirrorctl.nbd.failover.FailoverRecord;
 import io.mirrorctl.node.cluster.ClusterMembers;
 import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.daemon.ArraySummary;
@@ -15,6 +17,7 @@ import io.mirrorctl.node.daemon.HostShutdownReadiness.Reason;
 import io.mirrorctl.node.daemon.arrays.RunningArray;
 import io.mirrorctl.node.daemon.arrays.RunningArrayRegistry;
 import io.mirrorctl.node.daemon.arrays.SlotOwnerLookup;
+import io.mirrorctl.node.daemon.health.ArrayHolderMonitor;
 import java.io.IOException;
 import java.util.ArrayList;
 import java.util.List;
@@ -27,13 +30,15 @@ import java.util.concurrent.ConcurrentHashMap;
 /**
  * The implementation of {@code ok-to-stop}. The check verifies that each clustered array of this
  * node would survive the shutdown of this host. Without this host, each array must still have an
- * up-to-date copy and a node that serves it, and ZooKeeper must still have a majority.
+ * up-to-date copy and a node that serves it, and ZooKeeper must still have a majority. An array
+ * that uses failover also needs another host to run its services.
  *
  * <p>Threading: any thread. A check can block for several seconds.
  */
 final class OkToStopCheck {
   private final RunningArrayRegistry arrays;
   private final SlotOwnerLookup slots;
+  private final ArrayHolderMonitor holders;
   private final Env env;
 
   /**
@@ -42,7 +47,9 @@ final class OkToStopCheck {
    */
   private final Map<String, CompletableFuture<Boolean>> probes = new ConcurrentHashMap<>();
 
-  OkToStopCheck(RunningArrayRegistry arrays, SlotOwnerLookup slots, Env env) {
+  OkToStopCheck(
+      RunningArrayRegistry arrays, SlotOwnerLookup slots, ArrayHolderMonitor holders, Env env) {
+    this.holders = holders;
     this.arrays = arrays;
     this.slots = slots;
     this.env = env;
@@ -79,6 +86,9 @@ final class OkToStopCheck {
       } else {
         checkCopies(array.get()).ifPresent(reasons::add);
         checkNodes(array.get()).ifPresent(reasons::add);
+        holders
+            .failoverOf(array.get())
+            .ifPresent(view -> checkFailover(name, view.record(), reasons, notes));
       }
     }
     return new HostShutdownReadiness(reasons, notes);
@@ -119,6 +129,35 @@ final class OkToStopCheck {
             : String.join("; ", remedies);
     return Optional.of(
         new Reason("zookeeper", Optional.empty(), "ZooKeeper could lose its majority; " + advice));
+  }
+
+  private static void checkFailover(
+      String array, FailoverRecord record, List<Reason> reasons, List<String> notes) {
+    String self = HostName.local();
+    Optional<FailoverRecord.Holder> holder = record.holder();
+    boolean isHolder = holder.filter(now -> now.host().equals(self)).isPresent();
+    boolean hasOtherStandby =
+        record.standbys().stream().anyMatch(host -> !host.host().equals(self));
+    // Without a holder, the last standby is the only host that can start the services.
+    boolean isNeeded =
+        isHolder || (holder.isEmpty() && !record.paused() && !record.standbys().isEmpty());
+    if (isNeeded && !hasOtherStandby) {
+      reasons.add(
+          new Reason(
+              "no-standby",
+              Optional.of(array),
+              "no other host could run the services of %s; start a standby first (see mirrorctl status)"
+                  .formatted(array)));
+    } else if (isHolder && record.paused()) {
+      reasons.add(
+          new Reason(
+              "no-standby",
+              Optional.of(array),
+              "failover of %1$s is paused, so its services would stop; first run: mirrorctl move %1$s"
+                  .formatted(array)));
+    } else if (isHolder) {
+      notes.add("the services of %s restart on another host".formatted(array));
+    }
   }
 
   private static Optional<Reason> checkNodes(RunningArray array) {

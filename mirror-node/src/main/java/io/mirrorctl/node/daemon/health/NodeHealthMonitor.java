@@ -73,6 +73,7 @@ public final class NodeHealthMonitor implements AutoCloseable {
   private final String name;
   private final List<String> configuredArrays;
   private final RunningArrayRegistry arrays;
+  private final ArrayHolderMonitor holders;
   private final Env env;
   private final HealthProblemTracker tracker;
   private final Map<RunningArray, ArrayHealthChecker> arrayCheckers = new ConcurrentHashMap<>();
@@ -101,10 +102,12 @@ public final class NodeHealthMonitor implements AutoCloseable {
       RunningArrayRegistry arrays,
       IscsiFrontEnd iscsi,
       ShortDiskNameReader diskNameReader,
+      ArrayHolderMonitor holders,
       EventFeed events,
       Env env) {
     this.name = config.name();
     this.arrays = arrays;
+    this.holders = holders;
     this.env = env;
     this.configuredArrays =
         Stream.concat(
@@ -307,6 +310,11 @@ public final class NodeHealthMonitor implements AutoCloseable {
     return peerReports.latest().away();
   }
 
+  /** Returns the source of the reports about attached hosts. */
+  public ArrayHolderMonitor holders() {
+    return holders;
+  }
+
   /** Returns the most recently known short names of the cluster's disks. */
   public ShortDiskNames diskNames() {
     return diskNames.latest();
@@ -417,6 +425,12 @@ public final class NodeHealthMonitor implements AutoCloseable {
         ArrayHealthChecker check = checkerFor(array);
         check.findProblems(membership.flatMap(ClusterHealthCheck::ioDelayReason), found::add);
         check.members().resources().forEach(hosts::add);
+        holders
+            .failoverOf(array)
+            .ifPresent(view ->
+                found.addAll(
+                    FailoverHealthCheck.findProblems(
+                        array.name(), view, offlineNodes().stream().anyMatch(OfflineNode::lost))));
       }
     }
     arrays.notRunningArrays().stream()

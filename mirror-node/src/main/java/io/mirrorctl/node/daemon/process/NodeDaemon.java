@@ -46,6 +46,7 @@ import io.mirrorctl.node.daemon.disks.OpenDiskSet;
 import io.mirrorctl.node.daemon.disks.PersistentDeviceNameResolver;
 import io.mirrorctl.node.daemon.events.EventFeed;
 import io.mirrorctl.node.daemon.failover.NodeFailover;
+import io.mirrorctl.node.daemon.health.ArrayHolderMonitor;
 import io.mirrorctl.node.daemon.health.NodeHealthMonitor;
 import io.mirrorctl.node.daemon.inventory.NodeAddressRegistry;
 import io.mirrorctl.node.daemon.inventory.RememberedArrays;
@@ -166,6 +167,11 @@ public final class NodeDaemon implements Closeable {
             arrays,
             iscsi,
             new ShortDiskNameReader(addressRegistry, membership),
+            new ArrayHolderMonitor(
+                arrays,
+                nbd.exports(),
+                array -> failover.flatMap(records -> records.view(array)),
+                env),
             events,
             env);
     this.status =

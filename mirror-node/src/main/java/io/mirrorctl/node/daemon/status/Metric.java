@@ -108,6 +108,34 @@ public final class Metric {
           "array_unresolved_blocks",
           "How often a block of 4096 bytes matched its checksum on no disk. Absent without checksums.",
           "array");
+  static final Metric ARRAY_ATTACHED =
+      gauge(
+          "array_attached",
+          "1 for the host that has the array attached. Absent if none has.",
+          "array",
+          "host");
+  static final Metric FAILOVER_RUNNING =
+      gauge(
+          "failover_running",
+          "1 if a host runs the services of the array, else 0. Absent without failover.",
+          "array");
+  static final Metric FAILOVER_PAUSED =
+      gauge(
+          "failover_paused", "1 if failover is paused, else 0. Absent without failover.", "array");
+  static final Metric FAILOVER_STANDBY =
+      gauge(
+          "failover_standby",
+          "For each enrolled host except the holder, 1 if it could take over now, else 0.",
+          "array",
+          "host");
+  static final Metric FAILOVER_LAST_MOVE =
+      gauge(
+          "failover_last_move_timestamp_seconds",
+          "When the array last changed its holder. The cause is silence, request, failure, no-access or stop.",
+          "array",
+          "from",
+          "to",
+          "cause");
   static final RequestMetrics ARRAY_REQUESTS =
       new RequestMetrics("array", "by clients (NBD, iSCSI)", "array");
 

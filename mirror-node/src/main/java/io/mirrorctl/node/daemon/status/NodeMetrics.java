@@ -9,6 +9,7 @@ import io.mirrorctl.node.cluster.ClusterMembers;
 import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.cluster.ClusterSnapshot;
 import io.mirrorctl.node.cluster.OfflineNode;
+import io.mirrorctl.node.daemon.ArrayHolder;
 import io.mirrorctl.node.daemon.Health;
 import io.mirrorctl.node.daemon.arrays.ArrayStatusReportBuilder;
 import io.mirrorctl.node.daemon.arrays.RunningArray;
@@ -84,6 +85,7 @@ final class NodeMetrics {
     arrays
         .notRunningArrays()
         .forEach(notRunning -> addState(notRunning.array(), notRunning.cause().state(), families));
+    health.holders().current().forEach((array, holder) -> addHolder(array, holder, families));
     slots.membership().ifPresent(membership -> addCluster(membership, families));
     Map<String, TargetTraffic> traffic = iscsi.traffic();
     for (TargetStatus target : iscsi.list()) {
@@ -110,6 +112,28 @@ final class NodeMetrics {
                 problem.severity().toString(),
                 problem.array(),
                 problem.subject()));
+  }
+
+  private static void addHolder(String array, ArrayHolder holder, MetricSampleCollector samples) {
+    holder.host().ifPresent(host -> samples.add(Metric.ARRAY_ATTACHED, 1, array, host));
+    if (holder.failover().isEmpty()) {
+      return;
+    }
+    ArrayHolder.Failover failover = holder.failover().get();
+    samples.add(Metric.FAILOVER_RUNNING, failover.servicesRun() ? 1 : 0, array);
+    samples.add(Metric.FAILOVER_PAUSED, failover.paused() ? 1 : 0, array);
+    failover.standbys().forEach(host -> samples.add(Metric.FAILOVER_STANDBY, 1, array, host));
+    failover.unavailable().forEach(host -> samples.add(Metric.FAILOVER_STANDBY, 0, array, host));
+    failover
+        .lastMove()
+        .ifPresent(move ->
+            samples.add(
+                Metric.FAILOVER_LAST_MOVE,
+                move.time().getEpochSecond(),
+                array,
+                move.from(),
+                move.to(),
+                move.cause()));
   }
 
   private static void addTarget(

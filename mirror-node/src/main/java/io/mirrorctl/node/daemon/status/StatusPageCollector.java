@@ -7,6 +7,7 @@ import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.cluster.ClusterSnapshot;
 import io.mirrorctl.node.cluster.OfflineNode;
 import io.mirrorctl.node.daemon.ArrayDetail;
+import io.mirrorctl.node.daemon.ArrayHolder;
 import io.mirrorctl.node.daemon.BlockedOperation;
 import io.mirrorctl.node.daemon.Health;
 import io.mirrorctl.node.daemon.SyncState;
@@ -112,10 +113,14 @@ final class StatusPageCollector {
     List<RunningArray> all = List.copyOf(arrays.all());
     dirtyMaps.keySet().retainAll(all);
     Health problems = health.current();
+    Map<String, ArrayHolder> holders = health.holders().current();
     List<ArrayView> arrayViews = new ArrayList<>();
     slots
         .syncStates(all)
-        .forEach((array, sync) -> arrayViews.add(describeArray(array, sync, problems)));
+        .forEach((array, sync) ->
+            arrayViews.add(
+                describeArray(
+                    array, sync, problems, holders.getOrDefault(array.name(), ArrayHolder.NONE))));
     List<AbsentArray> absent = absentArrays();
     Cluster clusterState = cluster.freshOrLatest();
     List<Peer> nodes = nodes(clusterState, now);
@@ -138,7 +143,8 @@ final class StatusPageCollector {
             .toList());
   }
 
-  private ArrayView describeArray(RunningArray array, Optional<SyncState> sync, Health problems) {
+  private ArrayView describeArray(
+      RunningArray array, Optional<SyncState> sync, Health problems, ArrayHolder holder) {
     ArrayDetail detail = ArrayStatusReportBuilder.detail(array, slots, sync, Optional.empty());
     List<Window> windows = new ArrayList<>();
     array
@@ -156,7 +162,8 @@ final class StatusPageCollector {
             .toList(),
         latestDirtyMaps(array),
         windows,
-        health.outageState(array, problems).orElse(detail.state()));
+        health.outageState(array, problems).orElse(detail.state()),
+        holder);
   }
 
   private List<DirtyChunkMap> latestDirtyMaps(RunningArray array) {

@@ -3,6 +3,7 @@ package io.mirrorctl.node.daemon.status;
 import com.fasterxml.jackson.annotation.JsonInclude;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.node.daemon.ArrayDetail;
+import io.mirrorctl.node.daemon.ArrayHolder;
 import io.mirrorctl.node.daemon.BlockedOperation;
 import io.mirrorctl.node.daemon.Health;
 import io.mirrorctl.node.daemon.Severity;
@@ -46,6 +47,7 @@ record StatusPageModel(
    * @param maps the dirty maps of the slots in use
    * @param windows the ranges that other nodes are copying
    * @param state the state that {@code status} shows
+   * @param holder the host that has the array attached
    */
   record ArrayView(
       ArrayDetail detail,
@@ -54,7 +56,8 @@ record StatusPageModel(
       List<String> names,
       List<DirtyChunkMap> maps,
       List<Window> windows,
-      String state) {}
+      String state,
+      ArrayHolder holder) {}
 
   /**
    * A resync window, which is a range of the array that another node is copying. This node does not

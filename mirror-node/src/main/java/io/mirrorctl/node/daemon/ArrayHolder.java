@@ -1,0 +1,102 @@
+package io.mirrorctl.node.daemon;
+
+import com.fasterxml.jackson.annotation.JsonIgnoreProperties;
+import io.mirrorctl.nbd.failover.FailoverRecord;
+import io.mirrorctl.nbd.failover.FailoverView;
+import java.time.Instant;
+import java.util.List;
+import java.util.Locale;
+import java.util.Optional;
+
+/**
+ * A report of which host has an array attached. The names of the components are the JSON keys.
+ *
+ * @param host the host that attached the array last and has not detached it, even if it is not
+ *     connected now; with failover, the host that has the lease
+ * @param failover empty unless a host has attached the array with {@code --failover}
+ */
+@JsonIgnoreProperties(ignoreUnknown = true)
+public record ArrayHolder(Optional<String> host, Optional<Failover> failover) {
+  public static final ArrayHolder NONE = new ArrayHolder(Optional.empty(), Optional.empty());
+
+  private static final String RUNNING = "running";
+
+  /**
+   * The state of automatic failover.
+   *
+   * @param state running, starting, moving or failed, or stopped if no host has the lease
+   * @param standbys the hosts that could take over now
+   * @param unavailable the other hosts that have enrolled, apart from the holder
+   */
+  @JsonIgnoreProperties(ignoreUnknown = true)
+  public record Failover(
+      String state,
+      boolean paused,
+      List<String> standbys,
+      List<String> unavailable,
+      Optional<Move> lastMove) {
+    /** Returns whether the holder has started the services and is not handing them over. */
+    public boolean servicesRun() {
+      return state.equals(RUNNING);
+    }
+  }
+
+  /**
+   * A change of holder.
+   *
+   * @param cause silence, request, failure, no-access or stop
+   * @param reason a human-readable explanation
+   */
+  @JsonIgnoreProperties(ignoreUnknown = true)
+  public record Move(String from, String to, String cause, String reason, Instant time) {}
+
+  /**
+   * Combines what a node knows about an array.
+   *
+   * @param attachedBy the host whose attachment the storage admitted last
+   */
+  public static ArrayHolder of(Optional<String> attachedBy, Optional<FailoverView> view) {
+    if (view.filter(known -> known.record().inUse()).isEmpty()) {
+      return new ArrayHolder(attachedBy, Optional.empty());
+    }
+    FailoverRecord record = view.get().record();
+    Optional<FailoverRecord.Holder> holder =
+        record.holder().filter(_ -> !view.get().holderSilent());
+    Optional<String> leaseHolder = holder.map(FailoverRecord.Holder::host);
+    List<String> standbys = record.standbys().stream().map(FailoverRecord.Candidate::host).toList();
+    List<String> unavailable =
+        record.candidates().stream()
+            .map(FailoverRecord.Candidate::host)
+            .filter(host -> !standbys.contains(host) && !leaseHolder.equals(Optional.of(host)))
+            .toList();
+    // An ordinary attachment may use an array that has no holder, for example during a pause.
+    Optional<String> host = record.holder().isPresent() ? leaseHolder : attachedBy;
+    return new ArrayHolder(
+        host,
+        Optional.of(
+            new Failover(
+                holder.map(now -> state(record, now)).orElse("stopped"),
+                record.paused(),
+                standbys,
+                unavailable,
+                record.lastMove().map(ArrayHolder::move))));
+  }
+
+  private static String state(FailoverRecord record, FailoverRecord.Holder holder) {
+    if (record.move().isPresent()) {
+      return "moving";
+    }
+    if (holder.running()) {
+      return RUNNING;
+    }
+    return record.candidate(holder.host()).flatMap(FailoverRecord.Candidate::failure).isPresent()
+        ? "failed"
+        : "starting";
+  }
+
+  private static Move move(FailoverRecord.Handover handover) {
+    String cause = handover.reason().cause().name().toLowerCase(Locale.ROOT).replace('_', '-');
+    return new Move(
+        handover.from(), handover.to(), cause, handover.reason().detail(), handover.time());
+  }
+}
