@@ -8,6 +8,8 @@ declare -A supervisors=()
 disk_loops=() cgroups=()
 # A scenario can list further Debian packages for its hosts, and further units whose logs are printed after a failure.
 extra_packages=() logged_units=()
+# A scenario that changes nothing in /usr can add --link, which saves time and memory.
+usr_copy_options=()
 
 fail() {
   printf 'packaging/try-cluster: %s\n' "$1" >&2
@@ -51,7 +53,9 @@ prepare_image() {
 
 create_host() {
   local host=$1 disk number=200
-  cp -a "$work/image" "$work/$host"
+  mkdir "$work/$host"
+  cp -a "${usr_copy_options[@]}" "$work/image/usr" "$work/$host/"
+  find "$work/image" -mindepth 1 -maxdepth 1 ! -name usr -exec cp -a -t "$work/$host" {} +
   echo "$host" >"$work/$host/etc/hostname"
   ip netns add "$prefix-$host"
   ip -n "$prefix" link add "$host" master switch type veth peer name eth0 netns "$prefix-$host"

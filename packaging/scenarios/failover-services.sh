@@ -3,7 +3,7 @@
 # guard, the supervisor or ZooKeeper fails, or the file system is busy. h1 and h2 are the candidates.
 
 # shellcheck disable=SC2034  # test-hosts.sh reads these.
-extra_packages=(iproute2) logged_units=(app echo.socket echo)
+extra_packages=(iproute2) logged_units=(app echo.socket echo) usr_copy_options=(--link)
 readonly failover_options='--failover --start app --start echo.socket --address 2001:db8::50/64'
 readonly attach="mirrorctl attach vol --at '/srv/my 5%' $failover_options" data="'/srv/my 5%'"
 

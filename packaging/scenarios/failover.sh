@@ -5,7 +5,7 @@
 # each fault to the next commit, and fails if a commit is lost or two hosts have the address together.
 
 # shellcheck disable=SC2034  # test-hosts.sh reads these.
-extra_packages=(iproute2 postgresql) logged_units=('postgresql@15-main')
+extra_packages=(iproute2 postgresql) logged_units=('postgresql@15-main') usr_copy_options=(--link)
 readonly service_address=192.0.2.50 ledger=$work/h4/root/ledger
 results=()
 
