@@ -46,7 +46,7 @@ public record FailoverConfig(
   public record Nodes(List<NbdUri> uris, NbdClientTls tls) {
     /** Returns a client for each node. The caller closes them. */
     public List<FailoverClient> clients(Env env) {
-      NbdClientConfig config = NbdClientConfig.DEFAULT.withTls(tls);
+      NbdClientConfig config = NbdClientConfig.DEFAULT.withTls(tls.withHostPolicy());
       return uris.stream().map(uri -> new FailoverClient(uri, config, env)).toList();
     }
 

@@ -130,6 +130,8 @@ record FailoverClusterCheck(
   }
 
   private NbdClientConfig config() {
-    return NbdClientConfig.DEFAULT.withTls(nodes.tls()).withRetryLimit(Duration.ZERO);
+    return NbdClientConfig.DEFAULT
+        .withTls(nodes.tls().withHostPolicy())
+        .withRetryLimit(Duration.ZERO);
   }
 }
