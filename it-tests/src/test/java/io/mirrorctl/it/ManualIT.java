@@ -205,7 +205,7 @@ class ManualIT {
                     .replace(".7:", ".8:")
                 + " > plain.log 2>&1 &",
             "ready plain.log",
-            "cat > n2.yaml << END\n%sEND".formatted(Manual.block("security.md", "disk-tls-ca")),
+            "cat > n2.yaml << END\n%sEND".formatted(Manual.block("security.md", "disk-tls-ca:")),
             "mirrorctl node --config n2.yaml --name n2 > n2.log 2>&1 &",
             "ready n2.log",
             "mirrorctl assemble vol 'nbds://10.0.0.7:10810?tls-hostname=n1' nbd://10.0.0.8:10810");

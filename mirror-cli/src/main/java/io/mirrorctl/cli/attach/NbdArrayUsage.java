@@ -36,7 +36,7 @@ final class NbdArrayUsage implements ArrayUsage {
   static ArrayUsage of(AttachNodeList nodes, String address, Env env) {
     NbdClientConfig config =
         NbdClientConfig.DEFAULT
-            .withTls(nodes.tls())
+            .withTls(nodes.tls().withHostPolicy())
             .withReadOnly(true)
             .withRetryLimit(Duration.ZERO);
     for (NbdUri uri : nodes.nodes()) {

@@ -4,8 +4,10 @@ import static com.google.common.base.Preconditions.checkArgument;
 import static java.util.Objects.requireNonNull;
 import static java.util.stream.Collectors.joining;
 
+import com.fasterxml.jackson.annotation.JsonInclude;
 import io.mirrorctl.core.block.SizeLimitedFileIo;
 import io.mirrorctl.core.format.SuperblockArrayName;
+import io.mirrorctl.nbd.NbdTls;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.CommandFailure;
 import io.mirrorctl.node.answer.ExitCode;
@@ -26,8 +28,12 @@ import java.util.stream.IntStream;
  * The contents of the cluster file, which the operator copies to each joining host.
  *
  * @param revision increases with each change of the host list
- * @param tls whether NBD connections use TLS. The cluster's own ZooKeeper ensemble always uses TLS.
+ * @param tls whether NBD connections must use TLS. The cluster's own ZooKeeper ensemble always uses
+ *     TLS.
  * @param zookeeper the servers of an existing ensemble, if the cluster does not run its own
+ * @param tlsAddedLater whether the cluster was created without TLS, and has begun to turn it on;
+ *     see {@link TlsRollout}. Its disks keep their {@code nbd://} URLs. Earlier releases would use
+ *     those without TLS, so it is intended that they reject a file with this key
  */
 record ClusterDefinition(
     String name,
@@ -35,7 +41,8 @@ record ClusterDefinition(
     boolean tls,
     List<ClusterHost> hosts,
     Optional<String> zookeeper,
-    CertificateAuthority authority) {
+    CertificateAuthority authority,
+    @JsonInclude(JsonInclude.Include.NON_DEFAULT) boolean tlsAddedLater) {
   static final int VOTERS = 3;
   private static final int MAX_HOSTS = 64;
 
@@ -56,6 +63,16 @@ record ClusterDefinition(
     zookeeper.ifPresent(servers -> {
       var _ = ZooKeeperLocation.of(servers, Optional.empty()).optionsFor(name);
     });
+  }
+
+  ClusterDefinition(
+      String name,
+      int revision,
+      boolean tls,
+      List<ClusterHost> hosts,
+      Optional<String> zookeeper,
+      CertificateAuthority authority) {
+    this(name, revision, tls, hosts, zookeeper, authority, false);
   }
 
   /** Reads a cluster file. */
@@ -81,6 +98,25 @@ record ClusterDefinition(
     return "/etc/mirrorctl/" + name + ".cluster";
   }
 
+  /** Returns whether the NBD servers of a host with this definition offer or require TLS. */
+  NbdTls.Mode tlsMode() {
+    if (tls) {
+      return NbdTls.Mode.REQUIRE;
+    }
+    return tlsAddedLater ? NbdTls.Mode.ALLOW : NbdTls.Mode.OFF;
+  }
+
+  /** Returns a copy for the next pass of a {@link TlsRollout}. */
+  ClusterDefinition withNextTlsMode() {
+    return new ClusterDefinition(name, revision, tlsAddedLater, hosts, zookeeper, authority, true);
+  }
+
+  /** Returns a copy with the TLS settings of another definition. */
+  ClusterDefinition withTlsOf(ClusterDefinition other) {
+    return new ClusterDefinition(
+        name, revision, other.tls, hosts, zookeeper, authority, other.tlsAddedLater);
+  }
+
   List<ClusterHost> voters() {
     return hosts.stream()
         .filter(ClusterHost::votes)
@@ -94,12 +130,13 @@ record ClusterDefinition(
 
   /**
    * Returns whether this definition may replace another definition of the same cluster. Both
-   * definitions must have the same cluster name, TLS setting and ZooKeeper settings. In addition,
-   * this definition must be newer than the one it replaces, or both must list the same hosts.
+   * definitions must have the same cluster name and ZooKeeper settings, and the same TLS setting
+   * unless one of them is turning TLS on. In addition, this definition must be newer than the one
+   * it replaces, or both must list the same hosts.
    */
   boolean supersedes(ClusterDefinition other) {
     return name.equals(other.name)
-        && tls == other.tls
+        && (tls == other.tls || tlsAddedLater || other.tlsAddedLater)
         && zookeeper.equals(other.zookeeper)
         && (revision > other.revision || Set.copyOf(hosts).equals(Set.copyOf(other.hosts)));
   }
@@ -135,6 +172,6 @@ record ClusterDefinition(
     }
     return next.size() == hosts.size() && next.containsAll(hosts)
         ? this
-        : new ClusterDefinition(name, revision + 1, tls, next, zookeeper, authority);
+        : new ClusterDefinition(name, revision + 1, tls, next, zookeeper, authority, tlsAddedLater);
   }
 }

@@ -56,6 +56,14 @@ record ClusterHost(String name, String address, int serverId) {
     return new Endpoint.Tcp(address, port).toString();
   }
 
+  /** Returns whether an address names this host. */
+  boolean runs(Endpoint server) {
+    return server instanceof Endpoint.Tcp(String host, int _)
+        && (InetAddresses.isInetAddress(host)
+            ? InetAddresses.forString(host).equals(InetAddresses.forString(address))
+            : host.equalsIgnoreCase(name));
+  }
+
   boolean isSameMachine(ClusterHost other) {
     return name.equals(other.name) && address.equals(other.address);
   }

@@ -4,9 +4,12 @@ import static java.util.stream.Collectors.joining;
 
 import io.mirrorctl.cli.host.SystemdUnitEscaper;
 import io.mirrorctl.core.block.ShellQuoter;
+import io.mirrorctl.nbd.ClientTlsPolicy;
+import io.mirrorctl.nbd.NbdTls;
 import io.mirrorctl.node.daemon.ControlSocketJsonSettings;
 import io.mirrorctl.node.daemon.inventory.VersionedJsonCodec;
 import java.io.IOException;
+import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.Collections;
 import java.util.HashMap;
@@ -42,6 +45,9 @@ final class HostConfigFileGenerator {
       files.put(cluster.file(), VersionedJsonCodec.encode(cluster));
       files.put(CA, cluster.authority().certificate());
       files.put(IDENTITY, settings.identity());
+      if (cluster.tlsAddedLater()) {
+        files.put(ClientTlsPolicy.HOST_FILE, HEADER + clientPolicy(cluster).format());
+      }
       if (settings.self().votes()) {
         addZooKeeper(cluster);
       }
@@ -71,6 +77,19 @@ final class HostConfigFileGenerator {
   /** Returns the unit that must be restarted when a file changes. */
   Optional<String> unitOf(String file) {
     return Optional.ofNullable(unitsByFile.get(file));
+  }
+
+  static String diskUnit(HostSetupSettings.Export disk) {
+    return "mirrorctl-disk@%s.service".formatted(disk.name());
+  }
+
+  private static ClientTlsPolicy clientPolicy(ClusterDefinition cluster) {
+    return new ClientTlsPolicy(
+        cluster.tls(),
+        cluster.hosts().stream().flatMap(host -> Stream.of(host.name(), host.address())).toList(),
+        Path.of(CA),
+        Path.of(IDENTITY),
+        Path.of(IDENTITY));
   }
 
   private void addService(String unit, String file, CharSequence text) {
@@ -137,13 +156,15 @@ final class HostConfigFileGenerator {
           "--tls-key=" + IDENTITY,
           "--tls-ca=" + CA,
           "--tls-client-certs");
+    } else if (cluster.tlsMode() == NbdTls.Mode.ALLOW) {
+      Collections.addAll(options, "--tls=allow", "--tls-cert=" + IDENTITY, "--tls-key=" + IDENTITY);
     }
     commands.add(
         Stream.concat(Stream.of("mirrorctl", "serve-disk", disk.path()), options.stream())
             .map(ShellQuoter::quote)
             .collect(joining(" ")));
     addService(
-        "mirrorctl-disk@%s.service".formatted(disk.name()),
+        diskUnit(disk),
         "/etc/mirrorctl/disk-%s.env".formatted(disk.name()),
         SystemdUnitEscaper.variable("DISK", disk.path())
             + SystemdUnitEscaper.arguments("OPTIONS", options));
@@ -186,6 +207,13 @@ final class HostConfigFileGenerator {
         keys.put(prefix + "cert", IDENTITY);
         keys.put(prefix + "key", IDENTITY);
       }
+    } else if (cluster.tlsMode() == NbdTls.Mode.ALLOW) {
+      keys.put("tls", "allow");
+      keys.put("tls-cert", IDENTITY);
+      keys.put("tls-key", IDENTITY);
+      keys.put("disk-tls-ca", CA);
+      keys.put("disk-tls-cert", IDENTITY);
+      keys.put("disk-tls-key", IDENTITY);
     }
     if (!settings.disks().isEmpty()) {
       keys.put("disks", settings.disks().stream().map(settings::url).toList());

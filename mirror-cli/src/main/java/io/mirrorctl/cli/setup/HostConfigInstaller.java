@@ -219,10 +219,16 @@ final class HostConfigInstaller {
         && Collections.disjoint(present, Sets.difference(words(before), words(after)))) {
       return;
     }
+    String removed = linesOnlyIn(before, after);
+    String added = linesOnlyIn(after, before);
     throw new CommandException(
         ExitCode.PROTECTED,
-        "%s was edited manually, so setup has made no changes; in that file, replace '%s' with '%s', and repeat this command"
-            .formatted(file, linesOnlyIn(before, after), linesOnlyIn(after, before)));
+        "%s was edited manually, so setup has made no changes; in that file, %s, and repeat this command"
+            .formatted(
+                file,
+                removed.isEmpty()
+                    ? "add '%s'".formatted(added)
+                    : "replace '%s' with '%s'".formatted(removed, added)));
   }
 
   private static Set<String> words(String text) {

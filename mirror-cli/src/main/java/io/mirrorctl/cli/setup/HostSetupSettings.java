@@ -37,9 +37,14 @@ record HostSetupSettings(
     return cluster.orElseThrow().host(name).orElseThrow();
   }
 
+  HostSetupSettings with(ClusterDefinition changed) {
+    return new HostSetupSettings(name, Optional.of(changed), identity, witness, disks);
+  }
+
+  /** Returns the URL of a disk, which is also its name in the arrays, and so never changes. */
   String url(Export disk) {
     return new NbdUri(
-            cluster.orElseThrow().tls(),
+            cluster.orElseThrow().tls() && !cluster.orElseThrow().tlsAddedLater(),
             new Endpoint.Tcp(self().address(), disk.port()),
             disk.name(),
             Optional.empty())

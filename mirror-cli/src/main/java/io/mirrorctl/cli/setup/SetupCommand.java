@@ -8,7 +8,9 @@ import io.mirrorctl.cli.host.HostSystem;
 import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.core.block.LockFile;
+import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.HostName;
+import io.mirrorctl.nbd.NbdTls;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.control.NodeClient;
@@ -35,7 +37,7 @@ import picocli.CommandLine.Option;
     footer = {
       "",
       "Example: mirrorctl setup",
-      "         mirrorctl setup --cluster lab --hosts h1,h2,h3 --disk /dev/sdb",
+      "         mirrorctl setup --cluster lab --hosts h1,h2,h3 --tls --disk /dev/sdb",
       "         mirrorctl setup --join lab.cluster --disk /dev/sdb"
     })
 public final class SetupCommand extends Subcommand {
@@ -52,14 +54,23 @@ public final class SetupCommand extends Subcommand {
 
   private final HostSystem host;
   private final HostNetwork network;
+  private final RunningServices services;
+
+  /** The next steps in turning on TLS, which are printed even if nothing has changed. */
+  private List<String> tlsAdvice = List.of();
 
   SetupCommand() {
     this(HostSystem.local(), new HostNetwork.Sockets());
   }
 
   SetupCommand(HostSystem host, HostNetwork network) {
+    this(host, network, new RunningServices.Live(nodeOf(host), Env.system()));
+  }
+
+  SetupCommand(HostSystem host, HostNetwork network, RunningServices services) {
     this.host = host;
     this.network = network;
+    this.services = services;
   }
 
   @Override
@@ -93,7 +104,9 @@ public final class SetupCommand extends Subcommand {
       var exports =
           new DiskExportPreparer(host, dryRun.isGiven(), note -> console.note("%s", note));
       summary =
-          remove ? uninstall(previous, installer, exports) : install(previous, installer, exports);
+          remove
+              ? uninstall(previous, installer, exports)
+              : install(state, installer, exports, console);
     } catch (IllegalArgumentException e) {
       throw usage("%s", e.getMessage());
     }
@@ -112,12 +125,17 @@ public final class SetupCommand extends Subcommand {
     } else {
       summary.forEach(report::line);
     }
+    tlsAdvice.forEach(report::line);
     console.print(report.build());
     return ExitCode.DONE;
   }
 
   @Override
   protected NodeClient node() {
+    return nodeOf(host);
+  }
+
+  private static NodeClient nodeOf(HostSystem host) {
     return new NodeClient(host.path("/run/mirrorctl/node.sock"));
   }
 
@@ -145,10 +163,12 @@ public final class SetupCommand extends Subcommand {
   }
 
   private List<String> install(
-      Optional<HostSetupSettings> previous,
+      Optional<SetupState> state,
       HostConfigInstaller installer,
-      DiskExportPreparer exports)
+      DiskExportPreparer exports,
+      Console console)
       throws IOException, InterruptedException {
+    Optional<HostSetupSettings> previous = state.map(SetupState::settings);
     HostSetupSettings settings =
         new SetupPlanner(options, previous, network, exports).plan(HostName.local());
     if (previous.isPresent()) {
@@ -160,13 +180,37 @@ public final class SetupCommand extends Subcommand {
           ExitCode.PROTECTED,
           "a manually configured node is running on this host; keep using it without setup, or stop it first");
     }
+    var rollout = new TlsRollout(host, services, note -> console.note("%s", note));
+    if (options.tls) {
+      settings = rollout.begin(settings, state);
+    }
     boolean majority = hasMajority(settings);
     List<HostSetupSettings.Export> before =
         previous.map(HostSetupSettings::disks).orElse(List.of());
     exports.record(settings.disks().stream().filter(disk -> !before.contains(disk)).toList());
     installer.install(settings, majority);
     exports.forgetExcept(before, settings.disks());
+    if (!dryRun.isGiven()) {
+      rollout.finish(settings);
+      // Once a host requires TLS, only --tls asks for the progress of the others.
+      if (settings
+          .cluster()
+          .filter(own -> own.tlsAddedLater() && (options.tls || !own.tls()))
+          .isPresent()) {
+        boolean wasMember = previous.flatMap(HostSetupSettings::cluster).isPresent();
+        tlsAdvice = rollout.advice(settings, options.tls && wasMember);
+      }
+    }
+    warnIfUnprotected(settings, console);
     return summary(settings, previous, majority);
+  }
+
+  private static void warnIfUnprotected(HostSetupSettings settings, Console console) {
+    if (settings.cluster().filter(cluster -> cluster.tlsMode() == NbdTls.Mode.OFF).isPresent()) {
+      console.note(
+          "without TLS, the local users, containers and guests of the cluster's hosts have full"
+              + " access to its disks and arrays; to turn TLS on, run mirrorctl setup --tls on each host");
+    }
   }
 
   private boolean isNodeRunning() {

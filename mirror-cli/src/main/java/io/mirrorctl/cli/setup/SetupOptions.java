@@ -50,8 +50,10 @@ final class SetupOptions {
   @Option(
       names = "--tls",
       description =
-          "With --cluster: encrypt NBD connections and require certificates for them. Without"
-              + " it, hosts are recognized by their addresses. ZooKeeper always uses TLS.")
+          "Encrypt NBD connections and require certificates for them. Without it, local users,"
+              + " containers and guests on the hosts have full access to the arrays. To turn TLS"
+              + " on in a running cluster, run setup --tls on each host, one at a time, and then"
+              + " once more on each. The cluster's own ZooKeeper always uses TLS.")
   boolean tls;
 
   @Option(

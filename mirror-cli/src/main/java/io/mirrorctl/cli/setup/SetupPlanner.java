@@ -104,7 +104,8 @@ record SetupPlanner(
         "the file lists the hosts %s, but this host has %s; pass the correct list with --hosts instead of --join",
         given.hostList(),
         own.get().hostList());
-    return given.revision() > own.get().revision() ? Optional.of(given) : own;
+    // Only --tls takes a running host through a pass, because that needs its checks.
+    return given.revision() > own.get().revision() ? Optional.of(given.withTlsOf(own.get())) : own;
   }
 
   private static void checkSameCluster(boolean same, ClusterDefinition own) {
@@ -144,9 +145,8 @@ record SetupPlanner(
   private ClusterDefinition update(ClusterDefinition current) throws IOException {
     checkSameCluster(options.cluster.orElse(current.name()).equals(current.name()), current);
     checkArgument(
-        (!options.tls || current.tls())
-            && (options.zookeeper.isEmpty() || options.zookeeper.equals(current.zookeeper())),
-        "--tls and --zookeeper can be chosen only when a cluster is created, and %s already exists",
+        options.zookeeper.isEmpty() || options.zookeeper.equals(current.zookeeper()),
+        "--zookeeper can be chosen only when a cluster is created, and %s already exists",
         current.name());
     if (options.hosts.isEmpty()) {
       return current;

@@ -34,6 +34,9 @@ class ManualCoverageTest {
       install.md  | tar -C /opt               | the built archive, and the host's /usr and /etc
       install.md  | docker build              | the built archive: packaging/try does the same
       security.md | netty-codec.jar           | Debian's ZooKeeper as a service of a real systemd
+      security.md | for pass in               | three hosts: the scenario add-tls of try-cluster does the same
+      security.md | setup --hosts             | three hosts: the scenario add-tls lists such a host
+      security.md | --nbd nbds://h2           | four hosts: the scenario add-tls types it
       cluster.md  | sg_persist                | a SCSI disk of the kernel
       cluster.md  | systemctl reboot          | three hosts: RollingReboot does the same with containers
       iscsi.md    | sg_persist                | a SCSI disk of the kernel

@@ -47,8 +47,13 @@ public abstract class DiskSubcommand extends Subcommand {
             .filter(parameter -> !parameter.paramLabel().equals("NAME"))
             .flatMap(parameter -> parameter.originalStringValues().stream())
             .anyMatch(DiskAliases::isAlias);
+    if (!usesAlias) {
+      return new DiskOpener(given);
+    }
     return new DiskOpener(
-        usesAlias && given.equals(NbdClientTls.DEFAULT) ? parseArgument(aliases()::tls) : given);
+        given.equals(NbdClientTls.DEFAULT)
+            ? parseArgument(aliases()::tls)
+            : given.withHostPolicy());
   }
 
   /**

@@ -1,0 +1,272 @@
+package io.mirrorctl.cli.setup;
+
+import io.mirrorctl.cli.host.HostSystem;
+import io.mirrorctl.nbd.NbdClientTls;
+import io.mirrorctl.nbd.NbdTls;
+import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.daemon.HostShutdownReadiness;
+import java.io.IOException;
+import java.nio.file.Path;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Optional;
+import java.util.Set;
+import java.util.TreeSet;
+import java.util.function.Consumer;
+
+/**
+ * The steps with which {@code setup --tls} turns TLS on in a running cluster. Each run takes one
+ * host through its next pass:
+ *
+ * <ol>
+ *   <li>The host's servers accept clients with and without TLS, and its clients use TLS wherever a
+ *       server offers it. The host can therefore still work with hosts that have not begun.
+ *   <li>The host's servers and clients require TLS. This pass is refused until the first one has
+ *       taken effect for every server and client of the cluster.
+ * </ol>
+ *
+ * <p>Both passes restart the host's node and disk servers, so they begin only if the arrays can do
+ * without this host, and end when redundancy has returned.
+ */
+final class TlsRollout {
+  /** How long a check waits for the effects of a pass that has just ended on another host. */
+  private static final int SETTLE_SECONDS = 15;
+
+  private static final int RESYNC_SECONDS = 600;
+
+  private final HostSystem host;
+  private final RunningServices services;
+  private final Consumer<String> notes;
+
+  /** The arrays whose redundancy this pass must restore. */
+  private final Set<String> redundant = new TreeSet<>();
+
+  private boolean inPass;
+
+  TlsRollout(HostSystem host, RunningServices services, Consumer<String> notes) {
+    this.host = host;
+    this.services = services;
+    this.notes = notes;
+  }
+
+  /**
+   * Returns the settings of this host's next pass, or the same settings if it needs none.
+   *
+   * @throws CommandException if the pass is not safe now
+   */
+  HostSetupSettings begin(HostSetupSettings settings, Optional<SetupState> previous)
+      throws IOException, InterruptedException {
+    ClusterDefinition cluster = settings.cluster().orElseThrow();
+    if (previous.flatMap(state -> state.settings().cluster()).isEmpty()) {
+      // A joining host serves nothing yet, and cannot reach the others until they list it.
+      return cluster.tlsMode() == NbdTls.Mode.OFF
+          ? settings.with(cluster.withNextTlsMode())
+          : settings;
+    }
+    boolean interrupted =
+        cluster.tlsAddedLater()
+            && host.runsSystemd()
+            && !previous.orElseThrow().pendingRestarts().isEmpty();
+    if (cluster.tls() && !interrupted) {
+      return settings;
+    }
+    HostSetupSettings next = interrupted ? settings : settings.with(cluster.withNextTlsMode());
+    if (!settings.witness()) {
+      if (cluster.tlsMode() == NbdTls.Mode.ALLOW && !interrupted) {
+        require("TLS cannot be required yet", () -> obstaclesToRequiringTls(settings));
+      }
+      checkRestart(previous.orElseThrow().settings());
+      inPass = true;
+    }
+    return next;
+  }
+
+  private List<String> obstaclesToRequiringTls(HostSetupSettings settings)
+      throws IOException, InterruptedException {
+    return isNodeStopped()
+        ? List.of(
+            "the node on this host is not running, so the other hosts cannot be checked; run systemctl start "
+                + HostConfigFileGenerator.NODE_UNIT)
+        : survey(settings).obstacles();
+  }
+
+  private void checkRestart(HostSetupSettings running) throws IOException, InterruptedException {
+    if (!host.runsSystemd()) {
+      return; // The operator restarts the services.
+    }
+    List<String> diskUnits =
+        running.disks().stream()
+            .map(HostConfigFileGenerator::diskUnit)
+            .filter(unit -> host.succeeds("systemctl", "is-active", unit))
+            .toList();
+    require("the services of this host cannot be restarted safely", () -> risks(diskUnits));
+    if (!isNodeStopped()) {
+      redundant.addAll(services.redundantArrays());
+    }
+  }
+
+  private List<String> risks(List<String> diskUnits) throws IOException, InterruptedException {
+    String unknown =
+        ". If no array needs the disks of this host, run systemctl stop %s instead"
+            .formatted(String.join(" ", diskUnits));
+    if (isNodeStopped()) {
+      return diskUnits.isEmpty()
+          ? List.of()
+          : List.of(
+              "its node is not running, so its disks may hold the only copy; run systemctl start "
+                  + HostConfigFileGenerator.NODE_UNIT
+                  + unknown);
+    }
+    List<String> risks = new ArrayList<>();
+    if (!diskUnits.isEmpty()) {
+      for (String array : services.stoppedArrays()) {
+        risks.add(
+            array
+                + " is stopped on this node, so its copies cannot be checked; start it"
+                + unknown);
+      }
+    }
+    for (HostShutdownReadiness.Reason reason : services.readiness().reasons()) {
+      switch (reason.kind()) {
+        case "zookeeper" -> {} // ZooKeeper is not restarted.
+        case "array-unavailable" -> {
+          if (!diskUnits.isEmpty()) {
+            risks.add(reason.text() + unknown);
+          }
+        }
+        case "last-copy" -> {
+          if (!diskUnits.isEmpty()) {
+            risks.add(reason.text() + ", or stop the array on all nodes");
+          }
+        }
+        default -> risks.add(reason.text());
+      }
+    }
+    return risks;
+  }
+
+  private interface Check {
+    List<String> obstacles() throws IOException, InterruptedException;
+  }
+
+  private void require(String refusal, Check check) throws IOException, InterruptedException {
+    List<String> obstacles = settle(check, SETTLE_SECONDS);
+    if (!obstacles.isEmpty()) {
+      throw new CommandException(
+          ExitCode.PROTECTED,
+          "%s, so nothing was changed: %s. Then repeat this command"
+              .formatted(refusal, String.join(". Also, ", obstacles)));
+    }
+  }
+
+  /** Repeats a check until it finds no obstacle or the time is up, and returns its last result. */
+  private List<String> settle(Check check, int seconds) throws IOException, InterruptedException {
+    long deadline = services.millis() + seconds * 1000L;
+    List<String> obstacles = check.obstacles();
+    while (!obstacles.isEmpty() && services.millis() < deadline) {
+      services.pause();
+      obstacles = check.obstacles();
+    }
+    return obstacles;
+  }
+
+  /** Completes the pass, if one has begun, after the new settings have been installed. */
+  void finish(HostSetupSettings settings) throws IOException, InterruptedException {
+    if (!inPass) {
+      return;
+    }
+    if (!settings.cluster().orElseThrow().tls()) {
+      reloadAttachments();
+    }
+    if (redundant.isEmpty()) {
+      return;
+    }
+    notes.accept(
+        "waiting until all copies of %s are in sync".formatted(String.join(", ", redundant)));
+    List<String> degraded = settle(this::degradedArrays, RESYNC_SECONDS);
+    if (!degraded.isEmpty()) {
+      throw new CommandException(
+          ExitCode.FAILED,
+          "this host has completed its pass, but the copies of %s are not in sync yet; check mirrorctl status, and continue with the next host when they are"
+              .formatted(String.join(", ", degraded)));
+    }
+  }
+
+  /**
+   * A failure does not end the pass, because the second pass names each attachment that is left.
+   */
+  private void reloadAttachments() throws InterruptedException {
+    try {
+      for (String array : services.reloadAttachments()) {
+        notes.accept(
+            "the attachment of %s is too old for a reload; detach it and attach it again before the second pass"
+                .formatted(array));
+      }
+    } catch (IOException e) {
+      notes.accept("the attachments of this host cannot be reloaded: " + e.getMessage());
+    }
+  }
+
+  private List<String> degradedArrays() throws IOException, InterruptedException {
+    Set<String> recovered = isNodeStopped() ? Set.of() : services.redundantArrays();
+    return redundant.stream().filter(array -> !recovered.contains(array)).toList();
+  }
+
+  /**
+   * Describes the progress of this host, and what the operator has to do next.
+   *
+   * @param askOthers whether to query the other hosts, which refuse a host that has just joined
+   */
+  List<String> advice(HostSetupSettings settings, boolean askOthers) throws InterruptedException {
+    ClusterDefinition cluster = settings.cluster().orElseThrow();
+    String own =
+        (cluster.tls()
+                ? "%s has completed both passes, and requires TLS."
+                : "%s has completed the first of two passes, and works with and without TLS.")
+            .formatted(settings.name());
+    if (!askOthers || settings.witness() || !host.runsSystemd() || isNodeStopped()) {
+      return List.of(
+          own,
+          host.runsSystemd() || !inPass
+              ? "Run mirrorctl setup --tls on one host at a time, until every host requires TLS."
+              : "Run mirrorctl ok-to-stop --wait, and restart the node and the disk servers. Then"
+                  + " continue with mirrorctl setup --tls on the next host.");
+    }
+    try {
+      // A reloaded attachment takes a moment to reconnect.
+      TlsSurvey survey = survey(settings);
+      for (int i = 0; i < SETTLE_SECONDS && inPass && survey.waitsOnlyForClients(); i++) {
+        services.pause();
+        survey = survey(settings);
+      }
+      return List.of(own, nextStep(survey));
+    } catch (IOException e) {
+      return List.of(own, "The other hosts cannot be checked: " + e.getMessage());
+    }
+  }
+
+  private static String nextStep(TlsSurvey survey) {
+    if (!survey.obstacles().isEmpty()) {
+      return "Next: %s.".formatted(String.join(". Also, ", survey.obstacles()));
+    }
+    return survey.acceptingBoth().isEmpty()
+        ? "All nodes and disk servers of the cluster require TLS."
+        : "Next: all connections use TLS. To require it, repeat this command on %s, one host at a time."
+            .formatted(String.join(", ", survey.acceptingBoth()));
+  }
+
+  private TlsSurvey survey(HostSetupSettings settings) throws IOException, InterruptedException {
+    Path identity = host.path(HostConfigFileGenerator.IDENTITY);
+    return TlsSurvey.take(
+        settings,
+        NbdClientTls.trusting(host.path(HostConfigFileGenerator.CA)).presenting(identity, identity),
+        services);
+  }
+
+  /** A node that still waits for ZooKeeper counts as stopped, because it would never reply. */
+  private boolean isNodeStopped() {
+    return host.runsSystemd()
+        && !host.succeeds("systemctl", "is-active", HostConfigFileGenerator.NODE_UNIT);
+  }
+}
