@@ -35,7 +35,7 @@ public final class FailoverCodec {
   /** Returns one line of ASCII. */
   public static String encode(Record value) {
     ObjectNode fields = MAPPER.valueToTree(value);
-    return MAPPER.createObjectNode().put(VERSION, 1).setAll(fields).toString();
+    return MAPPER.writeValueAsString(MAPPER.createObjectNode().put(VERSION, 1).setAll(fields));
   }
 
   /**

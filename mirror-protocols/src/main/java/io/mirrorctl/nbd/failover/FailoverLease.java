@@ -1,6 +1,7 @@
 package io.mirrorctl.nbd.failover;
 
 import com.google.common.base.Ticker;
+import io.mirrorctl.core.env.BackgroundTasks;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.Loop;
 import io.mirrorctl.core.env.Timeouts;
@@ -257,7 +258,11 @@ public final class FailoverLease {
   }
 
   private static void forward(CompletableFuture<Void> from, CompletableFuture<Void> to) {
-    var _ = from.handle((_, e) -> e == null ? to.complete(null) : to.completeExceptionally(e));
+    BackgroundTasks.onCompletion(
+        from,
+        (_, e) -> {
+          boolean _ = e == null ? to.complete(null) : to.completeExceptionally(e);
+        });
   }
 
   private void report(Runnable event) {
@@ -278,6 +283,10 @@ public final class FailoverLease {
       case ABORTING -> host.abort(release.orElseThrow().detail());
       default -> {}
     }
+  }
+
+  void cancelTimer() {
+    deadlineTimer.cancel();
   }
 
   boolean hasLeft() {
@@ -479,6 +488,24 @@ public final class FailoverLease {
         enter(Phase.LAPSED);
       }
       host.lapse();
+      if (phase == Phase.STOPPING) {
+        host.stop(force); // The lapse has superseded the stop.
+      }
+    }
+  }
+
+  /** The loop has another clock than the lease, so its timer can fire early. */
+  private void watchDeadline() {
+    deadlineTimer.cancel();
+    long left = deadlineNanos - clock.read();
+    if (left > 0) {
+      deadlineTimer =
+          loop.after(
+              Duration.ofNanos(left).plusMillis(1),
+              () -> {
+                watchDeadline();
+                checkDeadline();
+              });
     }
   }
 
@@ -488,13 +515,10 @@ public final class FailoverLease {
 
   private void enter(Phase next) {
     phase = next;
-    deadlineTimer.cancel();
     if (!phase.isHolder()) {
       deadlineNanos = 0;
-    } else if (isValid()) {
-      deadlineTimer =
-          loop.after(Duration.ofNanos(deadlineNanos - clock.read()), this::checkDeadline);
     }
+    watchDeadline();
     checkpoint =
         new Checkpoint(client, run, phase, deadlineNanos, leaseMillis, failure, release, force);
     host.save(checkpoint);

@@ -105,6 +105,7 @@ public final class FailoverLeases implements AutoCloseable {
   @Override
   public void close() {
     closed = true;
+    loop.execute(() -> leases.forEach(FailoverLease::cancelTimer));
   }
 
   private void sendSoon() {

@@ -158,7 +158,7 @@ public final class FailoverRules {
   private void enroll(Enrollment enrollment) throws RuleViolation {
     agreeOnSettings(enrollment);
     Candidate host = entry(enrollment);
-    put(host.state() == State.WITHDRAWN ? host.with(State.OFFLINE) : host);
+    put(host.state() == State.WITHDRAWN ? host.with(State.OFFLINE).with(Optional.empty()) : host);
   }
 
   /** Returns a host's entry, which is a withdrawn one if the host is new. */

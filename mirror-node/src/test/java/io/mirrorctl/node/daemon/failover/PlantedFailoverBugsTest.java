@@ -1,0 +1,240 @@
+package io.mirrorctl.node.daemon.failover;
+
+import io.mirrorctl.core.SuppressLogging;
+import io.mirrorctl.planted.PlantedBug;
+import java.util.List;
+import org.junit.jupiter.api.Tag;
+import org.junit.jupiter.api.extension.ExtendWith;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.MethodSource;
+
+/** Verifies that the failover simulation fails when a rule of the protocol is removed. */
+@ExtendWith(SuppressLogging.class)
+@Tag("slow")
+class PlantedFailoverBugsTest {
+  private static final String LEASE = "nbd/failover/FailoverLease";
+  private static final String RULES = "nbd/failover/FailoverRules";
+  private static final String OBSERVER = "nbd/failover/FailoverObserver";
+  private static final String CLOCK = "node/daemon/failover/ObservationClock";
+  private static final String COORDINATOR = "node/daemon/failover/FailoverCoordinator";
+  private static final String LOCK = "node/daemon/arrays/ClusterWideAttachmentLock";
+
+  record BugCase(PlantedBug bug, String test, String symptom) {
+    @Override
+    public String toString() {
+      return bug.name();
+    }
+  }
+
+  private static BugCase bug(
+      String name, String file, String right, String wrong, String test, String symptom) {
+    return new BugCase(
+        PlantedBug.of("failover-" + name, file, right, wrong),
+        "node.daemon.failover." + (test.contains("#") ? test : "FailoverSimulationTest#" + test),
+        symptom);
+  }
+
+  private static final List<BugCase> ALL =
+      List.of(
+          bug(
+              "confirm: a delayed winner is admitted without the lease",
+              LOCK,
+              "return isKept ?",
+              "return true ?",
+              "aWinnerThatFreezesBeforeItAttachesNeverDisplacesItsSuccessor",
+              "admitted after its successor"),
+          bug(
+              "evict: a replaced holder keeps the attach lock",
+              LOCK,
+              "record -> !record.heldBy(client.id())",
+              "_ -> false",
+              "aHolderWithAFrozenSupervisorIsEvictedWhileItWrites",
+              "until another host serves"),
+          bug(
+              "grace: a successor waits for the grace period",
+              LOCK,
+              "skipsGrace ? _ -> Optional.empty() : standing",
+              "standing",
+              "aHolderWithAFrozenSupervisorIsEvictedWhileItWrites",
+              "until another host serves"),
+          bug(
+              "race: a write that lost a race is repeated unchanged",
+              COORDINATOR,
+              "_ -> onConflict.run()",
+              "_ -> write(array, record, entry(array).version, result, onWritten, onConflict)",
+              "onlyOneOfTwoRacingStandbysWins",
+              "winners"),
+          bug(
+              "unreadable: a holder gives way to a node that has no disks either",
+              COORDINATOR,
+              "|| arrays.canRead(array)",
+              "|| true",
+              "nothingMovesWhileNoNodeCanUseTheDisks",
+              "terms"),
+          bug(
+              "early: a holder is replaced before its lease has ended",
+              OBSERVER,
+              "return hasLasted(renewal(), takeoverTime());",
+              "return hasLasted(renewal(), takeoverTime().minusSeconds(9));",
+              "aHolderWithAFrozenSupervisorIsEvictedWhileItWrites",
+              "the services overlap"),
+          bug(
+              "head-start: any host starts the services after a power cut",
+              OBSERVER,
+              "return !sawRenewal",
+              "return false",
+              "thePreviousHolderComesFirstAfterAllHostsLostPower",
+              "the holder after the restart"),
+          bug(
+              "settle: a node that regains ZooKeeper replaces the holder immediately",
+              CLOCK,
+              "connected && nanos() >= settledAtNanos",
+              "connected",
+              "aNodeThatRegainsZooKeeperGivesTheHolderTimeToRenew",
+              "terms"),
+          bug(
+              "stall: a stall of the node counts as silence",
+              CLOCK,
+              "Math.min(now - lastTickNanos, 2 * TICK.toNanos())",
+              "now - lastTickNanos",
+              "aStallOfTheNodesDoesNotCountAsSilence",
+              "terms"),
+          bug(
+              "short: the lease does not outlast an election",
+              "core/env/Timeouts",
+              "sessionTimeout.plus(FAILOVER_RENEWAL).plusSeconds(3)",
+              "sessionTimeout.minus(FAILOVER_RENEWAL)",
+              "nothingMovesWhenAnotherHostDiesWithZooKeepersLeader",
+              "lapses"),
+          bug(
+              "hedge: renewals wait for a frozen node",
+              "nbd/failover/FailoverLeases",
+              "!hedged && !closed",
+              "false",
+              "nothingMovesWhenTheHoldersNodeDiesOrFreezes",
+              "terms"),
+          bug(
+              "send-time: the lease counts from the reply",
+              LEASE,
+              "return sent.sequence() +",
+              "return clock.read() +",
+              "aCutOffHolderStopsBeforeItsSuccessorStartsEvenAfterASlowReply",
+              "the services overlap"),
+          bug(
+              "unconfirmed: an outdated record extends the lease",
+              LEASE,
+              "if (committed) { onRenewed",
+              "if (true) { onRenewed",
+              "FailoverLeaseTest#anOutdatedRecordDoesNotExtendTheLease",
+              "phase"),
+          bug(
+              "outdated: an outdated record displaces the holder",
+              LEASE,
+              "phase.isHolder() && committed &&",
+              "phase.isHolder() &&",
+              "FailoverLeaseTest#anOutdatedRecordDoesNotDisplaceTheHolder",
+              "aborts"),
+          bug(
+              "displace: a replaced holder never stands by",
+              LEASE,
+              "committed && isFromHolder(sent)",
+              "false",
+              "aCutOffHolderStopsBeforeItsSuccessorStartsEvenAfterASlowReply",
+              "two stand by"),
+          bug(
+              "restore: a restarted supervisor forgets the deadline",
+              LEASE,
+              "this.deadlineNanos = initial.deadlineNanos();",
+              "",
+              "nothingMovesWhenTheSupervisorRestartsDuringAnElection",
+              "lapses"),
+          bug(
+              "give-up: a holder without a connection renews forever",
+              LEASE,
+              "checkAccess(record);",
+              "",
+              "aHolderWithoutAConnectionGivesWayToAStandby",
+              "until another host serves"),
+          bug(
+              "stopping: a host that shuts down competes for the array",
+              LEASE,
+              "host.mayAcquire() ? Intent.STAND_BY : Intent.WAIT",
+              "Intent.STAND_BY",
+              "aStoppingHostReleasesWithoutWaitingAndNeverAcquires",
+              "terms"),
+          bug(
+              "accept: the holder stops before the destination responds",
+              LEASE,
+              "move.filter(Move::accepted)",
+              "move",
+              "aMoveToABadDestinationStopsNothing",
+              "terms"),
+          bug(
+              "renewal: a renewal leaves no trace in the record",
+              RULES,
+              "renewals++;",
+              "",
+              "nothingMovesWhenAnotherHostDiesWithZooKeepersLeader",
+              "the services overlap"),
+          bug(
+              "erased: a missing record counts as a free array",
+              RULES,
+              "return observer.hasLeaseEnded()",
+              "return (term == 0 || observer.hasLeaseEnded())",
+              "theServicesDoNotOverlapAfterZooKeeperWasErased",
+              "the services overlap"),
+          bug(
+              "reserve: any standby takes an array that is moving",
+              RULES,
+              "return move.isPresent() ? isDestination",
+              "return move.isPresent() ? true",
+              "aMoveIsReservedForASlowDestinationButNotForever",
+              "during the reservation"),
+          bug(
+              "pause: a standby takes over during a pause",
+              RULES,
+              "(!paused && !(isOtherHost",
+              "(!(isOtherHost",
+              "aPauseSuspendsTakeoversButNotMoves",
+              "terms"),
+          bug(
+              "abstain: a host takes the array right after its services failed",
+              RULES,
+              "self.abstains() || !observer.runsArray()",
+              "!observer.runsArray()",
+              "aHostAbstainsAfterAFailureAndAFailedHolderWaitsForAStandby",
+              "terms"),
+          bug(
+              "endless: a service that fails everywhere keeps moving",
+              RULES,
+              "host.failure().isEmpty() || beat.failure().isPresent()",
+              "true",
+              "aServiceThatFailsEverywhereStaysOnTheLastHostUntilItIsResumed",
+              "terms"),
+          bug(
+              "delayed: a delayed heartbeat undoes a later one",
+              RULES,
+              "beat.sequence() < before.sequence()",
+              "false",
+              "aDelayedHeartbeatDoesNotUndoAWithdrawal",
+              "the withdrawn host"),
+          bug(
+              "settings: a host with other settings takes over",
+              RULES,
+              "mayRefuse || disagreeingWith(beat.enrollment()).isEmpty()) { agreeOnSettings(beat.enrollment());",
+              "true) { name = beat.enrollment().name(); settings = beat.enrollment().settings();",
+              "aHostWithOtherSettingsIsRefusedAndNeverAcquires",
+              "terms"));
+
+  /** {@code -Dplanted.bugs=PART} selects only the bugs whose names contain PART. */
+  static List<BugCase> bugs() {
+    String part = System.getProperty("planted.bugs", "");
+    return ALL.stream().filter(bugCase -> bugCase.toString().contains(part)).toList();
+  }
+
+  @ParameterizedTest
+  @MethodSource("bugs")
+  void isFound(BugCase bugCase) throws Exception {
+    bugCase.bug().assertFoundBy(bugCase.test(), bugCase.symptom());
+  }
+}
