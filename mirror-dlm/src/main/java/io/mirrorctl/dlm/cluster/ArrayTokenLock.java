@@ -179,18 +179,24 @@ final class ArrayTokenLock {
     }
 
     /**
-     * Sends a proposal to all nodes.
+     * Sends a proposal to all nodes. Only one message can be in flight, so this method first waits
+     * for any other thread that is sending a proposal or changing the members.
      *
      * @return the refusal, if a node refused
      */
     Optional<Delivery.Refused> propose(ClusterMessage.Proposal message) throws IOException {
-      CompletableFuture<Delivery> sent = transaction.send(message);
-      if (Await.uninterruptibly(sent, "asking the other nodes")
-          instanceof Delivery.Refused refused) {
-        return Optional.of(refused);
+      memberChangeLock.lock();
+      try {
+        CompletableFuture<Delivery> sent = transaction.send(message);
+        if (Await.uninterruptibly(sent, "asking the other nodes")
+            instanceof Delivery.Refused refused) {
+          return Optional.of(refused);
+        }
+        var _ = awaitAnswers(message, sent);
+        return Optional.empty();
+      } finally {
+        memberChangeLock.unlock();
       }
-      var _ = awaitAnswers(message, sent);
-      return Optional.empty();
     }
 
     /**
