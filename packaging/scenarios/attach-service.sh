@@ -4,13 +4,13 @@
 
 # create_arrays NODE NAME...: starts a node on h1 that serves small arrays on files.
 create_arrays() {
-  printf '%s\n' "name: $1" "socket: /run/mirrorctl/$1.sock" "nbd: [\"unix:/run/mirrorctl/$1.nbd\"]" >"$work/h1/etc/mirrorctl/$1.yaml"
-  on h1 "systemctl enable --now mirrorctl@$1"
-  local name
+  local name config=$work/h1/etc/mirrorctl/$1.yaml
+  printf '%s\n' "name: $1" "socket: /run/mirrorctl/$1.sock" "nbd: [\"unix:/run/mirrorctl/$1.nbd\"]" arrays: >"$config"
   for name in "${@:2}"; do
-    on h1 "truncate -s 32M /srv/$name.{1,2}; mirrorctl create $name /srv/$name.{1,2} --socket /run/mirrorctl/$1.sock >/dev/null
-      mirrorctl assemble $name /srv/$name.{1,2} --socket /run/mirrorctl/$1.sock >/dev/null 2>&1 || true"
+    on h1 "truncate -s 32M /srv/$name.{1,2}; mirrorctl create $name /srv/$name.{1,2} --assume-clean >/dev/null"
+    printf '%s\n' "  - name: $name" "    disks: [/srv/$name.1, /srv/$name.2]" >>"$config"
   done
+  on h1 "systemctl enable --now mirrorctl@$1"
 }
 
 # Prints the memory and the CPU time that the idle service uses.
@@ -27,17 +27,19 @@ report_idle_cost() {
 check_stalled_array() {
   step "a stalled array blocks no other"
   on h1 'mirrorctl attach stalled --socket /run/mirrorctl/slow.sock --at /stalled --mkfs ext4 --at-boot'
-  on h1 'systemctl kill -s STOP mirrorctl@slow; echo waits >/stalled/file'
+  mkdir "$work/h1/etc/systemd/system/mirrorctl-attach@stalled.service.d"
+  printf '%s\n' '[Service]' TimeoutStopSec=infinity >"$work/h1/etc/systemd/system/mirrorctl-attach@stalled.service.d/wait.conf"
+  on h1 'systemctl daemon-reload; echo first >/stalled/file; systemctl stop mirrorctl@slow; echo waits 1<>/stalled/file'
   # The supervisor must restart although a stop job is waiting for it.
   on h1 'systemctl stop --no-block mirrorctl-attach@stalled'
   check_kills 2
   on h1 'systemctl reload mirrorctl-attach@vol; mirrorctl detach a1; mirrorctl attach a1 --socket /run/mirrorctl/many.sock'
-  on h1 'systemctl kill -s CONT mirrorctl@slow'
+  on h1 'systemctl start --job-mode=ignore-dependencies mirrorctl@slow'
   await "the stop" on h1 '! systemctl list-jobs | grep stalled'
   on h1 'systemctl start mirrorctl-attach@stalled stalled.mount; grep waits /stalled/file'
   step "a forced detach aborts one device"
-  on h1 'systemctl kill -s STOP mirrorctl@slow; echo lost >/stalled/file; mirrorctl detach stalled --force'
-  on h1 'systemctl kill -s CONT mirrorctl@slow; date >/data/alive; sync /data/alive'
+  on h1 'systemctl stop mirrorctl@slow; echo lost 1<>/stalled/file; mirrorctl detach stalled --force'
+  on h1 'date >/data/alive; sync /data/alive; systemctl start mirrorctl@slow'
   step "the unit attaches an array again whose device was disconnected"
   on h1 'systemctl start mirrorctl-attach@stalled stalled.mount; cp /run/mirrorctl/attach/stalled/state old'
   on h1 'umount --force /run/mirrorctl/attach/stalled/disk || true'
@@ -50,7 +52,7 @@ check_kill_during_shutdown() {
   local sum
   step "the supervisor restarts during a shutdown, which also detaches manually attached arrays"
   printf '%s\n' '[Unit]' RequiresMountsFor=/data '[Service]' Type=oneshot RemainAfterExit=yes ExecStart=/bin/true \
-    'ExecStop=/usr/bin/pkill -KILL -f "Main attach-[sw]"' >"$work/h1/etc/systemd/system/killer.service"
+    'ExecStop=/bin/systemctl kill -s KILL mirrorctl-attachments' >"$work/h1/etc/systemd/system/killer.service"
   on h1 'systemctl start killer; mirrorctl detach a1; mirrorctl attach a1 --socket /run/mirrorctl/many.sock --at /manual --mkfs ext4'
   sum=$(on h1 'head -c 8M /dev/urandom | tee /manual/unsynced | md5sum')
   check_unsynced_file
@@ -68,7 +70,7 @@ attach_service() {
   step "attaching ${ARRAYS:-50} arrays"
   create_arrays many "${names[@]}"
   create_arrays slow stalled
-  for name in "${names[@]}"; do on h1 "mirrorctl attach $name --socket /run/mirrorctl/many.sock"; done
+  for name in "${names[@]}"; do on h1 "mirrorctl attach $name --socket /run/mirrorctl/many.sock --wait >/dev/null"; done
   report_idle_cost
   refused h1 refused 'systemctl stop mirrorctl-attachments'
   check_stalled_array

@@ -8,8 +8,14 @@ import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapKind;
 import java.io.IOException;
+import java.net.UnixDomainSocketAddress;
+import java.nio.ByteBuffer;
+import java.nio.channels.Channels;
+import java.nio.channels.FileChannel;
+import java.nio.channels.SocketChannel;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.nio.file.StandardOpenOption;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Properties;
@@ -212,6 +218,35 @@ class AttachServiceIT {
     mirrorctl("detach", "b").run();
     manager.await("the exit of the idle service", () -> !manager.isAlive());
     assertThat(runtime.resolve("stored")).isEmptyFile();
+  }
+
+  /** A sync of the whole host would wait for the other array. */
+  @Tag("nightly")
+  @Test
+  void aStalledArrayDoesNotDelayTheWritebackOfAMountInAContainer() throws Exception {
+    Tool.of("umount", mountPoint).run();
+    Path marker = runtime.resolve("mounted");
+    var container =
+        new ArrayList<>(
+            Mounts.shellInNewNamespace(
+                "mount \"$0\" \"$1\" && echo cached-marker >\"$1/file\" && touch \"$2\""
+                    + " && exec sleep 1000"));
+    container.addAll(List.of(file("a", "device") + "", mountPoint + "", marker + ""));
+    try (var mount = Background.start(container, runtime.resolve("container.log"));
+        var cached = FileChannel.open(file("b", "device"), StandardOpenOption.WRITE)) {
+      mount.await("the mount", () -> Files.exists(marker));
+      stalling.pause();
+      try (var request = SocketChannel.open(UnixDomainSocketAddress.of(file("a", "sync")))) {
+        cached.write(ByteBuffer.allocate(4096));
+
+        Channels.newInputStream(request).readAllBytes();
+
+        assertThat(Files.readString(runtime.resolve("service.log"))).doesNotContain("has stalled");
+        Tool.of("grep", "-rq", "--devices=skip", "cached-marker", directory.resolve("a")).run();
+      } finally {
+        stalling.resume();
+      }
+    }
   }
 
   @Test

@@ -36,7 +36,8 @@ final class AttachmentHost {
    * Prepares this process to supervise attachments.
    *
    * @param directory the directory for the worker's socket
-   * @param onDeviceLost receives an attachment whose device another program has disconnected
+   * @param onDeviceLost receives an attachment whose device another program has disconnected;
+   *     it must not block
    */
   AttachmentHost(
       boolean isService,
@@ -95,7 +96,7 @@ final class AttachmentHost {
   }
 
   void onDeviceLost(BlockDeviceAttachment attachment) {
-    env.ioWhenPossible(() -> onDeviceLost.accept(attachment));
+    onDeviceLost.accept(attachment);
   }
 
   void add(BlockDeviceAttachment attachment) {

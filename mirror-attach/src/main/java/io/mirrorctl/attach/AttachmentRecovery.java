@@ -8,9 +8,11 @@ import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.nio.file.Files;
 import java.time.Duration;
+import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.UUID;
+import java.util.concurrent.Executor;
 
 /**
  * Takes over the attachments of the previous supervisor of the {@link AttachmentService}. Recovery
@@ -33,16 +35,18 @@ final class AttachmentRecovery {
   private static final Duration LOCK_INTERVAL = Duration.ofMillis(100);
 
   private final AttachmentHost host;
+  private final Executor background;
   private final Map<UUID, Map<String, NativeFileDescriptor>> unclaimed;
 
-  private AttachmentRecovery(AttachmentHost host) {
+  private AttachmentRecovery(AttachmentHost host, Executor background) {
+    this.background = background;
     this.host = host;
     unclaimed = host.store().inherit(System.getenv());
   }
 
   /** Recovers all attachments. A failure affects only the attachment that it concerns. */
-  static void run(AttachmentHost host) throws IOException {
-    var recovery = new AttachmentRecovery(host);
+  static void run(AttachmentHost host, Executor background) throws IOException {
+    var recovery = new AttachmentRecovery(host, background);
     for (String name : AttachmentStateRecord.names()) {
       try {
         recovery.recover(name);
@@ -114,14 +118,16 @@ final class AttachmentRecovery {
           name,
           e.getMessage());
       recorded.withoutService().save();
-      host.env().ioWhenPossible(() -> AttachmentService.reattach(name, entry.owner()));
+      background.execute(() -> AttachmentService.reattach(name, entry.owner()));
       return false;
     }
     unclaimed.remove(entry.client());
-    BlockDeviceAttachment attachment =
-        BlockDeviceAttachment.recover(recorded, config, descriptors, lock, host);
+    List<String> addresses = config.nodes().stream().map(uri -> uri.address().toString()).toList();
+    int node = Math.max(0, addresses.indexOf(recorded.node()));
+    var attachment = new BlockDeviceAttachment(name, config, node, entry.owner(), lock, host);
+    attachment.resume(recorded, descriptors);
     if (recorded.device().isEmpty()) {
-      host.env().ioWhenPossible(() -> AttachmentService.detachOrLog(attachment));
+      background.execute(() -> AttachmentService.detachOrLog(attachment));
     }
     return true;
   }

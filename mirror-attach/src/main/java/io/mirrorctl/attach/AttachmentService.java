@@ -73,12 +73,19 @@ public final class AttachmentService {
   /** Prepares the service. It handles no attachment before {@link #run} is called. */
   public AttachmentService(Env env) throws IOException {
     this.env = env;
+    // A directory that outlived this process would make commands wait for a restart.
+    if (!Files.isDirectory(AttachmentStateRecord.SERVICE_DIRECTORY)) {
+      throw new CommandException(
+          ExitCode.USAGE,
+          "%s does not exist; run systemctl start %s instead"
+              .formatted(AttachmentStateRecord.SERVICE_DIRECTORY, UNIT));
+    }
     host =
         new AttachmentHost(
             true,
-            AttachmentStateRecord.createPrivateDirectory(AttachmentStateRecord.SERVICE_DIRECTORY),
+            AttachmentStateRecord.SERVICE_DIRECTORY,
             new SystemdDescriptorStore(Optional.ofNullable(System.getenv("NOTIFY_SOCKET"))),
-            AttachmentService::onDeviceLost,
+            attachment -> runInBackground(() -> onDeviceLost(attachment)),
             env);
   }
 
@@ -97,7 +104,7 @@ public final class AttachmentService {
     Path socket = AttachmentServiceChannel.SOCKET;
     try (var _ = LockFile.tryAcquire(socket).orElseThrow(AttachmentService::alreadyRunning);
         var listener = ServerSocketChannel.open(StandardProtocolFamily.UNIX)) {
-      AttachmentRecovery.run(host);
+      AttachmentRecovery.run(host, this::runInBackground);
       earliestExitMillis = env.millis() + FIRST_REQUEST_TIMEOUT.toMillis();
       recovered.complete(true);
       Files.deleteIfExists(socket);
@@ -134,7 +141,7 @@ public final class AttachmentService {
   public BlockDeviceAttachment attach(BlockDeviceAttachment.Request request, Consumer<String> notes)
       throws IOException {
     recovered.join();
-    return BlockDeviceAttachment.start(request, host, notes, () -> false, _ -> {});
+    return AttachmentCreator.start(request, host, notes, () -> false, _ -> {});
   }
 
   /** Returns the attachment of an array. Waits until the earlier attachments are recovered. */
@@ -213,6 +220,20 @@ public final class AttachmentService {
         LOG.log(Level.DEBUG, "a command has exited before its request was complete", e);
       } catch (InterruptedException e) {
         Thread.currentThread().interrupt();
+      } finally {
+        onRequestEnded();
+      }
+    });
+  }
+
+  /** Runs a task on another thread, and keeps the service from exiting until it has ended. */
+  private void runInBackground(Runnable task) {
+    synchronized (this) {
+      activeRequests++;
+    }
+    env.ioWhenPossible(() -> {
+      try {
+        task.run();
       } finally {
         onRequestEnded();
       }
@@ -306,7 +327,7 @@ public final class AttachmentService {
 
     private void attach(BlockDeviceAttachment.Request request) throws IOException {
       BlockDeviceAttachment attachment =
-          BlockDeviceAttachment.start(request, host, this::note, () -> commandExited, _ -> {});
+          AttachmentCreator.start(request, host, this::note, () -> commandExited, _ -> {});
       send(MessageType.HEARTBEAT, Map.of());
       if (commandExited) {
         detachOrLog(attachment);

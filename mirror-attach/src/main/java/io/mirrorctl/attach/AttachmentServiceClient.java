@@ -45,17 +45,23 @@ public final class AttachmentServiceClient {
     if (!Systemctl.managesAttachments()) {
       return Files.isDirectory(AttachmentStateRecord.SERVICE_DIRECTORY);
     }
-    for (String namespace : List.of("ns/mnt", "ns/net")) {
-      try {
+    return sharesNamespacesWithSystemd()
+        && Systemctl.property(AttachmentService.UNIT, "LoadState").equals("loaded");
+  }
+
+  private static boolean sharesNamespacesWithSystemd() {
+    try {
+      for (String namespace : List.of("ns/mnt", "ns/net")) {
         if (!Files.readSymbolicLink(Path.of("/proc/self", namespace))
             .equals(Files.readSymbolicLink(Path.of("/proc/1", namespace)))) {
           return false;
         }
-      } catch (IOException e) {
-        return false; // This process runs in a sandbox.
       }
+      // A container may see the host's /run.
+      return Files.readString(Path.of("/proc/1/comm")).strip().equals("systemd");
+    } catch (IOException e) {
+      return false; // This process runs in a sandbox.
     }
-    return Systemctl.property(AttachmentService.UNIT, "LoadState").equals("loaded");
   }
 
   /**

@@ -105,10 +105,7 @@ public record AttachmentStateRecord(
   }
 
   static Path createDirectory(String name) throws IOException {
-    return createPrivateDirectory(directory(name));
-  }
-
-  static Path createPrivateDirectory(Path directory) throws IOException {
+    Path directory = directory(name);
     Files.createDirectories(
         directory,
         PosixFilePermissions.asFileAttribute(PosixFilePermissions.fromString("rwx------")));
@@ -361,28 +358,10 @@ public record AttachmentStateRecord(
     }
   }
 
-  /**
-   * Flushes the kernel's cached data for the device to durable storage. The sync runs in child
-   * processes. This process must not run the sync itself, because a process that is blocked on the
-   * device that it serves cannot be killed.
-   */
+  /** Flushes the kernel's cached data for the device to durable storage. */
   void sync() throws IOException {
-    if (device.isEmpty()) {
-      return;
-    }
-    List<Path> mounts = mounts();
-    List<Path> parts = BlockDeviceBackend.withPartitions(device.get());
-    if (mounts.isEmpty()
-        ? DeviceUnmounter.exclusiveClaim(device.get()).isPresent()
-        : parts.size() > 1) {
-      // A file system may be hidden behind LVM or dm-crypt, or in another mount namespace.
-      ExternalProgramRunner.run("sync");
-    }
-    for (Path mount : mounts) {
-      ExternalProgramRunner.run("sync", "-f", mount.toString());
-    }
-    for (Path part : parts) {
-      ExternalProgramRunner.run("sync", part.toString());
+    if (device.isPresent()) {
+      DeviceSyncer.sync(device.get());
     }
   }
 

@@ -1,17 +1,13 @@
 package io.mirrorctl.attach;
 
-import io.mirrorctl.attach.worker.AttachedDeviceGeometry;
 import io.mirrorctl.attach.worker.DeviceDescriptors;
 import io.mirrorctl.attach.worker.NativeFileDescriptor;
 import io.mirrorctl.attach.worker.RequestLog;
-import io.mirrorctl.attach.worker.UsableNodeFinder;
 import io.mirrorctl.attach.worker.WorkerConfig;
-import io.mirrorctl.core.block.DeviceFeature;
 import io.mirrorctl.core.block.LockFile;
 import io.mirrorctl.core.block.ShellQuoter;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.nbd.ExclusiveClientAttachLock;
 import io.mirrorctl.nbd.NbdClientTls;
 import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.nbd.client.NbdDevice;
@@ -49,7 +45,7 @@ public final class BlockDeviceAttachment implements Closeable {
   /** The beginning of the message that an attachment logs while it cannot reach any node. */
   static final String WAITING_MESSAGE = "waits for a node";
 
-  private static final String SEE_LIST = "see mirrorctl attach --list";
+  static final String SEE_LIST = "see mirrorctl attach --list";
 
   /**
    * The settings for an attachment.
@@ -97,11 +93,11 @@ public final class BlockDeviceAttachment implements Closeable {
   private volatile boolean detachAnnounced;
 
   /**
-   * Creates an attachment without a device.
+   * Creates an attachment without a device. It takes ownership of the lock.
    *
    * @param node the index of the node that the worker tries first
    */
-  private BlockDeviceAttachment(
+  BlockDeviceAttachment(
       String array,
       WorkerConfig config,
       int node,
@@ -148,110 +144,10 @@ public final class BlockDeviceAttachment implements Closeable {
   }
 
   /**
-   * Makes this process the supervisor of one array, which it attaches and, if the request says so,
-   * mounts. The process exits if another program disconnects the device, because a disconnected
-   * device returns only errors.
-   *
-   * @param onCreated a callback that receives the attachment before the setup creates anything that
-   *     needs cleanup. Once the callback has the attachment, any thread may close the attachment;
-   *     closing waits until the setup has finished
-   * @throws CommandException if the array is already attached on this host or another one
+   * Takes over the device from a supervisor that has exited, without waiting for a worker or a
+   * node. The attachment takes ownership of the descriptors.
    */
-  public static BlockDeviceAttachment startAlone(
-      Request request, Consumer<BlockDeviceAttachment> onCreated, Env env) throws IOException {
-    var host =
-        new AttachmentHost(
-            false,
-            AttachmentStateRecord.createDirectory(request.array()),
-            new SystemdDescriptorStore(Optional.empty()),
-            _ -> Runtime.getRuntime().halt(ExitCode.FAILED.code()),
-            env);
-    return start(request, host, warnings(request.array()), () -> false, onCreated);
-  }
-
-  /**
-   * Attaches an array; see {@link #startAlone}.
-   *
-   * @param notes receives each new reason to wait for a node
-   * @param cancelled returns whether to stop waiting for a node
-   */
-  static BlockDeviceAttachment start(
-      Request request,
-      AttachmentHost host,
-      Consumer<String> notes,
-      BooleanSupplier cancelled,
-      Consumer<BlockDeviceAttachment> onCreated)
-      throws IOException {
-    String name = request.array();
-    Env env = host.env();
-    Path _ = AttachmentStateRecord.createDirectory(name);
-    LockFile lock =
-        AttachmentStateRecord.tryLock(name).orElseThrow(() -> alreadyAttached(name, SEE_LIST));
-    Closeable cleanup = lock;
-    try {
-      Optional<AttachmentStateRecord> leftover = AttachmentStateRecord.find(name);
-      if (leftover.isPresent()) {
-        if (!host.isService() && leftover.get().isServed()) {
-          throw alreadyAttached(name, SEE_LIST); // The attach service is restarting.
-        }
-        leftover.get().unmount(warnings(name), env);
-        leftover.get().disconnect(false, env);
-        leftover.get().deleteFiles();
-      }
-      ExclusiveClientAttachLock.Client self = FirstNodeConnector.identify(request, env);
-      UsableNodeFinder.Found<NbdDevice> found =
-          FirstNodeConnector.connect(request, self, notes, cancelled, env);
-      WorkerConfig config = configure(request, self, found.connection());
-      var attachment =
-          new BlockDeviceAttachment(name, config, found.node(), request.owner(), lock, host);
-      cleanup = attachment;
-      attachment.setUp(request, found.connection(), onCreated);
-      cleanup = () -> {};
-      return attachment;
-    } finally {
-      cleanup.close();
-    }
-  }
-
-  private static WorkerConfig configure(
-      Request request, ExclusiveClientAttachLock.Client self, NbdDevice connection) {
-    return new WorkerConfig(
-        request.nodes(),
-        request.tls(),
-        self,
-        connection.description(),
-        new AttachedDeviceGeometry(
-            connection.sizeBytes(),
-            connection.blockSizes().minimum(),
-            connection.features().contains(DeviceFeature.DISCARD_ZEROES)),
-        request.via() == BlockDeviceBackend.FUSE,
-        Path.of("")); // The worker receives the log as a descriptor.
-  }
-
-  /**
-   * Takes over an attachment from a supervisor that has exited, without waiting for a worker or a
-   * node. The attachment takes ownership of the lock and the descriptors.
-   */
-  static BlockDeviceAttachment recover(
-      AttachmentStateRecord recorded,
-      WorkerConfig config,
-      DeviceDescriptors descriptors,
-      LockFile lock,
-      AttachmentHost host) {
-    List<String> addresses = config.nodes().stream().map(uri -> uri.address().toString()).toList();
-    var attachment =
-        new BlockDeviceAttachment(
-            recorded.name(),
-            config,
-            Math.max(0, addresses.indexOf(recorded.node())),
-            recorded.service().orElseThrow().owner(),
-            lock,
-            host);
-    attachment.resume(recorded, descriptors);
-    return attachment;
-  }
-
-  private void resume(AttachmentStateRecord recorded, DeviceDescriptors descriptors) {
+  void resume(AttachmentStateRecord recorded, DeviceDescriptors descriptors) {
     lifecycleLock.lock();
     try {
       host.add(this);
@@ -269,7 +165,7 @@ public final class BlockDeviceAttachment implements Closeable {
     }
   }
 
-  private static Consumer<String> warnings(String array) {
+  static Consumer<String> warnings(String array) {
     return text -> LOG.log(Level.WARNING, "{0}: {1}", array, text);
   }
 
@@ -294,13 +190,20 @@ public final class BlockDeviceAttachment implements Closeable {
     }
   }
 
-  private static CommandException alreadyAttached(String name, String advice) {
+  static CommandException alreadyAttached(String name, String advice) {
     return new CommandException(
         ExitCode.FAILED,
         "%s: this host has already attached the array; %s".formatted(name, advice));
   }
 
-  private void setUp(
+  /**
+   * Creates the device, and mounts it if the request says so. If that fails, the caller must close
+   * the attachment.
+   *
+   * @param connection the connection that reserves the array until the first worker takes over
+   * @param onCreated receives the attachment before anything is created that needs cleanup
+   */
+  void setUp(
       Request request, NbdDevice connection, Consumer<BlockDeviceAttachment> onCreated)
       throws IOException {
     lifecycleLock.lock();

@@ -386,13 +386,18 @@ public enum BlockDeviceBackend {
     List<Path> found = new ArrayList<>();
     MountPoint.of(device).forEach(mount -> found.add(mount.path()));
     for (Path part : withPartitions(device)) {
-      try (Stream<Path> holders = Files.list(sysfsPath(part, "holders"))) {
-        for (Path holder : holders.toList()) {
-          found.addAll(mountDirectories(device.resolveSibling(holder.getFileName())));
-        }
+      for (Path holder : holders(part)) {
+        found.addAll(mountDirectories(holder));
       }
     }
     return found;
+  }
+
+  /** Returns the devices that are stacked directly on a disk or partition. */
+  static List<Path> holders(Path device) throws IOException {
+    try (Stream<Path> holders = Files.list(sysfsPath(device, "holders"))) {
+      return holders.map(holder -> device.resolveSibling(holder.getFileName())).toList();
+    }
   }
 
   /** Returns the size of a block device as known to the kernel. */

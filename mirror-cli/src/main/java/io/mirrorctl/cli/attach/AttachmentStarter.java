@@ -1,5 +1,6 @@
 package io.mirrorctl.cli.attach;
 
+import io.mirrorctl.attach.AttachmentCreator;
 import io.mirrorctl.attach.AttachmentOwner;
 import io.mirrorctl.attach.AttachmentProcessLauncher;
 import io.mirrorctl.attach.AttachmentServiceClient;
@@ -65,7 +66,7 @@ record AttachmentStarter(NodeClient localNode, Consumer<String> notes, Env env) 
       SystemdNotifier.ofEnvironment().notifyReady(line);
     } else {
       BlockDeviceAttachment attachment =
-          BlockDeviceAttachment.startAlone(
+          AttachmentCreator.startAlone(
               request,
               created -> ServerLifecycle.onShutdown(() -> shutDown(created, console)),
               env);
