@@ -35,7 +35,8 @@ public final class AttachmentCreator {
    * @throws CommandException if the array is already attached on this host or another one
    */
   public static BlockDeviceAttachment startAlone(
-      BlockDeviceAttachment.Request request, Consumer<BlockDeviceAttachment> onCreated, Env env) throws IOException {
+      BlockDeviceAttachment.Request request, Consumer<BlockDeviceAttachment> onCreated, Env env)
+      throws IOException {
     var host =
         new AttachmentHost(
             false,
@@ -43,7 +44,8 @@ public final class AttachmentCreator {
             new SystemdDescriptorStore(Optional.empty()),
             _ -> Runtime.getRuntime().halt(ExitCode.FAILED.code()),
             env);
-    return start(request, host, BlockDeviceAttachment.warnings(request.array()), () -> false, onCreated);
+    return start(
+        request, host, BlockDeviceAttachment.warnings(request.array()), () -> false, onCreated);
   }
 
   /**
@@ -62,8 +64,7 @@ public final class AttachmentCreator {
     String name = request.array();
     Env env = host.env();
     Path _ = AttachmentStateRecord.createDirectory(name);
-    LockFile lock =
-        AttachmentStateRecord.tryLock(name).orElseThrow(() -> alreadyAttached(name));
+    LockFile lock = AttachmentStateRecord.tryLock(name).orElseThrow(() -> alreadyAttached(name));
     Closeable cleanup = lock;
     try {
       Optional<AttachmentStateRecord> leftover = AttachmentStateRecord.find(name);
@@ -91,7 +92,9 @@ public final class AttachmentCreator {
   }
 
   private static WorkerConfig configure(
-      BlockDeviceAttachment.Request request, ExclusiveClientAttachLock.Client self, NbdDevice connection) {
+      BlockDeviceAttachment.Request request,
+      ExclusiveClientAttachLock.Client self,
+      NbdDevice connection) {
     return new WorkerConfig(
         request.nodes(),
         request.tls(),

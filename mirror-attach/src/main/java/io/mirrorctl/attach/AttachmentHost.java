@@ -36,8 +36,8 @@ final class AttachmentHost {
    * Prepares this process to supervise attachments.
    *
    * @param directory the directory for the worker's socket
-   * @param onDeviceLost receives an attachment whose device another program has disconnected;
-   *     it must not block
+   * @param onDeviceLost receives an attachment whose device another program has disconnected; it
+   *     must not block
    */
   AttachmentHost(
       boolean isService,

@@ -203,8 +203,7 @@ public final class BlockDeviceAttachment implements Closeable {
    * @param connection the connection that reserves the array until the first worker takes over
    * @param onCreated receives the attachment before anything is created that needs cleanup
    */
-  void setUp(
-      Request request, NbdDevice connection, Consumer<BlockDeviceAttachment> onCreated)
+  void setUp(Request request, NbdDevice connection, Consumer<BlockDeviceAttachment> onCreated)
       throws IOException {
     lifecycleLock.lock();
     try {

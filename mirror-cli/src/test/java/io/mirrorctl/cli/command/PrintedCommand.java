@@ -1,6 +1,7 @@
 package io.mirrorctl.cli.command;
 
 import com.google.common.collect.ImmutableSet;
+import io.mirrorctl.cli.attach.AttachServiceMain;
 import io.mirrorctl.cli.command.base.NodeSubcommand;
 import io.mirrorctl.node.answer.ByteSize;
 import io.mirrorctl.node.answer.ExitCode;
@@ -30,8 +31,9 @@ final class PrintedCommand {
   private static final ImmutableSet<String> PROSE =
       ImmutableSet.of("array", "as", "claim", "disk", "manual", "note", "store");
 
-  /** Commands that the launcher handles itself, before Java starts. */
-  private static final ImmutableSet<String> LAUNCHER_COMMANDS = ImmutableSet.of("archive-classes");
+  /** Commands that the launcher or the main class handles without the command-line parser. */
+  private static final ImmutableSet<String> LAUNCHER_COMMANDS =
+      ImmutableSet.of("archive-classes", AttachServiceMain.COMMAND);
 
   /** Options that the texts identify as belonging to other programs. */
   private static final ImmutableSet<String> FOREIGN_OPTIONS =
@@ -45,6 +47,7 @@ final class PrintedCommand {
           "--examine",
           "--filter",
           "--find",
+          "--job-mode",
           "--lazy",
           "--now",
           "--backup",
@@ -60,6 +63,7 @@ final class PrintedCommand {
           "--show",
           "--stop",
           "--unfreeze",
+          "--value",
           "--zeroout",
           "--set-capacity");
 
