@@ -1,6 +1,7 @@
 package io.mirrorctl.attach.failover;
 
 import io.mirrorctl.core.env.Await;
+import io.mirrorctl.core.env.BackgroundTasks;
 import io.mirrorctl.core.env.Env;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
@@ -114,7 +115,7 @@ final class ActionSequence {
     private void awaitCompletion(CompletableFuture<?> task) {
       var done = new CompletableFuture<Void>();
       report(() -> wakeUp = done);
-      var _ = task.whenComplete((_, _) -> done.complete(null));
+      BackgroundTasks.onCompletion(task, (_, _) -> done.complete(null));
       done.join();
       check();
     }

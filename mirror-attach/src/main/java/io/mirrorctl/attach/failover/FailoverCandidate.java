@@ -9,6 +9,7 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.nbd.failover.FailoverLease;
 import io.mirrorctl.nbd.failover.FailoverLease.Checkpoint;
 import io.mirrorctl.nbd.failover.FailoverLeases;
+import io.mirrorctl.nbd.failover.FailoverReply;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.time.Duration;
@@ -38,7 +39,7 @@ final class FailoverCandidate {
 
   private final FailoverConfig config;
   private final FailoverDirectory files;
-  private final ArrayDevice device;
+  private final HeldDevice device;
   private final FailoverController controller;
   private final CompletableFuture<FailoverLease> lease = new CompletableFuture<>();
   private final Env env;
@@ -50,11 +51,12 @@ final class FailoverCandidate {
   private int announcements;
   private long announcedMillis;
   private String announcementError = "";
+  private String loggedRefusal = "";
 
   FailoverCandidate(
       FailoverConfig config,
       FailoverDirectory files,
-      ArrayDevice device,
+      HeldDevice device,
       Systemd systemd,
       Ticker clock,
       Env env) {
@@ -83,6 +85,7 @@ final class FailoverCandidate {
     if (!followRequest()) {
       return false;
     }
+    logRefusal();
     if (lease.join().checkpoint().phase().isHolder()) {
       lease
           .join()
@@ -91,6 +94,15 @@ final class FailoverCandidate {
       announce();
     }
     return true;
+  }
+
+  private void logRefusal() {
+    if (lease.join().lastReply().orElse(null) instanceof FailoverReply.Refused refused
+        && refused.code() != FailoverReply.Refusal.UNAVAILABLE
+        && !refused.message().equals(loggedRefusal)) {
+      loggedRefusal = refused.message();
+      LOG.log(Level.ERROR, "{0}: this host cannot stand by: {1}", config.array(), loggedRefusal);
+    }
   }
 
   private boolean isConnected(AttachmentStatus.State state) {

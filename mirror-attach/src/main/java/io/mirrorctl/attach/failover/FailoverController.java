@@ -58,7 +58,7 @@ final class FailoverController implements FailoverHost {
 
   private final FailoverConfig config;
   private final FailoverDirectory files;
-  private final ArrayDevice device;
+  private final HeldDevice device;
   private final Systemd systemd;
   private final GuardedServices units;
   private final Reports lease;
@@ -69,7 +69,7 @@ final class FailoverController implements FailoverHost {
   FailoverController(
       FailoverConfig config,
       FailoverDirectory files,
-      ArrayDevice device,
+      HeldDevice device,
       Systemd systemd,
       Reports lease,
       Ticker clock,
@@ -125,7 +125,7 @@ final class FailoverController implements FailoverHost {
     actions.begin(action -> {
       if (files.read(File.STARTED).isEmpty() || units.snapshot().hasLostGuard()) {
         files.delete(File.STARTED);
-        log(Level.INFO, "this host holds the array, and starts its services");
+        log(Level.WARNING, "this host holds the array, and starts its services");
         attach(client, action);
         startUnits(action);
       }
@@ -214,6 +214,10 @@ final class FailoverController implements FailoverHost {
       return false;
     }
     Snapshot now = units.snapshot();
+    if (now.isDown() && now.services().stream().anyMatch(Systemd.Unit::hasProcesses)) {
+      units.kill();
+      return false;
+    }
     return now.guard().isActive() || now.isDown();
   }
 
@@ -288,7 +292,7 @@ final class FailoverController implements FailoverHost {
   @Override
   public void stop(boolean force) {
     actions.begin(action -> {
-      log(Level.INFO, "stopping the services to release the array");
+      log(Level.WARNING, "stopping the services to release the array");
       files.delete(File.STARTED);
       device.thaw();
       stopServices(action);
@@ -311,7 +315,7 @@ final class FailoverController implements FailoverHost {
         log(Level.ERROR, "data that was not synced may have been lost: " + e.getMessage());
       }
       device.abort();
-      log(Level.INFO, "released the array");
+      log(Level.WARNING, "released the array");
       action.report(lease::stopped);
     });
   }

@@ -109,6 +109,23 @@ public final class FailoverSupervisor {
       loggedErrors.remove(array);
     } catch (IOException | IllegalArgumentException e) {
       logOnce(array, e);
+      abandonIfLeaving(files);
+    }
+  }
+
+  /**
+   * Lets a host leave although its files are damaged. The guard kills the services, the lease runs
+   * out, and the caller's detach removes the device.
+   */
+  private static void abandonIfLeaving(FailoverDirectory files) {
+    try {
+      if (files.request().filter(request -> request != Request.RUN).isPresent()) {
+        for (File file : List.of(File.DEADLINE, File.STARTED, File.LEASE, File.REQUEST)) {
+          files.delete(file);
+        }
+      }
+    } catch (IOException e) {
+      LOG.log(Level.DEBUG, "the next scan tries again", e);
     }
   }
 

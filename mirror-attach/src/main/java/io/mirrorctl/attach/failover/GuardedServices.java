@@ -111,7 +111,7 @@ final class GuardedServices {
     List<String> names = new ArrayList<>(config.boundUnits());
     names.add(guard());
     names.add(config.mountUnit());
-    List<Unit> units = systemd.show(names);
+    List<Unit> units = systemd.show(names, "TasksCurrent", "TriggeredBy");
     int count = config.boundUnits().size();
     return new Snapshot(units.subList(0, count), units.get(count), units.get(count + 1));
   }
@@ -172,6 +172,9 @@ final class GuardedServices {
       return Optional.empty();
     }
     for (Unit unit : snapshot.services()) {
+      if (isOccasionalJob(unit)) {
+        continue;
+      }
       if (unit.hasFailed()
           && !files.lastStoppedRun(unit.name()).equals(Optional.of(unit.get("InvocationID")))) {
         return Optional.of(describe(unit.name(), "has failed (" + unit.get("Result") + ")"));
@@ -181,6 +184,12 @@ final class GuardedServices {
       }
     }
     return Optional.empty();
+  }
+
+  /** A failed backup that a timer has started is no reason to move the other services. */
+  private boolean isOccasionalJob(Unit unit) {
+    return !config.units().contains(unit.name())
+        && unit.units("TriggeredBy").stream().anyMatch(name -> name.matches(".*\\.(timer|path)"));
   }
 
   static String describe(String unit, String problem) {

@@ -17,7 +17,7 @@ import java.util.Optional;
 import java.util.function.Supplier;
 
 /** An array's device as the host's {@link AttachmentService} provides it. */
-final class SupervisedDevice implements ArrayDevice {
+final class SupervisedDevice implements HeldDevice {
   private static final System.Logger LOG = System.getLogger(SupervisedDevice.class.getName());
 
   private final FailoverConfig config;

@@ -55,6 +55,11 @@ public interface Systemd {
       return hasFailed() || (get("SubState").equals("dead") && !hasJob());
     }
 
+    /** Returns whether processes remain, as they do after systemd has given up killing them. */
+    boolean hasProcesses() {
+      return get("TasksCurrent").matches("[1-9][0-9]{0,8}");
+    }
+
     boolean hasJob() {
       return !get("Job").isEmpty();
     }

@@ -149,7 +149,7 @@ class FailoverControllerTest {
   }
 
   @Test
-  void afterALapseTheServicesRestartInPlaceOnceANodeServes() throws Exception {
+  void afterALapseTheServicesRestartInPlaceOnceTheKilledProcessesHaveEnded() throws Exception {
     var _ = start();
     now = LEASE;
     host.deviceState = AttachmentStatus.State.WAITING_FOR_NODE;
@@ -161,7 +161,11 @@ class FailoverControllerTest {
     controller.start(CLIENT);
     awaitQueries(3);
     assertThat(host.takeEvents()).isEmpty();
+    host.blockedProcesses = 1;
     host.deviceState = AttachmentStatus.State.SERVING;
+    awaitQueries(5);
+    assertThat(host.takeEvents()).isEmpty();
+    host.blockedProcesses = 0;
 
     assertThat(nextReport()).isEqualTo("started");
     assertThat(host.takeEvents()).containsExactly("start " + GUARD, "start " + DB, "start " + WEB);

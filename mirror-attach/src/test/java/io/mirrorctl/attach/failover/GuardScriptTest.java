@@ -72,6 +72,32 @@ class GuardScriptTest {
   }
 
   @Test
+  void anIpv4AddressCannotBecomeThePrimaryOneOfItsSubnet() throws Exception {
+    files.write(File.ADDRESS, "192.0.2.50/24 eth0");
+    setDeadline(Duration.ofSeconds(1000));
+    var _ = guard("run");
+    await().atMost(Await.DEFAULT_TIMEOUT).until(() -> calls().size() == 2);
+    assertThat(guard("fence").waitFor()).isZero();
+
+    assertThat(calls().getFirst()).startsWith("ip address replace 192.0.2.50/32 dev eth0 ");
+    assertThat(calls()).contains("ip address delete 192.0.2.50/32 dev eth0");
+  }
+
+  @Test
+  void aMissingInterfaceIsToleratedOnlyAfterTheAddressWasConfigured() throws Exception {
+    setDeadline(Duration.ofSeconds(1000));
+    Process guard = guard("run");
+    await().atMost(Await.DEFAULT_TIMEOUT).until(() -> calls().size() == 2);
+    Files.writeString(directory.resolve("ip"), "#!/bin/sh\nexit 1\n");
+
+    setDeadline(Duration.ofSeconds(2000));
+    await().atMost(Await.DEFAULT_TIMEOUT).until(() -> calls().size() == 3 || !guard.isAlive());
+
+    assertThat(guard.isAlive()).isTrue();
+    assertThat(guard("run").waitFor()).isEqualTo(1);
+  }
+
+  @Test
   void fencingRemovesTheAddressAndKillsTheUnits() throws Exception {
     assertThat(guard("fence").waitFor()).isZero();
 

@@ -22,7 +22,7 @@ import java.util.stream.Collectors;
  * A model of the units and the device of one array, which records what is done to them. The
  * scenarios of {@code packaging/try-cluster} run the same cases with a real systemd.
  */
-final class ModelHost implements Systemd, ArrayDevice {
+final class ModelHost implements Systemd, HeldDevice {
   static final String MOUNT = "data.mount";
   static final String GUARD = "mirrorctl-guard@vol.service";
   static final List<String> SERVICES = List.of("db.service", "web.service");
@@ -36,6 +36,7 @@ final class ModelHost implements Systemd, ArrayDevice {
 
   volatile AttachmentStatus.State deviceState = AttachmentStatus.State.SERVING;
   volatile boolean stopping;
+  volatile int blockedProcesses;
   volatile boolean busy;
   volatile boolean usersCanBeKilled = true;
 
@@ -110,12 +111,13 @@ final class ModelHost implements Systemd, ArrayDevice {
   }
 
   private String show(String unit) {
-    return "Id=%s\nActiveState=%s\nSubState=%s\nJob=\nInvocationID=1\nNRestarts=%d\n"
+    return "Id=%s\nActiveState=%s\nSubState=%s\nJob=\nInvocationID=1\nNRestarts=%d\nTasksCurrent=%d\n"
         .formatted(
             unit,
             runs(unit) ? "active" : "inactive",
             subStates.getOrDefault(unit, "dead"),
-            restarts);
+            restarts,
+            blockedProcesses);
   }
 
   @Override

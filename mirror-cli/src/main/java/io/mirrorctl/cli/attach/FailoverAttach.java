@@ -150,13 +150,16 @@ record FailoverAttach(
 
   /** Checks that the address fits this host, and that nothing but the array's holder has it. */
   private void checkAddress(ServiceAddress address, boolean hasCandidates) throws IOException {
-    try {
-      var _ = address.findInterface();
-    } catch (IOException e) {
-      throw new CommandException(ExitCode.FAILED, "--address: " + e.getMessage(), e);
+    boolean isLocal = NetworkInterface.getByInetAddress(address.address()) != null;
+    if (!isLocal) {
+      try {
+        var _ = address.findInterface();
+      } catch (IOException e) {
+        throw new CommandException(ExitCode.FAILED, "--address: " + e.getMessage(), e);
+      }
     }
     Optional<String> user = new FailoverUnits(host, array).otherArrayWith(address.address());
-    if (NetworkInterface.getByInetAddress(address.address()) != null) {
+    if (isLocal) {
       user = user.or(() -> Optional.of("this host"));
     } else if (user.isEmpty()
         && !hasCandidates
@@ -226,7 +229,7 @@ record FailoverAttach(
       if (!holds && env.millis() > deadline) {
         throw new CommandException(
             ExitCode.FAILED,
-            "%s: failover is installed, but %s; see mirrorctl status and journalctl -u mirrorctl-attachments"
+            "%s: failover is installed, but %s; see mirrorctl status, or journalctl -u mirrorctl-attachments"
                 .formatted(
                     array,
                     online.isPresent()

@@ -82,7 +82,7 @@ final class FailoverOptions {
         text);
     checkArgument(
         !text.matches("mirrorctl(@|-(attach|failover|guard|disk|zookeeper|shutdown|detach)).*"),
-        "--start %s: the units of mirrorctl must keep running on every host",
+        "--start %s: this unit is part of the storage, and must keep running on every host",
         text);
     return UNIT_TYPE.matcher(text).matches() ? text : text + ".service";
   }

@@ -22,7 +22,7 @@ import java.util.regex.Pattern;
  */
 record FailoverUnitCheck(Systemd systemd, Path directory) {
   private static final String[] PROPERTIES = {
-    "LoadState", "UnitFileState", "Triggers", "TriggeredBy", "ConsistsOf"
+    "LoadState", "UnitFileState", "Triggers", "TriggeredBy", "ConsistsOf", "Accept"
   };
   private static final Pattern DEBIAN_POSTGRESQL =
       Pattern.compile("postgresql@([0-9.]+)-(.+)\\.service");
@@ -59,6 +59,11 @@ record FailoverUnitCheck(Systemd systemd, Path directory) {
       }
       if (listed.contains(unit.name())) {
         checkAssertions(unit.name(), problems);
+      }
+      if (unit.get("Accept").equals("yes")) {
+        problems.add(
+            "%s has Accept=yes, so its processes could outlive the lease; list a service that accepts connections itself"
+                .formatted(unit.name()));
       }
       checkDisabled(unit, problems);
       if (!unit.isDown() && !managed.contains(unit.name())) {

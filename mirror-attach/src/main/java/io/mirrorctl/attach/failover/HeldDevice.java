@@ -13,7 +13,7 @@ import java.util.Optional;
  *
  * <p>Threading: any thread. A method can block while the array is stalled, until {@link #abort}.
  */
-interface ArrayDevice {
+interface HeldDevice {
   /** Returns the state of the attachment, or empty if there is none. */
   Optional<AttachmentStatus> status() throws IOException;
 
