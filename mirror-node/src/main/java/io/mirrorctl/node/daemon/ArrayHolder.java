@@ -69,8 +69,14 @@ public record ArrayHolder(Optional<String> host, Optional<Failover> failover) {
             .map(FailoverRecord.Candidate::host)
             .filter(host -> !standbys.contains(host) && !leaseHolder.equals(Optional.of(host)))
             .toList();
-    // An ordinary attachment may use an array that has no holder, for example during a pause.
-    Optional<String> host = record.holder().isPresent() ? leaseHolder : attachedBy;
+    // An ordinary attachment may use an array that has no holder. During a pause, it may also have
+    // replaced a dead one, which the record still names.
+    Optional<String> host =
+        record.holder().isEmpty()
+            ? attachedBy
+            : leaseHolder.or(() ->
+                attachedBy.filter(
+                    name -> record.paused() && !name.equals(record.holder().get().host())));
     return new ArrayHolder(
         host,
         Optional.of(

@@ -165,7 +165,7 @@ class ArrayHolderStatusTest {
       assertThat(reasonsNotToStop()).doesNotContain("no-standby");
     });
 
-    heartbeat(self, Intent.LEAVE);
+    eventually(() -> heartbeat(self, Intent.LEAVE));
     eventually(() -> assertThat(heartbeat(other, Intent.STAND_BY).heldBy(other.id())).isTrue());
     eventually(() -> {
       heartbeat(other, Intent.RENEW, Optional.of("the unit has failed"));
@@ -176,12 +176,13 @@ class ArrayHolderStatusTest {
       assertThat(problems()).contains("failover-failed critical");
     });
 
-    heartbeat(other, Intent.LEAVE);
+    eventually(() -> heartbeat(other, Intent.LEAVE));
     eventually(() -> {
       assertThat(status("/arrays/0/attachedOn").isNull()).isTrue();
       assertThat(problems()).contains("failover-no-holder critical");
     });
-    var _ = FailoverCommands.run(List.of(failover), new FailoverRequest.Pause(array, true));
+    eventually(
+        () -> FailoverCommands.run(List.of(failover), new FailoverRequest.Pause(array, true)));
     eventually(() -> assertThat(problems()).contains("failover-paused info"));
   }
 }

@@ -9,6 +9,7 @@ import io.mirrorctl.core.env.HostName;
 import io.mirrorctl.core.env.Timeouts;
 import io.mirrorctl.dlm.zookeeper.ServerStatus;
 import io.mirrorctl.nbd.failover.FailoverRecord;
+import io.mirrorctl.nbd.failover.FailoverView;
 import io.mirrorctl.node.cluster.ClusterMembers;
 import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.daemon.ArraySummary;
@@ -88,7 +89,7 @@ final class OkToStopCheck {
         checkNodes(array.get()).ifPresent(reasons::add);
         holders
             .failoverOf(array.get())
-            .ifPresent(view -> checkFailover(name, view.record(), reasons, notes));
+            .ifPresent(view -> checkFailover(name, view, reasons, notes));
       }
     }
     return new HostShutdownReadiness(reasons, notes);
@@ -131,10 +132,11 @@ final class OkToStopCheck {
         new Reason("zookeeper", Optional.empty(), "ZooKeeper could lose its majority; " + advice));
   }
 
-  private static void checkFailover(
-      String array, FailoverRecord record, List<Reason> reasons, List<String> notes) {
+  static void checkFailover(
+      String array, FailoverView view, List<Reason> reasons, List<String> notes) {
     String self = HostName.local();
-    Optional<FailoverRecord.Holder> holder = record.holder();
+    FailoverRecord record = view.record();
+    Optional<FailoverRecord.Holder> holder = record.holder().filter(_ -> !view.holderSilent());
     boolean isHolder = holder.filter(now -> now.host().equals(self)).isPresent();
     boolean hasOtherStandby =
         record.standbys().stream().anyMatch(host -> !host.host().equals(self));

@@ -89,8 +89,9 @@ final class FailoverHealthCheck {
     return others.isEmpty()
         ? finding
         : finding.advice(
-            "Start %s, or run mirrorctl attach --list there to see why it does not stand by."
-                .formatted(String.join(" or ", others.stream().map(Candidate::host).toList())));
+            "Start %s. If it is running, check there with systemctl status mirrorctl-failover@%s mirrorctl-attachments why it does not stand by."
+                .formatted(
+                    String.join(" or ", others.stream().map(Candidate::host).toList()), array));
   }
 
   private static HealthFinding failed(
