@@ -108,10 +108,7 @@ final class ClientSocket implements Closeable {
     ClientSocket socket = null;
     try {
       socket = connect(new Endpoint.Unix(path), deadline);
-      // No certificate authenticates this server. The owner of the directory that contains the
-      // socket's private directory could replace the server's control socket anyway.
-      UserPrincipal user = socket.channel.getOption(ExtendedSocketOptions.SO_PEERCRED).user();
-      if (user.getName().equals("root") || user.equals(Files.getOwner(path.resolveSibling("..")))) {
+      if (mayServeAt(path, socket.channel.getOption(ExtendedSocketOptions.SO_PEERCRED).user())) {
         socket.usesLocalSocket = true;
         socket.channel.setOption(StandardSocketOptions.SO_SNDBUF, LOCAL_SEND_BUFFER_BYTES);
         return Optional.of(socket);
@@ -123,6 +120,18 @@ final class ClientSocket implements Closeable {
       socket.abort();
     }
     return Optional.empty();
+  }
+
+  /**
+   * Returns whether a user is trusted to serve at a local socket, where no certificate
+   * authenticates the server. The owner of the directory that contains the socket's private
+   * directory could replace the server's control socket anyway.
+   */
+  static boolean mayServeAt(Path socket, UserPrincipal user) throws IOException {
+    // In a directory such as /tmp, anyone can put a link in the place of a stopped server's private
+    // directory, so the kernel must not resolve "..".
+    return user.getName().equals("root")
+        || user.equals(Files.getOwner(socket.resolveSibling("..").normalize()));
   }
 
   /** Returns whether this connection, which leads to the given export, must start TLS. */

@@ -3,6 +3,7 @@ package io.mirrorctl.nbd.client;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.TestTimeout;
+import io.mirrorctl.core.block.HostPrerequisites;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.StallTolerantClock;
 import io.mirrorctl.core.simulation.SimDisk;
@@ -16,6 +17,7 @@ import io.mirrorctl.net.Endpoint;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.nio.file.attribute.UserPrincipal;
 import java.util.List;
 import java.util.Optional;
 import java.util.UUID;
@@ -97,6 +99,20 @@ class LocalSocketTest {
       assertThat(tcp.connections()).isZero();
       assertThat(device.name()).isEqualTo("nbd://%s/vol".formatted(uri.address()));
     }
+  }
+
+  @Test
+  void aLinkInThePlaceOfThePrivateDirectoryDoesNotMakeAUserTrusted(@TempDir Path shared)
+      throws IOException {
+    HostPrerequisites.requireRoot();
+    Path home = shared.resolve("home");
+    Path target = Files.createDirectories(home.resolve("node.sock.d"));
+    Files.setAttribute(home, "unix:uid", 65534);
+    UserPrincipal user = Files.getOwner(home);
+    Path link = Files.createSymbolicLink(shared.resolve("node.sock.d"), target);
+
+    assertThat(ClientSocket.mayServeAt(target.resolve("nbd"), user)).isTrue();
+    assertThat(ClientSocket.mayServeAt(link.resolve("nbd"), user)).isFalse();
   }
 
   @Test
