@@ -42,7 +42,7 @@ public final class LocalNbdSocket implements Closeable {
       PrivateDirectory.create(path);
       directory = path;
       server =
-          Optional.of(NbdServer.start(NbdServerConfig.on(new Endpoint.Unix(socket)), exports, env));
+          Optional.of(NbdServer.start(serverConfig(socket), exports, env));
     } catch (IOException e) {
       LOG.log(
           Level.WARNING,
@@ -50,6 +50,16 @@ public final class LocalNbdSocket implements Closeable {
               + " address that --nbd specifies",
           e.getMessage());
     }
+  }
+
+  /** Each attachment holds two connections: one for its I/O, and one to poll the node. */
+  private static NbdServerConfig serverConfig(Path socket) {
+    var usual = NbdServerConfig.on(new Endpoint.Unix(socket));
+    return usual.withLimits(
+        2 * usual.connections(),
+        usual.requestsPerConnection(),
+        usual.threads(),
+        usual.inFlightBytes());
   }
 
   List<Endpoint> addresses() {
