@@ -3,6 +3,7 @@ package io.mirrorctl.nbd.client;
 import static java.nio.charset.StandardCharsets.UTF_8;
 
 import com.google.common.base.Throwables;
+import com.google.common.net.InetAddresses;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.nbd.ClientTlsPolicy;
@@ -14,6 +15,7 @@ import io.mirrorctl.net.ProtocolViolation;
 import io.mirrorctl.net.TlsContexts;
 import java.io.EOFException;
 import java.io.IOException;
+import java.net.InetSocketAddress;
 import java.nio.ByteBuffer;
 import java.nio.file.Path;
 import java.security.cert.CertPathBuilderException;
@@ -90,13 +92,26 @@ final class HandshakeOptionChannel {
   }
 
   private void followPolicy(Path file, NbdUri uri) throws IOException {
-    Optional<ClientTlsPolicy> policy =
-        ClientTlsPolicy.read(file).filter(found -> found.covers(uri.address()));
-    if (policy.isPresent() && !tryTls(policy.get().tls(), uri).isAck() && policy.get().required()) {
+    Optional<ClientTlsPolicy> found = ClientTlsPolicy.read(file);
+    if (found.isEmpty()) {
+      return;
+    }
+    ClientTlsPolicy policy = found.get();
+    // The URL may use a name that is neither in the policy nor in the host's certificate.
+    NbdUri server = policy.covers(uri.address()) ? uri : withConnectedAddress(uri);
+    if (policy.covers(server.address())
+        && !tryTls(policy.tls(), server).isAck()
+        && policy.required()) {
       throw unsupported(
           "the server does not offer TLS, which %s requires; run mirrorctl setup --tls on its host"
               .formatted(file));
     }
+  }
+
+  private NbdUri withConnectedAddress(NbdUri uri) throws IOException {
+    var peer = (InetSocketAddress) socket.channel().getRemoteAddress();
+    var address = new Endpoint.Tcp(InetAddresses.toAddrString(peer.getAddress()), peer.getPort());
+    return new NbdUri(false, address, uri.export(), Optional.empty());
   }
 
   /**

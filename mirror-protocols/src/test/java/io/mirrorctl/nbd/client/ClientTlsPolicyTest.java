@@ -3,6 +3,7 @@ package io.mirrorctl.nbd.client;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatIOException;
 
+import com.google.common.net.InetAddresses;
 import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.Env;
@@ -20,11 +21,15 @@ import io.mirrorctl.nbd.server.NbdServer;
 import io.mirrorctl.nbd.server.NbdServerConfig;
 import io.mirrorctl.net.Endpoint;
 import java.io.IOException;
+import java.net.BindException;
+import java.net.InetAddress;
 import java.nio.ByteBuffer;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.time.Duration;
 import java.util.List;
 import java.util.Optional;
+import org.awaitility.Awaitility;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Test;
@@ -58,15 +63,27 @@ class ClientTlsPolicyTest {
 
   /** Starts the server, or restarts it at the same address. */
   private void serve(NbdTls.Mode mode) throws IOException {
-    stop();
     NbdTls tls =
         NbdTls.of(mode, certificates.file("server-cert.pem"), certificates.file("server-key.pem"));
     if (mode == NbdTls.Mode.REQUIRE) {
       tls = tls.withClientAuthority(certificates.file("ca-cert.pem"));
     }
+    serve(tls);
+  }
+
+  private void serve(NbdTls tls) throws IOException {
+    stop();
     var exports = new NbdExports();
     exports.add("vol", disk, "");
-    server = NbdServer.start(NbdServerConfig.on(address).withTls(tls), exports, env);
+    // The kernel frees the port only when the previous server's thread has returned from accept.
+    server =
+        Awaitility.await("the port")
+            .atMost(TestTimeout.AFTER)
+            .pollDelay(Duration.ZERO)
+            .ignoreExceptionsMatching(e -> e.getCause() instanceof BindException)
+            .until(
+                () -> NbdServer.start(NbdServerConfig.on(address).withTls(tls), exports, env),
+                _ -> true);
     address = server.addresses().getFirst();
   }
 
@@ -135,6 +152,26 @@ class ClientTlsPolicyTest {
     while (!report().plainClients().isEmpty()) {
       Thread.sleep(10);
     }
+  }
+
+  @Test
+  void anotherNameOfAListedAddressIsCovered() throws Exception {
+    String listed = InetAddresses.toAddrString(InetAddress.getByName("localhost"));
+    var host = new Certificates(directory.resolve("pki"), "h1,IP:" + listed);
+    Path certificate = host.file("server-cert.pem");
+    Path key = host.file("server-key.pem");
+    var policy =
+        new ClientTlsPolicy(
+            true, List.of("h1", listed), host.file("ca-cert.pem"), certificate, key);
+    Files.writeString(file(), policy.format());
+
+    serve(NbdTls.of(NbdTls.Mode.REQUIRE, certificate, key));
+    try (NbdDevice device = connect()) {
+      increment(device, 0);
+    }
+
+    serve(NbdTls.Mode.OFF);
+    assertThatIOException().isThrownBy(this::connect).withMessageContaining(file().toString());
   }
 
   @Test

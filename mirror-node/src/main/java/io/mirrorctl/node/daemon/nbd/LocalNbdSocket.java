@@ -41,8 +41,7 @@ public final class LocalNbdSocket implements Closeable {
     try {
       PrivateDirectory.create(path);
       directory = path;
-      server =
-          Optional.of(NbdServer.start(serverConfig(socket), exports, env));
+      server = Optional.of(NbdServer.start(serverConfig(socket), exports, env));
     } catch (IOException e) {
       LOG.log(
           Level.WARNING,
