@@ -179,7 +179,7 @@ failover_services() {
   keeps_running h1 "$attach"
   refused h1 'detach vol --forget' "mirrorctl attach vol --at $data --failover"
   refused h3 'other failover settings' "mirrorctl attach vol --at $data --failover"
-  refused h3 'failover' 'mirrorctl attach vol'
+  refused h3 'h1 has it attached|failover' 'mirrorctl attach vol'
   check_operator
   check_moves
   check_failures

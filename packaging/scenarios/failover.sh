@@ -38,6 +38,7 @@ PGPASSWORD=secret exec /usr/lib/postgresql/15/bin/psql -qAt -c "\$1" \\
 END
   cat >"$work/h4/root/client" <<'END'
 while ((++n)); do
+  while [[ -e /root/pause ]]; do sleep 0.2; done
   server=$(timeout 5 sh /root/sql "insert into ledger values ($n) returning server()") &&
     echo "$EPOCHREALTIME $n $server" >>/root/ledger
   sleep 0.2
@@ -91,8 +92,10 @@ await_commits() {
 
 # Waits until the array is redundant, and the other two hosts stand by.
 await_standbys() {
-  await_commits
+  on h4 'touch pause' # A rebuild yields to the client's I/O.
   await_redundancy h1 h2 h3
+  on h4 'rm pause'
+  await_commits
   await "two standbys" on "$(holder)" "mirrorctl failover vol | grep -E 'Standbys *: h., h.'"
   [[ $(hosts_with_address) == "$(holder)" ]] || fail "the address is on: $(hosts_with_address)"
 }

@@ -81,7 +81,7 @@ public final class MoveCommand extends NodeSubcommand {
     }
     if (now.term() <= term && now.lastMove().filter(move -> move.move() == id).isEmpty()) {
       if (now.move().filter(move -> move.id() == id).isEmpty()) {
-        throw failed(now, "it was abandoned before %s took the array".formatted(to));
+        throw failed(now, "%s did not take the array in time".formatted(to));
       }
       return false;
     }
@@ -103,7 +103,7 @@ public final class MoveCommand extends NodeSubcommand {
   private static CommandException failed(FailoverRecord now, String reason) {
     return new CommandException(
         ExitCode.FAILED,
-        "the move of %s has failed: %s. mirrorctl status shows where the array is now"
-            .formatted(now.name(), reason));
+        "%s. The move has therefore failed; to see where %s is now, run mirrorctl status"
+            .formatted(reason, now.name()));
   }
 }
