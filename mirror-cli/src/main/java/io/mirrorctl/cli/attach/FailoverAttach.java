@@ -196,7 +196,7 @@ record FailoverAttach(
     long deadline = env.millis() + JOIN_TIMEOUT.toMillis();
     boolean starting = false;
     while (true) {
-      FailoverRecord record = cluster.poll();
+      FailoverRecord record = cluster.poll().record();
       Optional<Holder> holder = record.holder();
       Optional<Candidate> online =
           record.candidate(self).filter(one -> one.state() == FailoverRecord.State.ONLINE);

@@ -9,6 +9,7 @@ import io.mirrorctl.nbd.client.FailoverClient;
 import io.mirrorctl.nbd.failover.FailoverCommands;
 import io.mirrorctl.nbd.failover.FailoverRecord;
 import io.mirrorctl.nbd.failover.FailoverRequest;
+import io.mirrorctl.nbd.failover.FailoverView;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.NodeRequest;
@@ -56,14 +57,14 @@ final class FailoverCluster implements AutoCloseable {
     return uuid;
   }
 
-  List<FailoverClient> clients() {
-    return clients;
-  }
-
   /** Executes a request, and returns the record after it. */
   FailoverRecord run(FailoverRequest request) throws IOException, InterruptedException {
+    return view(request).record();
+  }
+
+  private FailoverView view(FailoverRequest request) throws IOException, InterruptedException {
     try {
-      return FailoverCommands.run(clients, request).record();
+      return FailoverCommands.run(clients, request);
     } catch (FailoverCommands.RefusedException e) {
       throw new CommandException(ExitCode.FAILED, String.valueOf(e.getMessage()), e);
     }
@@ -74,12 +75,12 @@ final class FailoverCluster implements AutoCloseable {
   }
 
   /** Waits briefly, and reads the record again. */
-  FailoverRecord poll() throws IOException, InterruptedException {
+  FailoverView poll() throws IOException, InterruptedException {
     long deadline = env.millis() + OUTAGE_TIMEOUT.toMillis();
     while (true) {
       env.sleep(POLL_INTERVAL);
       try {
-        return read();
+        return view(new FailoverRequest.Read(uuid));
       } catch (IOException e) {
         if (env.millis() > deadline) {
           throw e;

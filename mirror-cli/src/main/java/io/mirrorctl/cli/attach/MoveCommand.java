@@ -8,6 +8,7 @@ import io.mirrorctl.nbd.failover.FailoverRecord;
 import io.mirrorctl.nbd.failover.FailoverRecord.Candidate;
 import io.mirrorctl.nbd.failover.FailoverRecord.Holder;
 import io.mirrorctl.nbd.failover.FailoverRequest;
+import io.mirrorctl.nbd.failover.FailoverView;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import java.io.IOException;
@@ -52,7 +53,7 @@ public final class MoveCommand extends NodeSubcommand {
       String from = requested.holder().map(Holder::host).orElse("");
       String to = requested.move().map(FailoverRecord.Move::to).or(() -> destination).orElse("");
       console.note("%s: moving from %s to %s", name, from, to);
-      FailoverRecord now = requested;
+      var now = new FailoverView(requested, false);
       while (!hasArrived(requested.term(), id, to, now)) {
         now = cluster.poll();
       }
@@ -73,8 +74,9 @@ public final class MoveCommand extends NodeSubcommand {
    * @param term the term in which the move was requested
    * @throws CommandException if the move has ended in any other way
    */
-  static boolean hasArrived(long term, long id, String to, FailoverRecord now)
+  static boolean hasArrived(long term, long id, String to, FailoverView view)
       throws CommandException {
+    FailoverRecord now = view.record();
     Optional<FailoverRecord.FailedMove> refused = now.failedMove().filter(move -> move.id() == id);
     if (refused.isPresent()) {
       throw failed(now, refused.get().reason());
@@ -86,6 +88,9 @@ public final class MoveCommand extends NodeSubcommand {
       return false;
     }
     Optional<Holder> holder = now.holder().filter(one -> one.host().equals(to));
+    if (holder.isPresent() && view.holderSilent()) {
+      throw failed(now, "%s has taken the array, but no longer responds".formatted(to));
+    }
     if (holder.filter(Holder::running).isPresent()) {
       return true;
     }
