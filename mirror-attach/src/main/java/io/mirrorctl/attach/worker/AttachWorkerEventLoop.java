@@ -39,8 +39,11 @@ final class AttachWorkerEventLoop implements AutoCloseable {
   private final DescriptorPoller poller;
   private final Queue<Runnable> tasks = new ConcurrentLinkedQueue<>();
 
-  /** Completes when the first connection attempt has ended. */
-  private final CompletableFuture<Boolean> firstAttempt = new CompletableFuture<>();
+  /**
+   * Completes when the first connection attempt after the start, or after a return to the local
+   * node, has ended. A detach waits for that, because only a connection can release the array.
+   */
+  private CompletableFuture<Boolean> firstAttempt = new CompletableFuture<>();
 
   /** Completes when the loop has stopped using the request log and the kernel's descriptor. */
   private final CompletableFuture<Boolean> ended = new CompletableFuture<>();
@@ -59,7 +62,7 @@ final class AttachWorkerEventLoop implements AutoCloseable {
   private SupervisorWorkerChannel.@Nullable Message lastReport;
   private long refusedBytes;
   private boolean closeReported;
-  private volatile boolean detaching;
+  private boolean detaching;
   private boolean stopped;
 
   AttachWorkerEventLoop(
@@ -189,6 +192,7 @@ final class AttachWorkerEventLoop implements AutoCloseable {
               postIfCurrent(() -> {
                 if (flushed && !detaching) {
                   disconnect(new EOFException("the attachment returns to the local node"));
+                  firstAttempt = new CompletableFuture<>();
                   startSearch(local);
                 }
               })));
@@ -287,9 +291,11 @@ final class AttachWorkerEventLoop implements AutoCloseable {
 
   /** Flushes the array, releases it and stops the loop. Any thread may call this method. */
   void detach() {
-    detaching = true;
-    BackgroundTasks.onSuccess(
-        firstAttempt, _ -> post(() -> forwarder.flush(success -> post(() -> release(success)))));
+    post(() -> {
+      detaching = true;
+      BackgroundTasks.onSuccess(
+          firstAttempt, _ -> post(() -> forwarder.flush(success -> post(() -> release(success)))));
+    });
   }
 
   private void release(boolean flushed) {
