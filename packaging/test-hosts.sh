@@ -206,7 +206,7 @@ remove_hosts() {
   ((${#disk_loops[@]} == 0)) || losetup -d "${disk_loops[@]}"
   for host in "" -h{1..4}; do ip netns delete "$prefix$host" 2>/dev/null; done
   remove_cgroups "${cgroups[@]}"
-  chattr -f -i "$work"/h?/data
+  chattr -f -i "$work"/h?/{data,srv/*}
   rm -rf --one-file-system "$work"
 }
 trap remove_hosts EXIT
