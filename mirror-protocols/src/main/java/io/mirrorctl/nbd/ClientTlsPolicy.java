@@ -58,7 +58,12 @@ public record ClientTlsPolicy(
     }
   }
 
-  private static ClientTlsPolicy parse(String text) throws IOException {
+  /**
+   * Parses the contents of a policy file.
+   *
+   * @throws IllegalArgumentException if they are invalid
+   */
+  public static ClientTlsPolicy parse(String text) throws IOException {
     var values = new Properties();
     values.load(new StringReader(text));
     return new ClientTlsPolicy(

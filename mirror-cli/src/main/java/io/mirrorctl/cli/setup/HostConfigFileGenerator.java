@@ -38,7 +38,13 @@ final class HostConfigFileGenerator {
   private final List<String> units = new ArrayList<>();
   private final List<String> commands = new ArrayList<>();
 
-  HostConfigFileGenerator(HostSetupSettings settings) throws IOException {
+  /**
+   * Generates the files.
+   *
+   * @param tlsHosts the hosts with which clients use TLS so far. A host that leaves the cluster
+   *     stays on that list, because attachments and arrays may still have its address
+   */
+  HostConfigFileGenerator(HostSetupSettings settings, List<String> tlsHosts) throws IOException {
     this.settings = settings;
     if (settings.cluster().isPresent()) {
       ClusterDefinition cluster = settings.cluster().get();
@@ -46,7 +52,7 @@ final class HostConfigFileGenerator {
       files.put(CA, cluster.authority().certificate());
       files.put(IDENTITY, settings.identity());
       if (cluster.tlsAddedLater()) {
-        files.put(ClientTlsPolicy.HOST_FILE, HEADER + clientPolicy(cluster).format());
+        files.put(ClientTlsPolicy.HOST_FILE, HEADER + clientPolicy(cluster, tlsHosts).format());
       }
       if (settings.self().votes()) {
         addZooKeeper(cluster);
@@ -83,10 +89,12 @@ final class HostConfigFileGenerator {
     return "mirrorctl-disk@%s.service".formatted(disk.name());
   }
 
-  private static ClientTlsPolicy clientPolicy(ClusterDefinition cluster) {
+  private static ClientTlsPolicy clientPolicy(ClusterDefinition cluster, List<String> tlsHosts) {
+    Stream<String> current =
+        cluster.hosts().stream().flatMap(host -> Stream.of(host.name(), host.address()));
     return new ClientTlsPolicy(
         cluster.tls(),
-        cluster.hosts().stream().flatMap(host -> Stream.of(host.name(), host.address())).toList(),
+        Stream.concat(tlsHosts.stream(), current).distinct().toList(),
         Path.of(CA),
         Path.of(IDENTITY),
         Path.of(IDENTITY));

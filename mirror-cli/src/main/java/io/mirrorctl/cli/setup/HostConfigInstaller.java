@@ -9,6 +9,7 @@ import com.google.common.collect.Sets;
 import io.mirrorctl.cli.host.HostSystem;
 import io.mirrorctl.core.block.SizeLimitedFileIo;
 import io.mirrorctl.dlm.zookeeper.ServerDataDirectory;
+import io.mirrorctl.nbd.ClientTlsPolicy;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import java.io.IOException;
@@ -63,7 +64,7 @@ final class HostConfigInstaller {
    */
   void install(HostSetupSettings settings, boolean waitForNode) throws IOException {
     checkNoOtherNode();
-    var desired = new HostConfigFileGenerator(settings);
+    var desired = new HostConfigFileGenerator(settings, generatedTlsHosts());
     Map<String, String> writes = new LinkedHashMap<>();
     Set<String> restarts =
         new TreeSet<>(previous.map(SetupState::pendingRestarts).orElse(List.of()));
@@ -148,6 +149,11 @@ final class HostConfigInstaller {
                 .formatted(unit.getFileName()));
       }
     }
+  }
+
+  private List<String> generatedTlsHosts() throws IOException {
+    String text = generated.get(ClientTlsPolicy.HOST_FILE);
+    return text == null ? List.of() : ClientTlsPolicy.parse(text).hosts();
   }
 
   private boolean needsWrite(String file, String text, HostSetupSettings settings)

@@ -191,7 +191,7 @@ public final class SetupCommand extends Subcommand {
     installer.install(settings, majority);
     exports.forgetExcept(before, settings.disks());
     if (!dryRun.isGiven()) {
-      rollout.finish(settings);
+      rollout.finish();
       // Once a host requires TLS, only --tls asks for the progress of the others.
       if (settings
           .cluster()

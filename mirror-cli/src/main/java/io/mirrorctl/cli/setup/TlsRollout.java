@@ -3,6 +3,9 @@ package io.mirrorctl.cli.setup;
 import io.mirrorctl.cli.host.HostSystem;
 import io.mirrorctl.nbd.NbdClientTls;
 import io.mirrorctl.nbd.NbdTls;
+import io.mirrorctl.nbd.NbdUri;
+import io.mirrorctl.nbd.client.PlainClientQuery.Support;
+import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.HostShutdownReadiness;
@@ -44,6 +47,9 @@ final class TlsRollout {
 
   private boolean inPass;
 
+  /** Whether the attachments must reconnect, so that no connection outlasts the old policy. */
+  private boolean reloads;
+
   TlsRollout(HostSystem host, RunningServices services, Consumer<String> notes) {
     this.host = host;
     this.services = services;
@@ -78,8 +84,36 @@ final class TlsRollout {
       }
       checkRestart(previous.orElseThrow().settings());
       inPass = true;
+    } else if (cluster.tlsMode() == NbdTls.Mode.ALLOW && !interrupted) {
+      require("TLS cannot be required yet", () -> obstaclesForWitness(settings));
     }
+    reloads = true;
     return next;
+  }
+
+  /** A witness has no node that lists the cluster's servers, so it asks each host for its node. */
+  private List<String> obstaclesForWitness(HostSetupSettings settings) {
+    List<String> obstacles = new ArrayList<>();
+    boolean answered = false;
+    for (ClusterHost other : settings.cluster().orElseThrow().hosts()) {
+      var node =
+          new NbdUri(
+              false,
+              new Endpoint.Tcp(other.address(), ClusterHost.NODE_PORT),
+              "",
+              Optional.empty());
+      try {
+        if (!other.name().equals(settings.name())) {
+          if (services.query(node, clientTls()).support() == Support.NONE) {
+            obstacles.add("run mirrorctl setup --tls on " + other.name());
+          }
+          answered = true;
+        }
+      } catch (IOException _) {
+        // The host may be another witness.
+      }
+    }
+    return answered ? obstacles : List.of("no node of the cluster responds; start the other hosts");
   }
 
   private List<String> obstaclesToRequiringTls(HostSetupSettings settings)
@@ -129,7 +163,7 @@ final class TlsRollout {
     }
     for (HostShutdownReadiness.Reason reason : services.readiness().reasons()) {
       switch (reason.kind()) {
-        case "zookeeper" -> {} // ZooKeeper is not restarted.
+        case "zookeeper", "no-standby" -> {} // Neither ZooKeeper nor a service is restarted.
         case "array-unavailable" -> {
           if (!diskUnits.isEmpty()) {
             risks.add(reason.text() + unknown);
@@ -172,11 +206,8 @@ final class TlsRollout {
   }
 
   /** Completes the pass, if one has begun, after the new settings have been installed. */
-  void finish(HostSetupSettings settings) throws IOException, InterruptedException {
-    if (!inPass) {
-      return;
-    }
-    if (!settings.cluster().orElseThrow().tls()) {
+  void finish() throws IOException, InterruptedException {
+    if (reloads) {
       reloadAttachments();
     }
     if (redundant.isEmpty()) {
@@ -200,7 +231,7 @@ final class TlsRollout {
     try {
       for (String array : services.reloadAttachments()) {
         notes.accept(
-            "the attachment of %s is too old for a reload; detach it and attach it again before the second pass"
+            "the attachment of %s is too old for a reload; detach it and attach it again"
                 .formatted(array));
       }
     } catch (IOException e) {
@@ -257,11 +288,13 @@ final class TlsRollout {
   }
 
   private TlsSurvey survey(HostSetupSettings settings) throws IOException, InterruptedException {
+    return TlsSurvey.take(settings, clientTls(), services);
+  }
+
+  private NbdClientTls clientTls() {
     Path identity = host.path(HostConfigFileGenerator.IDENTITY);
-    return TlsSurvey.take(
-        settings,
-        NbdClientTls.trusting(host.path(HostConfigFileGenerator.CA)).presenting(identity, identity),
-        services);
+    return NbdClientTls.trusting(host.path(HostConfigFileGenerator.CA))
+        .presenting(identity, identity);
   }
 
   /** A node that still waits for ZooKeeper counts as stopped, because it would never reply. */

@@ -30,6 +30,11 @@ class ManualCoverageTest {
       """
       README.md   | mvn verify                | it runs these tests; .ci/run types both commands
       README.md   | packaging/build           | a bare Debian: packaging/try does the same there
+      README.md   | --failover                | three hosts: the scenario failover of try-cluster does the same
+      failover.md | my-app.service            | three hosts: the scenario failover-services does the same
+      failover.md | apt install postgresql    | three hosts: the scenario failover types it
+      failover.md | cp -a /var/lib/postgresql | three hosts: the scenario failover types it
+      failover.md | create user app           | three hosts: the scenario failover types it
       install.md  | packaging/build           | a bare Debian: packaging/try does the same there
       install.md  | tar -C /opt               | the built archive, and the host's /usr and /etc
       install.md  | docker build              | the built archive: packaging/try does the same

@@ -263,6 +263,7 @@ class TlsRolloutTest {
 
     assertThat(List.of(h2.mode(NODE), h2.mode(DISK), h3.mode(NODE))).containsOnly(Mode.REQUIRE);
     assertThat(h2.policy().required()).isTrue();
+    assertThat(h2.reloads).isEqualTo(2);
     assertThat(h2.system.host.path(NODE)).content().contains("\"nbd://192.0.2.2:10810/sdb\"");
     h2.checkNodeAcceptsItsFile();
     h2.unchanged(0, "--tls");
@@ -308,11 +309,34 @@ class TlsRolloutTest {
       h1.system.active.add(HostConfigFileGenerator.NODE_UNIT);
 
       // Neither ZooKeeper nor, on h3, a disk server is restarted.
-      h2.reasons.add(reason("zookeeper"));
+      h2.reasons.addAll(List.of(reason("zookeeper"), reason("no-standby")));
       h3.reasons.addAll(List.of(reason("last-copy"), reason("array-unavailable")));
       List.of(h1, h2, h3).forEach(host -> host.setup(0, "--tls"));
     }
     assertThat(h1.mode(DISK)).isEqualTo(Mode.REQUIRE);
+  }
+
+  @Test
+  void aWitnessCannotRequireTlsBeforeTheNodesOfferIt() throws IOException {
+    var witness = new Machine(4);
+    h3.down = true;
+    witness.setup(0, "--witness --hosts h1,h2,h4 --join " + h1.system.host.path(CLUSTER));
+    witness.setup(0, "--tls");
+    assertThat(witness.reloads).isOne();
+    assertThat(witness.unchanged(4, "--tls")).contains("h1", "h2");
+
+    List.of(h1, h2).forEach(host -> host.setup(0, "--tls"));
+    witness.setup(0, "--tls");
+    assertThat(witness.policy().required()).isTrue();
+  }
+
+  @Test
+  void theAddressOfARemovedHostStillNeedsTls() throws IOException {
+    firstPass();
+    h3.down = true;
+    h1.setup(0, "--hosts h1,h2,h4");
+    assertThat(h1.policy().hosts()).contains("h3", "192.0.2.3", "192.0.2.4");
+    h1.unchanged(0, "");
   }
 
   @Test
