@@ -28,10 +28,10 @@ attach_upgrade() {
   on h1 'systemctl restart mirrorctl@node; systemctl start mirrorctl-attach@vol data.mount'
   on h1 "((\$($main) == 0))"
   check_kills 2
-  step "after a downgrade, the old detach harms nothing, and a shutdown loses nothing"
+  step "after a downgrade, the old forced detach has no effect, and a shutdown loses nothing"
   start_clock
   install_on_h1 "$installed"
-  refused h1 'try again' 'mirrorctl detach vol --force'
+  on h1 'mirrorctl detach vol --force; mountpoint /data; test -b /run/mirrorctl/attach/vol/device'
   on h1 'systemctl restart mirrorctl@node'
   check_clock
   on h1 'systemctl stop clock'
