@@ -8,10 +8,12 @@ import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapKind;
 import java.io.IOException;
+import java.net.StandardProtocolFamily;
 import java.net.UnixDomainSocketAddress;
 import java.nio.ByteBuffer;
 import java.nio.channels.Channels;
 import java.nio.channels.FileChannel;
+import java.nio.channels.ServerSocketChannel;
 import java.nio.channels.SocketChannel;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -218,6 +220,36 @@ class AttachServiceIT {
     mirrorctl("detach", "b").run();
     manager.await("the exit of the idle service", () -> !manager.isAlive());
     assertThat(runtime.resolve("stored")).isEmptyFile();
+    assertThat(manager.log()).doesNotContain("inherited sockets");
+  }
+
+  @Tag("nightly")
+  @Test
+  void anAttachWaitsForACancelledOneToReleaseTheArray() throws Exception {
+    mirrorctl("detach", "b").run();
+    Path silent = runtime.resolve("silent");
+    Path log = runtime.resolve("second.log");
+    List<String> second =
+        command("attach", "b", "--via", "fuse", "--nbd", stalling.ready().nbd().getFirst());
+    try (var listener = ServerSocketChannel.open(StandardProtocolFamily.UNIX)) {
+      listener.bind(UnixDomainSocketAddress.of(silent));
+      var connection = Await.start(Env.system().io(), listener::accept);
+      try (var cancelled =
+          Background.start(
+              command("attach", "b", "--via", "fuse", "--nbd", "unix:" + silent, "--wait"),
+              runtime.resolve("cancelled.log"))) {
+        cancelled.await("the attempt to connect", connection::isDone);
+      }
+
+      try (var attach = Background.start(second, log)) {
+        try (var _ = connection.join()) {
+          manager.await("a note or the result", () -> attach.log().contains("b: "));
+        }
+        manager.await("the exit of the command", () -> !attach.isAlive());
+        assertThat(attach.terminate()).as(attach.log()).isZero();
+      }
+    }
+    write('c', "conv=fsync").run();
   }
 
   /** A sync of the whole host would wait for the other array. */

@@ -46,7 +46,7 @@ public final class AttachmentDetacher {
       AttachmentStateRecord.tryLock(name).orElseThrow(this::ownedByUnknownProcess).close();
     }
     // The unit stays active without a process, so it has to be stopped explicitly.
-    boolean hasUnit = Systemctl.property(Systemctl.unitOf(name), "ActiveState").equals("active");
+    boolean hasUnit = Systemctl.isUnitActive(name);
     if (!force) {
       unmountIfUnused(served);
     }

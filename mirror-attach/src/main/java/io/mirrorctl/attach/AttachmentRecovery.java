@@ -127,7 +127,7 @@ final class AttachmentRecovery {
     var attachment = new BlockDeviceAttachment(name, config, node, entry.owner(), lock, host);
     attachment.resume(recorded, descriptors);
     if (recorded.device().isEmpty()) {
-      background.execute(() -> AttachmentService.detachOrLog(attachment));
+      background.execute(() -> AttachmentService.detachAndStopUnit(attachment));
     }
     return true;
   }

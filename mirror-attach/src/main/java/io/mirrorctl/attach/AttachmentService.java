@@ -58,6 +58,9 @@ public final class AttachmentService {
   private final CompletableFuture<Boolean> finished = new CompletableFuture<>();
   private final List<BooleanSupplier> reasonsToRun = new CopyOnWriteArrayList<>();
 
+  /** The requests for an attachment that have not ended. */
+  private final List<PendingAttach> pendingAttaches = new CopyOnWriteArrayList<>();
+
   /** The time before which the service does not exit. */
   private volatile long earliestExitMillis;
 
@@ -176,12 +179,31 @@ public final class AttachmentService {
         .forEach(CompletableFuture::join);
   }
 
-  static void detachOrLog(BlockDeviceAttachment attachment) {
+  private static void detachOrLog(BlockDeviceAttachment attachment) {
     attachment.announceDetach();
     try {
       attachment.close();
     } catch (IOException e) {
       LOG.log(Level.ERROR, "{0}", CommandFailure.of(e).text());
+    }
+  }
+
+  /**
+   * Detaches an array, and stops its unit, because the command that asked for the detach may have
+   * been interrupted. A unit that stayed active would ignore the next start.
+   */
+  static void detachAndStopUnit(BlockDeviceAttachment attachment) {
+    detachOrLog(attachment);
+    String array = attachment.array();
+    try {
+      // In this order, the checks spare a unit that is attaching the array again.
+      if (attachment.owner() == AttachmentOwner.UNIT
+          && Systemctl.isUnitActive(array)
+          && !AttachmentStateRecord.exists(array)) {
+        Systemctl.stopUnitOf(array);
+      }
+    } catch (IOException e) {
+      LOG.log(Level.WARNING, "{0}: cannot stop the unit of the array: {1}", array, e.getMessage());
     }
   }
 
@@ -269,6 +291,8 @@ public final class AttachmentService {
     }
   }
 
+  private record PendingAttach(String array, Exchange exchange, CompletableFuture<Boolean> ended) {}
+
   /** One request of a command, and the replies to it. */
   private final class Exchange {
     private final AttachmentServiceChannel channel;
@@ -326,12 +350,36 @@ public final class AttachmentService {
     }
 
     private void attach(BlockDeviceAttachment.Request request) throws IOException {
-      BlockDeviceAttachment attachment =
-          AttachmentCreator.start(request, host, this::note, () -> commandExited, _ -> {});
-      send(MessageType.HEARTBEAT, Map.of());
-      if (commandExited) {
-        detachOrLog(attachment);
+      // No two requests can wait for each other, because this copy precedes the addition.
+      List<PendingAttach> earlier = List.copyOf(pendingAttaches);
+      var pending = new PendingAttach(request.array(), this, new CompletableFuture<>());
+      pendingAttaches.add(pending);
+      try {
+        earlier.stream()
+            .filter(one -> one.array().equals(request.array()))
+            .forEach(this::awaitIfCancelled);
+        BlockDeviceAttachment attachment =
+            AttachmentCreator.start(request, host, this::note, () -> commandExited, _ -> {});
+        if (hasCommandExited()) {
+          detachOrLog(attachment);
+        }
+      } finally {
+        pendingAttaches.remove(pending);
+        pending.ended().complete(true);
       }
+    }
+
+    /** A cancelled request keeps the array's lock until its attempt to connect has ended. */
+    private void awaitIfCancelled(PendingAttach earlier) {
+      if (earlier.exchange().hasCommandExited()) {
+        note("waiting for a cancelled attach command to release the array");
+        earlier.ended().join();
+      }
+    }
+
+    private boolean hasCommandExited() {
+      send(MessageType.HEARTBEAT, Map.of());
+      return commandExited;
     }
 
     private void detach(BlockDeviceAttachment attachment) {
@@ -347,7 +395,7 @@ public final class AttachmentService {
               send(MessageType.PROGRESS, Map.of());
             }
           };
-      detachOrLog(attachment);
+      detachAndStopUnit(attachment);
     }
 
     private void note(String text) {

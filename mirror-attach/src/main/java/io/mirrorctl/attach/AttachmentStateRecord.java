@@ -387,8 +387,8 @@ public record AttachmentStateRecord(
             BlockDeviceBackend.CLIENT_PID_FILE,
             WritebackRequestSocket.NAME,
             WorkerProcess.SOCKET,
-            CONFIG_FILE,
-            STATE_FILE)) {
+            STATE_FILE, // A record without its configuration would be taken for a failed device.
+            CONFIG_FILE)) {
       Files.deleteIfExists(directory(name).resolve(file));
     }
   }

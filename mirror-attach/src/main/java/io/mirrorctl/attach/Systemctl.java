@@ -39,6 +39,11 @@ final class Systemctl {
     return result.status() == 0 ? result.output() : "";
   }
 
+  /** Returns whether the unit of an array has started, and is not stopping. */
+  static boolean isUnitActive(String array) throws IOException {
+    return property(unitOf(array), "ActiveState").equals("active");
+  }
+
   /**
    * Stops the unit of an array that has been detached, so that it can be started again. Units that
    * depend on it are left alone, as they are when the process of a unit exits.
@@ -49,7 +54,7 @@ final class Systemctl {
 
   /** Makes the unit of an array attach the array again, unless the unit has been stopped. */
   static void restartUnitOf(String array) throws IOException {
-    if (property(unitOf(array), "ActiveState").equals("active")) {
+    if (isUnitActive(array)) {
       ExternalProgramRunner.run("systemctl", "try-restart", "--no-block", unitOf(array));
     }
   }

@@ -7,10 +7,15 @@ import com.google.common.base.Ticker;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
+import java.io.IOException;
+import java.nio.file.DirectoryNotEmptyException;
+import java.nio.file.Files;
+import java.nio.file.Path;
 import java.time.Instant;
 import java.util.Optional;
 import java.util.concurrent.TimeUnit;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
 
 class AttachmentStateRecordTest {
   private long seconds;
@@ -54,5 +59,28 @@ class AttachmentStateRecordTest {
             CommandException.class, e -> assertThat(e.code()).isEqualTo(ExitCode.PROTECTED))
         .message()
         .containsSubsequence("n1 has no array vol", "mirrorctl assemble vol DISK", "--force");
+  }
+
+  @Test
+  void anInterruptedCleanupLeavesNoRecordWithoutItsConfiguration(@TempDir Path directory)
+      throws IOException {
+    var record =
+        new AttachmentStateRecord(
+            directory.toString(), // An absolute name replaces the runtime directory.
+            AttachmentStateRecord.NO_PROCESS,
+            Optional.empty(),
+            BlockDeviceBackend.FUSE,
+            Optional.empty(),
+            "",
+            "n1",
+            "",
+            AttachmentStatus.State.SERVING,
+            Instant.EPOCH);
+    record.save();
+    Files.createDirectories(directory.resolve(AttachmentStateRecord.CONFIG_FILE).resolve("entry"));
+
+    assertThatThrownBy(record::deleteFiles).isInstanceOf(DirectoryNotEmptyException.class);
+
+    assertThat(AttachmentStateRecord.exists(record.name())).isFalse();
   }
 }

@@ -44,6 +44,7 @@ public final class ListeningSocket implements Closeable {
   private final ServerSocketChannel socket;
   private final Endpoint address;
   private final List<AddressRange> allowed;
+  private final boolean inherited;
 
   /**
    * The identity of the Unix socket file. The listener compares this key before deleting the file,
@@ -55,10 +56,12 @@ public final class ListeningSocket implements Closeable {
       ServerSocketChannel socket,
       Endpoint address,
       List<AddressRange> allowed,
+      boolean inherited,
       @Nullable Object fileKey) {
     this.socket = socket;
     this.address = address;
     this.allowed = allowed;
+    this.inherited = inherited;
     this.fileKey = fileKey;
   }
 
@@ -68,7 +71,7 @@ public final class ListeningSocket implements Closeable {
    * a Unix socket.
    */
   public static ListeningSocket of(ServerSocketChannel bound, Endpoint address) {
-    return new ListeningSocket(bound, address, List.of(), null);
+    return new ListeningSocket(bound, address, List.of(), false, null);
   }
 
   /**
@@ -81,7 +84,7 @@ public final class ListeningSocket implements Closeable {
     try {
       Optional<ServerSocketChannel> inherited = InheritedSocket.boundTo(address);
       if (inherited.isPresent()) {
-        return new ListeningSocket(inherited.get(), address, allowed, null);
+        return new ListeningSocket(inherited.get(), address, allowed, true, null);
       }
       return switch (address) {
         case Endpoint.Tcp tcp -> openTcp(tcp, allowed);
@@ -127,7 +130,7 @@ public final class ListeningSocket implements Closeable {
       socket.setOption(StandardSocketOptions.SO_REUSEADDR, true);
       socket.bind(wanted, BACKLOG);
       int port = ((InetSocketAddress) socket.getLocalAddress()).getPort();
-      return new ListeningSocket(socket, new Endpoint.Tcp(tcp.host(), port), allowed, null);
+      return new ListeningSocket(socket, new Endpoint.Tcp(tcp.host(), port), allowed, false, null);
     } catch (IOException | RuntimeException e) {
       socket.close();
       throw e;
@@ -146,7 +149,7 @@ public final class ListeningSocket implements Closeable {
         }
         socket.bind(UnixDomainSocketAddress.of(path), BACKLOG);
       }
-      return new ListeningSocket(socket, unix, List.of(), fileKey(path));
+      return new ListeningSocket(socket, unix, List.of(), false, fileKey(path));
     } catch (IOException | RuntimeException e) {
       socket.close();
       throw e;
@@ -291,7 +294,11 @@ public final class ListeningSocket implements Closeable {
 
   @Override
   public void close() throws IOException {
-    InheritedSocket.close(socket);
+    if (inherited) {
+      InheritedSocket.close(socket);
+    } else {
+      socket.close(); // InheritedSocket would warn about descriptors that have other purposes.
+    }
     if (address instanceof Endpoint.Unix unix && fileKey != null) {
       try {
         if (Objects.equals(fileKey, fileKey(unix.path()))) {
