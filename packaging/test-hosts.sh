@@ -172,7 +172,12 @@ cut_power() {
   device=$(on "$1" readlink /run/mirrorctl/attach/vol/device) || true
   ip -n "$prefix" link set "$1" down
   [[ $device != /dev/loop* ]] || timeout 10 losetup -d "$device" || true # This takes effect when the mount disappears.
+  # The last process to exit unmounts the host's file systems, and would wait forever if it also had /dev/fuse open. A
+  # forced unmount aborts the FUSE connection. The host is frozen, so that none of its programs sees the errors.
+  set_frozen "$1" 1
+  on "$1" "grep '^mirrorctl ' /proc/mounts | cut -d' ' -f2 | xargs -r -n1 umount --force --no-canonicalize" 2>/dev/null || true
   kill -KILL "$(init_of "$1")" || true
+  set_frozen "$1" 0
   wait "${supervisors[$1]}" || true
   unset "supervisors[$1]"
   ip -n "$prefix-$1" address flush dev eth0 dynamic # The network namespace outlives the host.
