@@ -168,10 +168,12 @@ boot_stopped_hosts() {
 
 # Disconnects a host first, so that its peers receive nothing from its dying processes.
 cut_power() {
-  local device
-  device=$(on "$1" readlink /run/mirrorctl/attach/vol/device) || true
+  local device devices
+  devices=$(on "$1" 'readlink /run/mirrorctl/attach/*/device') || true
   ip -n "$prefix" link set "$1" down
-  [[ $device != /dev/loop* ]] || timeout 10 losetup -d "$device" || true # This takes effect when the mount disappears.
+  for device in $devices; do
+    [[ $device != /dev/loop* ]] || timeout 10 losetup -d "$device" || true # This takes effect when the mount disappears.
+  done
   # The last process to exit unmounts the host's file systems, and would wait forever if it also had /dev/fuse open. A
   # forced unmount aborts the FUSE connection. The host is frozen, so that none of its programs sees the errors.
   set_frozen "$1" 1
