@@ -31,6 +31,7 @@ await() {
 
 # Builds the system that all hosts start from, with the package $1 installed.
 prepare_image() {
+  local number
   local packages=(systemd systemd-sysv dbus e2fsprogs procps "${extra_packages[@]}")
   if [[ -n ${BASE_IMAGE:-} ]] && dpkg-query --admindir="$BASE_IMAGE/var/lib/dpkg" --status "${packages[@]}" &>/dev/null; then
     cp -a "$BASE_IMAGE" "$work/image"
@@ -47,6 +48,11 @@ prepare_image() {
   : >"$work/image/etc/machine-id"
   : >"$work/image/etc/resolv.conf"
   { echo '127.0.0.1 localhost' && printf '192.0.2.%d h%d\n' 1 1 2 2 3 3 4 4; } >"$work/image/etc/hosts"
+  # The kernel hands out an existing loop device before it creates one, and the hosts have files only for the first 64.
+  for number in {0..63}; do
+    [[ -e /dev/loop$number ]] || mknod "/dev/loop$number" b 7 "$number"
+    [[ -e /sys/block/loop$number ]] || head -c0 "/dev/loop$number"
+  done
   ip netns add "$prefix"
   ip -n "$prefix" link add switch up type bridge
 }
