@@ -4,6 +4,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.awaitility.Awaitility.await;
 
 import io.mirrorctl.cli.command.CommandRig;
+import io.mirrorctl.cli.command.Http;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.HostName;
 import io.mirrorctl.core.format.BitmapKind;
@@ -174,6 +175,7 @@ class ArrayHolderStatusTest {
       assertThat(status("/arrays/0/failover/lastMove/cause").asString()).isEqualTo("stop");
       assertThat(observer.succeed("status").out()).contains("it shut down");
       assertThat(problems()).contains("failover-failed critical");
+      assertThat(Http.names(get("/metrics"))).containsAll(Http.documented("mirrorctl_failover_"));
     });
 
     eventually(() -> heartbeat(other, Intent.LEAVE));

@@ -149,6 +149,9 @@ class LocksAndWhyCommandsTest {
     documented.removeAll(Http.documented("mirrorctl_served_"));
     // These metrics belong to standalone nodes.
     documented.removeAll(Http.documented("mirrorctl_iscsi_"));
+    // These metrics need an attached host, which ArrayHolderStatusTest has.
+    documented.removeAll(Http.documented("mirrorctl_failover_"));
+    documented.remove("mirrorctl_array_attached");
     assertThat(Http.names(metrics)).isEqualTo(documented);
     assertThat(MetricQueries.missing(metrics)).isEmpty();
   }
