@@ -58,7 +58,7 @@ class PlantedSoleWriterLockBugsTest {
             LOCKS,
             "|| deaths.value() != deathsBefore",
             "")
-        .assertFoundBy(SCHEDULES + "aNodeDiesDuringTheClaimAndReturns", "I19");
+        .assertFoundBy(SCHEDULES + "aNodeDiesDuringTheClaimAndReturns", "W4");
   }
 
   @Test

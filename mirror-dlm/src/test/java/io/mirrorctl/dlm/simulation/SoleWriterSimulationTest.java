@@ -282,7 +282,10 @@ class SoleWriterSimulationTest {
     third.kill();
 
     CompletableFuture<Void> claiming = startWrite(first, 1, ClusterArray::device);
-    simulation.run(Duration.ofSeconds(5));
+    // A period that began now could outlast the takeover, which frees an unlocked slot.
+    assertThat(simulation.runUntil(() -> isSoleWriter(first), Duration.ofSeconds(5)))
+        .as("W4: a period has begun")
+        .isFalse();
     awaitSuccess(claiming);
     joinAndWrite(third);
 
