@@ -166,7 +166,8 @@ class AttachFaultsIT {
   void anAttachmentNoLongerHasADeviceWhileItWritesItsLastData() throws IOException {
     Tool.of("umount", mountPoint).run();
     String device = device().toRealPath().toString();
-    Tool.of("dd", "if=" + device, "of=" + device, "bs=4096", "count=1", "oflag=direct").run();
+    // The first writes after a flush can be durable at once, but the later ones are not.
+    Tool.of("dd", "if=" + device, "of=" + device, "bs=4096", "count=8", "oflag=direct").run();
     array.node().kill();
     Tool.of("kill", servingPid()).run();
 
