@@ -105,7 +105,7 @@ final class TlsRollout {
       try {
         if (!other.name().equals(settings.name())) {
           if (services.query(node, clientTls()).support() == Support.NONE) {
-            obstacles.add("run mirrorctl setup --tls on " + other.name());
+            obstacles.add("on %s, run mirrorctl setup --tls".formatted(other.name()));
           }
           answered = true;
         }
