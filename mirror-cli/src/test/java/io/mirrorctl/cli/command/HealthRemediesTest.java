@@ -225,7 +225,7 @@ class HealthRemediesTest {
     rig.node().device("vol").write(0, ByteBuffer.allocate(4096));
     String shown =
         Manual.block("monitoring.md", "[array-degraded] since")
-            .replace("nbd://10.0.0.2:10810/", servedUrl());
+            .replace("h2:sdb", servedUrl());
     await()
         .atMost(TestTimeout.AFTER)
         .untilAsserted(() ->
