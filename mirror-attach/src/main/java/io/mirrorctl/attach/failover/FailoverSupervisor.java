@@ -6,6 +6,7 @@ import io.mirrorctl.attach.failover.FailoverConfig.Nodes;
 import io.mirrorctl.attach.failover.FailoverDirectory.File;
 import io.mirrorctl.attach.failover.FailoverDirectory.Request;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.env.HostName;
 import io.mirrorctl.core.env.Loop;
 import io.mirrorctl.nbd.client.FailoverClient;
 import io.mirrorctl.nbd.failover.FailoverLeases;
@@ -135,11 +136,6 @@ public final class FailoverSupervisor {
     }
   }
 
-  /** Returns the name by which the cluster knows this host. */
-  public static String hostName() throws IOException {
-    return Files.readString(Path.of("/proc/sys/kernel/hostname")).strip();
-  }
-
   private static long hostId() throws IOException {
     return UUID.fromString(Files.readString(Path.of("/proc/sys/kernel/random/boot_id")).strip())
         .getMostSignificantBits();
@@ -193,7 +189,7 @@ public final class FailoverSupervisor {
       group = groups.computeIfAbsent(source, _ -> new LeaseGroup(nodes));
       var device = new SupervisedDevice(config, () -> nodes, attachments, env);
       candidate = new FailoverCandidate(config, files, device, Systemd.LOCAL, group.clock, env);
-      candidate.start(group.leases, hostName(), hostId());
+      candidate.start(group.leases, HostName.local(), hostId());
       discoveries =
           env.repeat("discover the nodes of " + array, DISCOVERY_INTERVAL, this::discover);
       env.ioWhenPossible(this::discover);

@@ -5,7 +5,6 @@ import io.mirrorctl.attach.AttachmentStateRecord;
 import io.mirrorctl.attach.BlockDeviceBackend;
 import io.mirrorctl.attach.ExternalProgramRunner;
 import io.mirrorctl.attach.failover.FailoverConfig;
-import io.mirrorctl.attach.failover.FailoverSupervisor;
 import io.mirrorctl.attach.failover.ServiceAddress;
 import io.mirrorctl.attach.failover.Systemd;
 import io.mirrorctl.cli.host.HostSystem;
@@ -13,6 +12,7 @@ import io.mirrorctl.cli.host.SystemdUnitEscaper;
 import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.env.HostName;
 import io.mirrorctl.nbd.failover.FailoverRecord;
 import io.mirrorctl.nbd.failover.FailoverRecord.Candidate;
 import io.mirrorctl.nbd.failover.FailoverRecord.Holder;
@@ -80,8 +80,8 @@ record FailoverAttach(
     FailoverUnitCheck.Result services =
         new FailoverUnitCheck(Systemd.LOCAL, directory)
             .run(options.units(), installed.map(FailoverConfig::boundUnits).orElse(List.of()));
-    UUID uuid =
-        new FailoverClusterCheck(array, nodes, socket, console, env).run(options.isForced());
+    var check = new FailoverClusterCheck(array, nodes, socket, console, env);
+    UUID uuid = check.run(options.isForced());
     var config =
         new FailoverConfig(
             array,
@@ -94,9 +94,9 @@ record FailoverAttach(
             via,
             nodes.forFailover(),
             socket.filter(_ -> rediscover));
-    Map<String, String> plan = units.plan(config, mountOptions);
-    units.check(config, plan, boot.installedFiles());
-    var enroll = new FailoverRequest.Enroll(config.enrollment(FailoverSupervisor.hostName()));
+    units.check(
+        config, units.plan(config, check.mountOptions(mountOptions)), boot.installedFiles());
+    var enroll = new FailoverRequest.Enroll(config.enrollment(HostName.local()));
     try (var cluster = new FailoverCluster(uuid, config.nodes(), env)) {
       FailoverRecord record = cluster.read();
       if (record.inUse() && !record.settings().equals(enroll.enrollment().settings())) {
@@ -108,6 +108,8 @@ record FailoverAttach(
         }
         replaceAttachment(boot, record.inUse() ? () -> {} : trial);
       }
+      // The trial may have created the file system.
+      Map<String, String> plan = units.plan(config, check.mountOptions(mountOptions));
       var _ = cluster.run(enroll);
       Files.createDirectories(directory);
       units.write(config, plan, this::note);

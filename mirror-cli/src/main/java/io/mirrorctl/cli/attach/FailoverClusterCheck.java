@@ -1,5 +1,6 @@
 package io.mirrorctl.cli.attach;
 
+import com.google.common.base.Splitter;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.MdUuid;
@@ -13,6 +14,7 @@ import io.mirrorctl.node.daemon.ArrayDetail;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.control.NodeClient;
 import java.io.IOException;
+import java.nio.ByteBuffer;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.Optional;
@@ -31,6 +33,9 @@ record FailoverClusterCheck(
 
   /** The beginning of the export description by which a disk server identifies itself. */
   private static final String DISK_SERVER = "disk ";
+
+  private static final int XFS_MAGIC = 0x58465342;
+  private static final int LARGEST_SECTOR = 4096;
 
   /**
    * Runs the checks, and returns the UUID of the array.
@@ -65,6 +70,32 @@ record FailoverClusterCheck(
       }
     }
     return MdUuid.parse(detail.uuid());
+  }
+
+  /**
+   * Returns the user's mount options and those that the array's file system needs. XFS refuses a
+   * second mount with the same UUID, so a former holder could not take the array back while a
+   * program still used its discarded mount.
+   */
+  String mountOptions(String requested) throws IOException {
+    if (!holdsXfs() || Splitter.on(',').splitToList(requested).contains("nouuid")) {
+      return requested;
+    }
+    return requested.isEmpty() ? "nouuid" : requested + ",nouuid";
+  }
+
+  private boolean holdsXfs() throws IOException {
+    var failure = new IOException("no node serves " + array);
+    for (NbdUri uri : nodes.nodes()) {
+      try (NbdDevice export = NbdDevice.connect(uri, config().withReadOnly(true), env)) {
+        ByteBuffer start = ByteBuffer.allocate(LARGEST_SECTOR);
+        export.read(0, start);
+        return start.getInt(0) == XFS_MAGIC;
+      } catch (IOException e) {
+        failure = e;
+      }
+    }
+    throw failure;
   }
 
   private CommandException unfenced(String reason) {

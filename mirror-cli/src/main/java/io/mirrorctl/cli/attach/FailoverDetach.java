@@ -4,9 +4,9 @@ import io.mirrorctl.attach.failover.FailoverConfig;
 import io.mirrorctl.attach.failover.FailoverDirectory;
 import io.mirrorctl.attach.failover.FailoverDirectory.File;
 import io.mirrorctl.attach.failover.FailoverDirectory.Request;
-import io.mirrorctl.attach.failover.FailoverSupervisor;
 import io.mirrorctl.cli.host.HostSystem;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.env.HostName;
 import io.mirrorctl.nbd.failover.FailoverRequest;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
@@ -69,7 +69,7 @@ record FailoverDetach(HostSystem host, String array, Consumer<String> notes, Env
    */
   void forget(boolean force) throws IOException, InterruptedException {
     var units = new FailoverUnits(host, array);
-    String self = FailoverSupervisor.hostName();
+    String self = HostName.local();
     try {
       FailoverConfig config = units.config().orElseThrow();
       try (var cluster = new FailoverCluster(config.uuid(), config.currentNodes(), env)) {
