@@ -22,7 +22,16 @@ public final class CoreRules {
   /** The packages of the engine. Each may use only itself and the packages before it. */
   static final List<String> LAYERS =
       List.of(
-          "env", "block", "format", "bitmap", "checksum", "readd", "array", "resync", "simulation");
+          "env",
+          "block",
+          "pool",
+          "format",
+          "bitmap",
+          "checksum",
+          "readd",
+          "array",
+          "resync",
+          "simulation");
 
   private CoreRules() {}
 

@@ -1,0 +1,62 @@
+package io.mirrorctl.core.pool;
+
+import static com.google.common.base.Preconditions.checkArgument;
+
+/**
+ * The space of a pool, and the rules that decide whether it accepts a new or larger file. Member
+ * files are sparse, so a pool counts each at its full size, which it has <em>promised</em>.
+ *
+ * @param capacityBytes the size of the file system, without what it reserves for other users
+ * @param usedBytes the storage that member files and all other files occupy
+ * @param memberBytes the part of {@code usedBytes} that member files occupy
+ * @param promisedBytes the sum of the sizes of all member files
+ * @param overcommit the factor by which the operator has raised the limit for promises, at least 1
+ */
+public record PoolSpace(
+    long capacityBytes, long usedBytes, long memberBytes, long promisedBytes, double overcommit) {
+  /** The share of the capacity from which a pool is reported as nearly full. */
+  public static final double WARNING_SHARE = 0.85;
+
+  /** The share of the capacity that limits both the promises and the use of a growing pool. */
+  public static final double LIMIT_SHARE = 0.90;
+
+  public PoolSpace {
+    checkArgument(
+        capacityBytes >= 0 && usedBytes >= 0 && memberBytes >= 0 && promisedBytes >= 0,
+        "an amount of space is negative");
+    checkArgument(
+        overcommit >= 1 && Double.isFinite(overcommit),
+        "the overcommit factor must be at least 1, but is %s",
+        overcommit);
+  }
+
+  /** Returns the storage that is occupied by anything other than member files. */
+  public long foreignBytes() {
+    return Math.max(0, usedBytes - memberBytes);
+  }
+
+  /** Returns the largest total size of member files that the pool accepts. */
+  public long promiseLimitBytes() {
+    return (long) (Math.max(0, capacityBytes - foreignBytes()) * LIMIT_SHARE * overcommit);
+  }
+
+  /** Returns the size of the largest file that the pool accepts, which is 0 if it is full. */
+  public long unpromisedBytes() {
+    return isFull() ? 0 : Math.max(0, promiseLimitBytes() - promisedBytes);
+  }
+
+  /** Returns whether the actual use calls for a warning. */
+  public boolean isNearlyFull() {
+    return usedBytes >= capacityBytes * WARNING_SHARE;
+  }
+
+  /** Returns whether the actual use is so high that the pool refuses new and larger files. */
+  public boolean isFull() {
+    return usedBytes >= capacityBytes * LIMIT_SHARE;
+  }
+
+  /** Returns whether the pool accepts that its files become larger by the given total. */
+  public boolean canPromise(long additionalBytes) {
+    return additionalBytes <= unpromisedBytes();
+  }
+}
