@@ -23,6 +23,7 @@ import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.locks.Condition;
 import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.BooleanSupplier;
+import java.util.function.Supplier;
 import java.util.random.RandomGenerator;
 import org.jspecify.annotations.Nullable;
 
@@ -59,6 +60,9 @@ final class Export {
   private final ExportWriteAccessLock writerLock;
   private final BooleanSupplier neverWritten;
 
+  /** Returns why no new session is admitted, if that is so. It does not block. */
+  private final Supplier<Optional<String>> refusal;
+
   /** Whether {@link #testRead} is waiting for the device. */
   private final AtomicBoolean testing = new AtomicBoolean();
 
@@ -82,7 +86,9 @@ final class Export {
       boolean readOnly,
       AttachedClient attachedClient,
       ExportWriteAccessLock writerLock,
-      BooleanSupplier neverWritten) {
+      BooleanSupplier neverWritten,
+      Supplier<Optional<String>> refusal) {
+    this.refusal = refusal;
     this.neverWritten = neverWritten;
     this.attachedClient = attachedClient;
     this.writerLock = writerLock;
@@ -291,6 +297,10 @@ final class Export {
       while (true) {
         if (closed) {
           return "the export is being closed";
+        }
+        Optional<String> refused = refusal.get();
+        if (refused.isPresent()) {
+          return refused.get();
         }
         if (readOnly && session.mayWrite()) {
           return "the export has just become read-only; connect again";

@@ -9,7 +9,9 @@ import java.io.IOException;
 import java.nio.charset.StandardCharsets;
 import java.time.Duration;
 import java.util.List;
+import java.util.Map;
 import java.util.Optional;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ConcurrentSkipListMap;
 import java.util.function.BooleanSupplier;
 
@@ -25,6 +27,7 @@ public final class NbdExports {
   private static final Duration DEFAULT_DRAIN_TIMEOUT = Duration.ofSeconds(30);
 
   private final ConcurrentSkipListMap<String, Export> byName = new ConcurrentSkipListMap<>();
+  private final Map<String, String> refusals = new ConcurrentHashMap<>();
   private volatile Optional<FailoverService> failover = Optional.empty();
 
   /** Lets clients use the failover records of the cluster to which the exports belong. */
@@ -103,7 +106,8 @@ public final class NbdExports {
                 readOnly,
                 new AttachedClient(attachLock),
                 writerLock,
-                neverWritten))
+                neverWritten,
+                () -> Optional.ofNullable(refusals.get(name))))
         != null) {
       throw new IllegalArgumentException("an NBD export named \"" + name + "\" already exists");
     }
@@ -129,6 +133,19 @@ public final class NbdExports {
   public List<String> admitOnlyReaders(String name) {
     Export export = byName.get(name);
     return export == null ? List.of() : export.admitOnlyReaders();
+  }
+
+  /**
+   * Refuses new clients of the export with this name, even if it is added later, until {@link
+   * #admitNewClients} is called. Afterwards, {@link #clients} lists every client that was admitted.
+   */
+  public void refuseNewClients(String name, String reason) {
+    refusals.put(name, reason);
+  }
+
+  /** Reverses {@link #refuseNewClients}. */
+  public void admitNewClients(String name) {
+    refusals.remove(name);
   }
 
   /**

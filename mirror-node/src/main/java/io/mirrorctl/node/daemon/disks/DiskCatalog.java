@@ -84,7 +84,8 @@ public record DiskCatalog(
 
   /**
    * Scans for one array like {@link #scan}, but does not wait long for unrelated disks once all
-   * members have been found.
+   * members have been found. The disks of other remembered arrays are probed only if a member is
+   * still missing, because it may have taken one of their names.
    *
    * @param hints the paths, patterns and URLs at which the array's members were last seen
    */
@@ -95,13 +96,39 @@ public record DiskCatalog(
                 recorded.stream(),
                 hints.stream().filter(hint -> !DiskSearchPatterns.hasWildcard(hint)))
             .toList();
-    MemberDiskScanner.Result scanned = scanner.probeFor(array, scanner.disks(), expected);
+    MemberDiskScanner.Result scanned = probeOwnDisksFirst(array, hints, expected);
     if (scanned.containsArray(array)) {
       return scanned;
     }
     var host = new ScannedDiskSet(scanner.probeFor(array, hostDevices.get(), expected).members());
     return scanned.with(
         ScannedDiskSet.NONE.verifiedMembersIn(host.ofArray(array), recorded).list());
+  }
+
+  private MemberDiskScanner.Result probeOwnDisksFirst(
+      UUID array, List<String> hints, List<String> expected) {
+    List<String> own = scanner.disksWith(hints);
+    MemberDiskScanner.Result first = scanner.probeFor(array, own, expected);
+    ScannedDiskSet found = new ScannedDiskSet(first.members()).ofArray(array);
+    if (found.hasAllRoles()) {
+      return first;
+    }
+    List<String> others =
+        scanner.disks().stream().filter(disk -> !DiskSearchPatterns.isAmong(disk, own)).toList();
+    if (others.isEmpty()) {
+      return first;
+    }
+    // The members are included, so that the probe can tell when the array is complete.
+    MemberDiskScanner.Result second =
+        scanner.probeFor(
+            array, Stream.concat(found.names().stream(), others.stream()).toList(), expected);
+    return new MemberDiskScanner.Result(
+        own.size() + others.size(),
+        second.members(),
+        ImmutableList.<String>builder()
+            .addAll(first.exclusions())
+            .addAll(second.exclusions())
+            .build());
   }
 
   private ScannedDiskSet members(List<String> disks) {

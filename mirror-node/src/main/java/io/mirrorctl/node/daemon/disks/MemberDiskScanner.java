@@ -348,8 +348,13 @@ public final class MemberDiskScanner {
 
   /** Returns the names of all existing disks that match the patterns. */
   List<String> disks() {
+    return disksWith(remembered);
+  }
+
+  /** Returns the names of the existing disks that match the configured or the given patterns. */
+  List<String> disksWith(List<String> more) {
     return DiskSearchPatterns.expand(
-        Stream.concat(patterns.stream(), remembered.stream()).distinct().toList());
+        Stream.concat(patterns.stream(), more.stream()).distinct().toList());
   }
 
   /**

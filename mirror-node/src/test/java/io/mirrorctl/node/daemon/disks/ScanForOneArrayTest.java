@@ -15,8 +15,10 @@ import java.nio.file.Path;
 import java.time.Duration;
 import java.util.List;
 import java.util.Optional;
+import java.util.Set;
 import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.atomic.AtomicInteger;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.Test;
@@ -85,6 +87,30 @@ class ScanForOneArrayTest {
     assertThat(hungProbes).hasValue(1);
     respond();
     assertThat(waiting.get()).containsExactly(path("c"), path("hung"));
+  }
+
+  @Test
+  void theDisksOfOtherRememberedArraysAreProbedOnlyIfAMemberIsMissing() throws Exception {
+    UUID array = create("a", "b");
+    UUID _ = create("c", "d");
+    Set<String> probed = ConcurrentHashMap.newKeySet();
+    OpenDiskSet.Opener opener =
+        disk -> {
+          probed.add(disk);
+          return DiskOpener.DEFAULT.open(disk, new DeviceAccess.ReadOnly());
+        };
+    var scanner = new MemberDiskScanner(List.of(), opener, Duration.ofDays(1), Env.system());
+    scanner.setRememberedDisks(List.of(path("a"), path("b"), path("c"), path("d")));
+    var finder =
+        new DesiredArrayDiskFinder(
+            new DiskCatalog(scanner, List.of(), new LastKnownDisks(Optional.empty()), List::of));
+
+    assertThat(find(finder, array, path("a"), path("b")).get())
+        .containsExactly(path("a"), path("b"));
+    assertThat(probed).containsExactlyInAnyOrder(path("a"), path("b"));
+    // The names of two disks have been swapped.
+    assertThat(find(finder, array, path("a"), path("c")).get())
+        .containsExactly(path("a"), path("b"));
   }
 
   @Test
