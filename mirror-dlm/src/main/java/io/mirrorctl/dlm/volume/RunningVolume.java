@@ -1,0 +1,22 @@
+package io.mirrorctl.dlm.volume;
+
+import io.mirrorctl.core.array.MirrorArray;
+import io.mirrorctl.core.pool.MemberFileName;
+import io.mirrorctl.core.pool.Pool;
+import java.io.IOException;
+
+/** The array of a volume that is running on this node. Only {@link #array} does not block. */
+public interface RunningVolume {
+  MirrorArray array();
+
+  /** Opens an existing file, and adds it to the array without force. */
+  void add(Pool pool, MemberFileName file) throws IOException;
+
+  /** Opens an existing file, and starts to replace an in-sync member with it, without force. */
+  void replace(String oldDisk, Pool pool, MemberFileName file) throws IOException;
+
+  /** Removes a faulty member or a spare on all nodes. */
+  default void remove(String disk) throws IOException {
+    array().members().remove(disk);
+  }
+}

@@ -1,0 +1,39 @@
+package io.mirrorctl.dlm.volume;
+
+import static java.util.Objects.requireNonNull;
+
+import io.mirrorctl.core.pool.MemberFileName;
+import java.util.UUID;
+
+/**
+ * The identity of a member file: the UUID of its pool, and its full name there.
+ *
+ * @param name the text of a {@link MemberFileName}
+ */
+public record VolumeFile(UUID pool, String name) {
+  public VolumeFile {
+    requireNonNull(pool);
+    var _ = MemberFileName.parse(name);
+  }
+
+  public static VolumeFile of(UUID pool, MemberFileName name) {
+    return new VolumeFile(pool, name.toString());
+  }
+
+  public MemberFileName fileName() {
+    return MemberFileName.parse(name);
+  }
+
+  /** Returns the identity that this file has while it is being initialized. */
+  VolumeFile asTemporary() {
+    return of(pool, fileName().asTemporary());
+  }
+
+  /**
+   * Returns whether a disk's path or URL denotes this file. The name decides, because file names
+   * are unique and nodes can reach a pool at different addresses.
+   */
+  boolean matches(String disk) {
+    return disk.contains(name);
+  }
+}

@@ -1,0 +1,59 @@
+package io.mirrorctl.dlm.volume;
+
+import java.io.IOException;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.UUID;
+
+/**
+ * What {@code Volumes} needs from its node, apart from the records.
+ *
+ * <p>Threading: any thread. Only the methods that throw {@link IOException} may block.
+ */
+public interface VolumeHost {
+  /** Returns the name of the cluster, or empty on a single host. */
+  Optional<String> cluster();
+
+  /**
+   * Returns all pools of the cluster or the host, including those that are unavailable. The trash
+   * entries of a pool that stays absent from this list are dropped.
+   */
+  List<KnownPool> pools();
+
+  /** Returns the number of this node's latest incarnation. A single host returns a constant. */
+  long incarnation();
+
+  /**
+   * Returns whether an incarnation is known to have left the cluster. The result is false for one
+   * that has joined so recently that this node does not know it yet.
+   */
+  boolean hasDeparted(long incarnation);
+
+  /** Returns the incarnations to fence at a pool, as a map from node number to the latest one. */
+  Map<Integer, Long> departedNodes() throws IOException;
+
+  /**
+   * Returns whether this node holds the cluster lock of the reconciliation loop, and has a valid
+   * lease. The result is always true on a single host.
+   */
+  boolean isCoordinator();
+
+  /**
+   * Throws unless a volume may be added under this name: all nodes support volumes, they are at
+   * most {@code Volumes.MAX_NODES}, and no ordinary array has the name.
+   */
+  void checkNewVolume(String name) throws IOException;
+
+  /** Returns the array with this UUID, if it is running on this node. */
+  Optional<RunningVolume> running(UUID array);
+
+  /** Returns whether no live node is running or starting a deleted volume any longer. */
+  boolean isDroppedEverywhere(VolumeRecord deleted) throws IOException;
+
+  /**
+   * Removes what else the cluster or the host has stored about a deleted volume's UUID. The name
+   * may already belong to another array. This method is idempotent.
+   */
+  void purge(VolumeRecord deleted) throws IOException;
+}
