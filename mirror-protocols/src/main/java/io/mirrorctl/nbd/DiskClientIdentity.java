@@ -48,27 +48,33 @@ public sealed interface DiskClientIdentity {
   }
 
   /**
-   * A host that has attached a node's array for its exclusive use.
+   * A host that has attached a node's array.
    *
    * @param id unique to this client, and the same on all of its connections to all nodes
    * @param reconnecting whether the host has written data through earlier connections and relies on
    *     that data
    * @param name a human-readable name
    * @param otherNodes the addresses to which the host can fail over, if it has reported them
+   * @param shared empty if the attachment is exclusive
    */
-  record Attached(UUID id, boolean reconnecting, String name, Optional<List<String>> otherNodes)
+  record Attached(
+      UUID id,
+      boolean reconnecting,
+      String name,
+      Optional<List<String>> otherNodes,
+      Optional<SharedAccess> shared)
       implements DiskClientIdentity {
-    public Attached(UUID id, boolean reconnecting, String name) {
-      this(id, reconnecting, name, Optional.empty());
+    public Attached(UUID id, boolean reconnecting, String name, Optional<SharedAccess> shared) {
+      this(id, reconnecting, name, Optional.empty(), shared);
     }
 
     public Attached withOtherNodes(List<String> addresses) {
-      return new Attached(id, reconnecting, name, Optional.of(List.copyOf(addresses)));
+      return new Attached(id, reconnecting, name, Optional.of(List.copyOf(addresses)), shared);
     }
 
     @Override
     public Attached asReconnecting() {
-      return new Attached(id, true, name, otherNodes);
+      return new Attached(id, true, name, otherNodes, shared);
     }
 
     @Override
@@ -89,7 +95,7 @@ public sealed interface DiskClientIdentity {
   default boolean isSameAs(DiskClientIdentity other) {
     return switch (this) {
       case Standalone(UUID id, _, _, _) -> other instanceof Standalone that && id.equals(that.id());
-      case Attached(UUID id, _, _, _) -> other instanceof Attached that && id.equals(that.id());
+      case Attached(UUID id, _, _, _, _) -> other instanceof Attached that && id.equals(that.id());
       case Unknown _, Member _ -> equals(other);
     };
   }

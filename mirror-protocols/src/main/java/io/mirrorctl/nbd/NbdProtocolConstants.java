@@ -248,6 +248,27 @@ public final class NbdProtocolConstants {
    */
   public static final int OPT_PLAIN_CLIENTS = 0x4d52_0040;
 
+  /**
+   * A private option with which a host attaches an array together with other hosts. The data is
+   * that of {@link #OPT_ATTACH}, followed by the {@link SharedAccess#ioTimeout} in milliseconds (32
+   * bits).
+   */
+  public static final int OPT_ATTACH_SHARED = 0x4d52_0070;
+
+  /**
+   * A private option that asks whether an array can be shared. The data is the same as for {@link
+   * #OPT_CHECK_PATH}. The node sends {@link #REP_SHARING} with the default I/O timeout in
+   * milliseconds and the name of an unfenced member, if any, and then an acknowledgement.
+   */
+  public static final int OPT_SHARING_TERMS = 0x4d52_0071;
+
+  /**
+   * A private option that revokes a host's shared attachment. The data is the export's name and the
+   * host's name, each preceded by its length. The node sends {@link #REP_SHARING} with the {@link
+   * SharedAttachLock.Revocation} and one line for each remaining host, and then an acknowledgement.
+   */
+  public static final int OPT_REVOKE = 0x4d52_0072;
+
   // ---- option replies ----------------------------------------------------------------------
 
   public static final int REP_ACK = 1;
@@ -284,6 +305,12 @@ public final class NbdProtocolConstants {
 
   /** A private reply to {@link #OPT_PLAIN_CLIENTS}, without data. */
   public static final int REP_TLS_ONLY = 0x4d52_0041;
+
+  /**
+   * A private reply to {@link #OPT_SHARING_TERMS} and {@link #OPT_REVOKE}: a 32-bit number and a
+   * text in UTF-8.
+   */
+  public static final int REP_SHARING = 0x4d52_0070;
 
   /** The bit that is set in the type of every error reply to an option. */
   public static final int REP_FLAG_ERROR = 1 << 31;

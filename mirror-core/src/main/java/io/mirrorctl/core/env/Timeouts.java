@@ -125,6 +125,16 @@ public final class Timeouts {
   }
 
   /**
+   * Returns the default time after which a shared attachment without contact is revoked. It lets
+   * the attachment abandon an unresponsive node, and then wait for the death of two nodes.
+   */
+  public static Duration sharedIo(Duration sessionTimeout) {
+    return Comparators.max(
+        NODE_REQUEST.multipliedBy(2),
+        NODE_REQUEST.plusSeconds(10).plus(sessionTimeout.multipliedBy(2)));
+  }
+
+  /**
    * Returns how long requests wait for a disconnected disk server before the nodes probe the disk.
    * The wait has to suit two kinds of failure. The first is the death of a host that runs both the
    * disk server and a node. In that case, the probes should finish at the moment when the dead

@@ -18,6 +18,7 @@ import io.mirrorctl.nbd.NbdProtocolConstants;
 import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.nbd.NodeIdentity;
 import io.mirrorctl.nbd.SessionId;
+import io.mirrorctl.nbd.SharedAccess;
 import io.mirrorctl.nbd.ShutdownVoteCodec;
 import io.mirrorctl.nbd.client.HandshakeOptionChannel.Reply;
 import io.mirrorctl.net.ProtocolViolation;
@@ -209,7 +210,7 @@ final class ClientHandshake {
     }
   }
 
-  private static byte[] encodeString(String string) {
+  static byte[] encodeString(String string) {
     byte[] text = string.getBytes(UTF_8);
     return ByteBuffer.allocate(4 + text.length).putInt(text.length).put(text).array();
   }
@@ -269,12 +270,26 @@ final class ClientHandshake {
             .isAck();
   }
 
-  /** Identifies this client to the server and requests an exclusive attachment to the array. */
+  /** Identifies this client to the server and requests an attachment to the array. */
   private void attach(DiskClientIdentity.Attached self) throws IOException {
-    Reply reply =
-        server.request(
-            NbdProtocolConstants.OPT_ATTACH,
-            encodeClient(self.id(), self.reconnecting() ? 2 : 1, self.name()));
+    byte[] client = encodeClient(self.id(), self.reconnecting() ? 2 : 1, self.name());
+    if (self.shared().isPresent()) {
+      attachShared(client, self.shared().get());
+    } else {
+      attachExclusively(client, self);
+    }
+    identified = true;
+    if (self.otherNodes().isPresent()) {
+      // Nodes of earlier releases do not support this option.
+      var _ =
+          server.request(
+              NbdProtocolConstants.OPT_OTHER_NODES, encodeStrings(self.otherNodes().get()));
+    }
+  }
+
+  private void attachExclusively(byte[] client, DiskClientIdentity.Attached self)
+      throws IOException {
+    Reply reply = server.request(NbdProtocolConstants.OPT_ATTACH, client);
     if (!reply.isAck()) {
       throw unsupported(
           "the server is not a node of this release, so it cannot keep other hosts from"
@@ -285,12 +300,17 @@ final class ClientHandshake {
         && !server.request(NbdProtocolConstants.OPT_FAILOVER).isAck()) {
       throw unsupported(NbdProtocolConstants.NO_FAILOVER_SUPPORT);
     }
-    identified = true;
-    if (self.otherNodes().isPresent()) {
-      // Nodes of earlier releases do not support this option.
-      var _ =
-          server.request(
-              NbdProtocolConstants.OPT_OTHER_NODES, encodeStrings(self.otherNodes().get()));
+  }
+
+  private void attachShared(byte[] client, SharedAccess access) throws IOException {
+    ByteBuffer data = ByteBuffer.allocate(client.length + Integer.BYTES);
+    data.put(client).putInt(Math.toIntExact(access.ioTimeout().toMillis()));
+    Reply reply = server.request(NbdProtocolConstants.OPT_ATTACH_SHARED, data.array());
+    if (reply.type() == NbdProtocolConstants.REP_ERR_UNSUP) {
+      throw unsupported(SharingClient.NO_SUPPORT);
+    }
+    if (!reply.isAck()) {
+      throw refusalException(reply);
     }
   }
 

@@ -21,6 +21,7 @@ import io.mirrorctl.nbd.DiskServerHealthSource;
 import io.mirrorctl.nbd.ExclusiveClientAttachLock;
 import io.mirrorctl.nbd.NbdProtocolConstants;
 import io.mirrorctl.nbd.NbdUri;
+import io.mirrorctl.nbd.SharedAccess;
 import java.io.IOException;
 import java.io.InterruptedIOException;
 import java.nio.ByteBuffer;
@@ -148,7 +149,25 @@ public final class NbdDevice
       boolean reconnecting,
       Env env)
       throws IOException {
-    var self = new DiskClientIdentity.Attached(client.id(), reconnecting, client.name());
+    return attach(uri, config, client, Optional.empty(), reconnecting, env);
+  }
+
+  /**
+   * Attaches to an array like the other overload, either exclusively or together with other hosts.
+   * This device sends no pings, so the nodes revoke a shared attachment if it stays idle for its
+   * I/O timeout.
+   *
+   * @param shared empty for an exclusive attachment
+   */
+  public static NbdDevice attach(
+      NbdUri uri,
+      NbdClientConfig config,
+      ExclusiveClientAttachLock.Client client,
+      Optional<SharedAccess> shared,
+      boolean reconnecting,
+      Env env)
+      throws IOException {
+    var self = new DiskClientIdentity.Attached(client.id(), reconnecting, client.name(), shared);
     return connect(ClientSession.Setup.of(uri, config, self, env));
   }
 

@@ -171,6 +171,11 @@ final class NbdRequest {
     return new NbdRequest(NbdProtocolConstants.CMD_FLUSH, 0, 0, 0, null, false);
   }
 
+  /** Creates a request without any effect, which asks the server to cache an empty range. */
+  static NbdRequest ping() {
+    return new NbdRequest(NbdProtocolConstants.CMD_CACHE, 0, 0, 0, null, false);
+  }
+
   static NbdRequest blockStatus(long offset, int length) {
     return new NbdRequest(NbdProtocolConstants.CMD_BLOCK_STATUS, 0, offset, length, null, false);
   }

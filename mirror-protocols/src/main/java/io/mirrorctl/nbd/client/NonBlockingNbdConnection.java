@@ -9,6 +9,7 @@ import io.mirrorctl.nbd.ExclusiveClientAttachLock;
 import io.mirrorctl.nbd.NbdProtocolConstants;
 import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.nbd.SessionId;
+import io.mirrorctl.nbd.SharedAccess;
 import io.mirrorctl.net.ProtocolViolation;
 import java.io.Closeable;
 import java.io.EOFException;
@@ -21,6 +22,7 @@ import java.util.ArrayDeque;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Optional;
 import java.util.Queue;
 import org.jspecify.annotations.Nullable;
 
@@ -92,11 +94,27 @@ public final class NonBlockingNbdConnection implements Closeable {
       ExclusiveClientAttachLock.Client client,
       Env env)
       throws IOException {
+    return reattach(uri, otherNodes, config, client, Optional.empty(), env);
+  }
+
+  /**
+   * Reattaches like the other overloads, either exclusively or together with other hosts.
+   *
+   * @param shared empty for an exclusive attachment
+   */
+  public static NonBlockingNbdConnection reattach(
+      NbdUri uri,
+      List<NbdUri> otherNodes,
+      NbdClientConfig config,
+      ExclusiveClientAttachLock.Client client,
+      Optional<SharedAccess> shared,
+      Env env)
+      throws IOException {
     Deadline deadline = Deadline.in(config.connectTimeout(), env.ticker());
     // The monotonic clock orders the sessions of all processes that act for this client.
     var session = new SessionId(client.id(), env.ticker().read());
     var self =
-        new DiskClientIdentity.Attached(client.id(), true, client.name())
+        new DiskClientIdentity.Attached(client.id(), true, client.name(), shared)
             .withOtherNodes(otherNodes.stream().map(node -> node.address().toString()).toList());
     ClientSocket socket = null;
     try {
@@ -155,12 +173,26 @@ public final class NonBlockingNbdConnection implements Closeable {
   }
 
   public void writeZeroes(long offset, int length, boolean keepAllocated, Completion completion) {
+    writeZeroes(offset, length, keepAllocated, false, completion);
+  }
+
+  /** Queues zeroes, which carry the FUA flag if they must be {@code durable} on completion. */
+  public void writeZeroes(
+      long offset, int length, boolean keepAllocated, boolean durable, Completion completion) {
     int flags = keepAllocated ? NbdProtocolConstants.CMD_FLAG_NO_HOLE : 0;
-    enqueue(NbdRequest.writeZeroes(offset, length, flags, false, export), completion);
+    enqueue(NbdRequest.writeZeroes(offset, length, flags, durable, export), completion);
   }
 
   public void flush(Completion completion) {
     enqueue(NbdRequest.flush(), completion);
+  }
+
+  /**
+   * Queues a request that the node answers without its disks. A shared attachment must send some
+   * request in every {@link SharedAccess#pingInterval}, even while it waits for replies.
+   */
+  public void ping(Completion completion) {
+    enqueue(NbdRequest.ping(), completion);
   }
 
   private void enqueue(NbdRequest request, Completion completion) {

@@ -35,7 +35,7 @@ final class AttachedClient {
    * short time is enough, because any client that is waiting to attach will retry and trigger
    * another check.
    */
-  private static final long PROBE_DURATION_NANOS = TimeUnit.SECONDS.toNanos(10);
+  static final long PROBE_DURATION_NANOS = TimeUnit.SECONDS.toNanos(10);
 
   private final ExclusiveClientAttachLock attachLock;
 

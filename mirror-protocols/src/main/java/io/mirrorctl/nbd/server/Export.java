@@ -10,6 +10,7 @@ import io.mirrorctl.core.env.Backoff;
 import io.mirrorctl.nbd.DiskClientIdentity;
 import io.mirrorctl.nbd.NbdProtocolConstants;
 import io.mirrorctl.nbd.SessionId;
+import io.mirrorctl.nbd.SharedAttachLock;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.nio.ByteBuffer;
@@ -57,6 +58,7 @@ final class Export {
   private final BlockDevice device;
   private final String description;
   private final AttachedClient attachedClient;
+  private final Optional<SharedAttachLock> sharing;
   private final ExportWriteAccessLock writerLock;
   private final BooleanSupplier neverWritten;
 
@@ -85,12 +87,14 @@ final class Export {
       String description,
       boolean readOnly,
       AttachedClient attachedClient,
+      Optional<SharedAttachLock> sharing,
       ExportWriteAccessLock writerLock,
       BooleanSupplier neverWritten,
       Supplier<Optional<String>> refusal) {
     this.refusal = refusal;
     this.neverWritten = neverWritten;
     this.attachedClient = attachedClient;
+    this.sharing = sharing;
     this.writerLock = writerLock;
     this.name = name;
     this.device = device;
@@ -109,6 +113,11 @@ final class Export {
   /** Returns the object that tracks which client has attached this export. */
   AttachedClient attachedClient() {
     return attachedClient;
+  }
+
+  /** Returns the admission of shared attachments, if the export is a clustered array. */
+  Optional<SharedAttachLock> sharing() {
+    return sharing;
   }
 
   /** Returns the lock that the server must acquire before it lets a client write to this export. */

@@ -4,6 +4,7 @@ import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.nbd.ExclusiveClientAttachLock;
 import io.mirrorctl.nbd.NbdProtocolConstants;
+import io.mirrorctl.nbd.SharedAttachLock;
 import io.mirrorctl.nbd.failover.FailoverService;
 import java.io.IOException;
 import java.nio.charset.StandardCharsets;
@@ -95,6 +96,31 @@ public final class NbdExports {
       ExclusiveClientAttachLock attachLock,
       ExportWriteAccessLock writerLock,
       BooleanSupplier neverWritten) {
+    add(
+        name,
+        device,
+        description,
+        readOnly,
+        attachLock,
+        Optional.empty(),
+        writerLock,
+        neverWritten);
+  }
+
+  /**
+   * Exports a device like the other overloads, and lets several hosts attach it together.
+   *
+   * @param sharing admits shared attachments; empty to refuse them
+   */
+  public void add(
+      String name,
+      BlockDevice device,
+      String description,
+      boolean readOnly,
+      ExclusiveClientAttachLock attachLock,
+      Optional<SharedAttachLock> sharing,
+      ExportWriteAccessLock writerLock,
+      BooleanSupplier neverWritten) {
     checkString("name", name);
     checkString("description", description);
     if (byName.putIfAbsent(
@@ -105,6 +131,7 @@ public final class NbdExports {
                 description,
                 readOnly,
                 new AttachedClient(attachLock),
+                sharing,
                 writerLock,
                 neverWritten,
                 () -> Optional.ofNullable(refusals.get(name))))
@@ -166,13 +193,33 @@ public final class NbdExports {
 
   /**
    * Returns the host that has attached the given export, whether or not the host is currently
-   * connected.
+   * connected. If hosts share the export, the result lists their names.
    *
    * @throws IOException if the host cannot be determined
    */
   public Optional<String> attachedBy(String name) throws IOException {
     Export export = byName.get(name);
-    return export == null ? Optional.empty() : export.attachedClient().name();
+    if (export == null) {
+      return Optional.empty();
+    }
+    Optional<String> holder = export.attachedClient().name();
+    return holder.isEmpty() ? holder : joined(sharedBy(name)).or(() -> holder);
+  }
+
+  /**
+   * Returns the sorted names of the hosts that share the given export, whether or not they are
+   * currently connected.
+   *
+   * @throws IOException if the hosts cannot be determined
+   */
+  public List<String> sharedBy(String name) throws IOException {
+    Optional<SharedAttachLock> sharing =
+        Optional.ofNullable(byName.get(name)).flatMap(Export::sharing);
+    return sharing.isPresent() ? sharing.get().hosts() : List.of();
+  }
+
+  private static Optional<String> joined(List<String> hosts) {
+    return hosts.isEmpty() ? Optional.empty() : Optional.of(String.join(", ", hosts));
   }
 
   /**
@@ -181,7 +228,13 @@ public final class NbdExports {
    */
   public Optional<String> connectedHost(String name, Env env) {
     Export export = byName.get(name);
-    return export == null ? Optional.empty() : export.attachedClient().probeConnectedHost(env);
+    if (export == null) {
+      return Optional.empty();
+    }
+    return export
+        .attachedClient()
+        .probeConnectedHost(env)
+        .or(() -> export.sharing().flatMap(sharing -> joined(sharing.probeConnectedHosts())));
   }
 
   /**

@@ -4,9 +4,11 @@ import com.google.common.io.ByteArrayDataOutput;
 import com.google.common.io.ByteStreams;
 import io.mirrorctl.core.block.BlockSizes;
 import io.mirrorctl.nbd.NbdProtocolConstants;
+import io.mirrorctl.nbd.SharedAttachLock;
 import java.nio.ByteBuffer;
 import java.nio.charset.StandardCharsets;
 import java.nio.file.Path;
+import java.util.List;
 import java.util.UUID;
 
 /** The replies to one option, collected so that they can be sent in a single write. */
@@ -95,6 +97,24 @@ final class NbdOptionReplyWriter {
 
   void failoverPart(String text) {
     writeStringReply(NbdProtocolConstants.REP_FAILOVER, text);
+  }
+
+  void sharingTerms(SharedAttachLock.Terms terms) {
+    writeSharingReply(
+        Math.toIntExact(terms.defaultIoTimeout().toMillis()), terms.unfencedMember().orElse(""));
+  }
+
+  @SuppressWarnings("EnumOrdinal") // The enum documents its ordinals as the wire format.
+  void revocation(SharedAttachLock.Revocation outcome, List<String> hosts) {
+    writeSharingReply(outcome.ordinal(), String.join("\n", hosts));
+  }
+
+  private void writeSharingReply(int number, String text) {
+    byte[] bytes = text.getBytes(StandardCharsets.UTF_8);
+    int length = Math.min(bytes.length, NbdProtocolConstants.MAX_STRING);
+    writeHeader(NbdProtocolConstants.REP_SHARING, Integer.BYTES + length);
+    out.writeInt(number);
+    out.write(bytes, 0, length);
   }
 
   void tlsOnly() {

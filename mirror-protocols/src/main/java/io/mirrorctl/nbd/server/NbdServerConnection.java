@@ -1,6 +1,7 @@
 package io.mirrorctl.nbd.server;
 
 import io.mirrorctl.nbd.DiskClientIdentity;
+import io.mirrorctl.nbd.ExclusiveClientAttachLock;
 import io.mirrorctl.net.BlockingByteStream;
 import io.mirrorctl.net.ConnectionInputBuffer;
 import io.mirrorctl.net.ConnectionWatchdog;
@@ -198,7 +199,8 @@ final class NbdServerConnection
     }
     Export export = handshake.export();
     // This refusal is permanent, so it precedes all those that make the client try again.
-    if (handshake.client() instanceof DiskClientIdentity.Attached client) {
+    if (handshake.client() instanceof DiskClientIdentity.Attached client
+        && client.shared().isEmpty()) {
       Optional<String> displaced =
           export.attachedClient().displacementReason(client, maxWaitNanos());
       if (displaced.isPresent()) {
@@ -217,7 +219,10 @@ final class NbdServerConnection
             peer, transport, input, handshake, server, () -> cleanUp(export));
     String rejection = export.admit(candidate, arrivalNanos, maxWaitNanos());
     if (rejection == null && handshake.client() instanceof DiskClientIdentity.Attached client) {
-      rejection = export.attachedClient().admit(candidate, client, maxWaitNanos(), server.env());
+      rejection =
+          client.shared().isPresent()
+              ? admitSharer(export, candidate, client)
+              : export.attachedClient().admit(candidate, client, maxWaitNanos(), server.env());
       if (rejection != null) {
         export.onSessionEnded(candidate);
       }
@@ -241,6 +246,34 @@ final class NbdServerConnection
     return rejection;
   }
 
+  /** Returns the reason for refusing a shared attachment, or null if it is admitted. */
+  private @Nullable String admitSharer(
+      Export export, NbdTransmissionSession candidate, DiskClientIdentity.Attached client)
+      throws InterruptedException {
+    if (export.sharing().isEmpty()) {
+      return SharingOptions.NOT_CLUSTERED;
+    }
+    if (!candidate.mayWrite()) {
+      return "the array is read-only for NBD clients, because it is an iSCSI LUN or was assembled"
+          + " read-only";
+    }
+    try {
+      candidate.share(
+          export
+              .sharing()
+              .get()
+              .admit(
+                  new ExclusiveClientAttachLock.Client(client.id(), client.name()),
+                  client.shared().orElseThrow(),
+                  client.reconnecting(),
+                  new SharerConnection(candidate, server.env()),
+                  Duration.ofNanos(maxWaitNanos())));
+      return null;
+    } catch (IOException e) {
+      return String.valueOf(e.getMessage());
+    }
+  }
+
   /** Describes a client so that an operator can find it. */
   private String describe(HandshakeResult handshake) {
     String export = handshake.export().name();
@@ -257,6 +290,7 @@ final class NbdServerConnection
     NbdTransmissionSession ended = session;
     if (ended != null) {
       export.attachedClient().onSessionEnded(ended);
+      ended.endSharing();
       export.onSessionEnded(ended);
       server.fences().ifPresent(fences -> fences.onSessionEnded(ended));
     }

@@ -244,7 +244,11 @@ final class NbdServerHandshake {
         case NbdProtocolConstants.OPT_HOST_REPORT -> handleHostReport(data, replies);
         case NbdProtocolConstants.OPT_NEVER_WRITTEN -> handleNeverWritten(data, replies);
         case NbdProtocolConstants.OPT_POLL_SHUTDOWN -> handlePollShutdown(data, replies);
-        case NbdProtocolConstants.OPT_ATTACH -> handleAttach(data, replies);
+        case NbdProtocolConstants.OPT_ATTACH -> handleAttach(false, data, replies);
+        case NbdProtocolConstants.OPT_ATTACH_SHARED -> handleAttach(true, data, replies);
+        case NbdProtocolConstants.OPT_SHARING_TERMS ->
+            SharingOptions.handleTerms(server, data, replies);
+        case NbdProtocolConstants.OPT_REVOKE -> SharingOptions.handleRevoke(server, data, replies);
         case NbdProtocolConstants.OPT_OTHER_NODES -> handleOtherNodes(data, replies);
         case NbdProtocolConstants.OPT_FAILOVER -> FailoverOption.handle(server, bytes, replies);
         case NbdProtocolConstants.OPT_TEST_READ -> ExportTestRead.handle(server, data, replies);
@@ -521,13 +525,13 @@ final class NbdServerHandshake {
     replies.ack();
   }
 
-  private void handleAttach(OptionDataReader data, NbdOptionReplyWriter replies)
+  private void handleAttach(boolean shared, OptionDataReader data, NbdOptionReplyWriter replies)
       throws MalformedOptionException {
     if (server.fences().isPresent()) {
       replies.error(NbdProtocolConstants.REP_ERR_UNSUP, "this is a disk server, and has no arrays");
       return;
     }
-    DiskClientIdentity.Attached identity = data.attachedClient();
+    DiskClientIdentity.Attached identity = shared ? data.sharingClient() : data.attachedClient();
     data.requireEnd();
     checkSameIdentity(identity);
     client = identity;

@@ -4,9 +4,11 @@ import com.google.common.base.Ticker;
 import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.block.Batch;
 import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.ClientLivenessCheck;
 import io.mirrorctl.nbd.DiskClientIdentity;
 import io.mirrorctl.nbd.NbdProtocolConstants;
 import io.mirrorctl.nbd.SessionId;
+import io.mirrorctl.nbd.SharedAttachLock;
 import io.mirrorctl.net.BlockingByteStream;
 import io.mirrorctl.net.ConnectionInputBuffer;
 import io.mirrorctl.net.MessageTransferTimeout;
@@ -42,6 +44,11 @@ final class NbdTransmissionSession
   private final boolean mayWrite;
 
   private volatile boolean detached;
+
+  /** The admission of a shared attachment, or null for any other client. */
+  private volatile SharedAttachLock.@Nullable Admission sharing;
+
+  private final ClientLivenessCheck liveness = new ClientLivenessCheck(this::mayBegin);
 
   /**
    * The number of modifying requests that have been received and have not yet completed on the
@@ -96,7 +103,7 @@ final class NbdTransmissionSession
             device,
             commands,
             buffers,
-            () -> !dispatcher.isAborted(),
+            this::mayBegin,
             dispatcher::executeOnThread,
             this::onAsyncResult);
   }
@@ -104,6 +111,25 @@ final class NbdTransmissionSession
   @Override
   public String toString() {
     return dispatcher.toString();
+  }
+
+  /** Makes the session's writes depend on an admission. Must be called before {@link #serve}. */
+  void share(SharedAttachLock.Admission admission) {
+    sharing = admission;
+  }
+
+  /** Ends the admission of a shared attachment, once all threads have finished. */
+  void endSharing() {
+    SharedAttachLock.Admission admission = sharing;
+    if (admission != null) {
+      admission.end(detached);
+    }
+  }
+
+  /** Returns whether a write may start on the disks now. */
+  private boolean mayBegin() {
+    SharedAttachLock.Admission admission = sharing;
+    return !dispatcher.isAborted() && (admission == null || admission.isLive());
   }
 
   /** Serves requests on the calling thread; see {@link RequestDispatcher#serve}. */
@@ -238,6 +264,10 @@ final class NbdTransmissionSession
 
   @Override
   public void onReceived(Request request) {
+    SharedAttachLock.Admission admission = sharing;
+    if (admission != null) {
+      admission.onRequest();
+    }
     if (request.modifies()) {
       writesInFlight.incrementAndGet();
     }
@@ -284,9 +314,17 @@ final class NbdTransmissionSession
       discard(request);
       return new NbdRequestResult.Failed(request, RequestError.SHUTDOWN);
     }
-    NbdRequestResult reply = commands.execute(request);
+    NbdRequestResult reply = sharing == null ? commands.execute(request) : executeIfLive(request);
     onDeviceCompleted(reply);
     return reply;
+  }
+
+  private NbdRequestResult executeIfLive(Request request) {
+    try {
+      return liveness.run(() -> commands.execute(request));
+    } catch (IOException e) {
+      return commands.failureResult(request, e);
+    }
   }
 
   private void onDeviceCompleted(NbdRequestResult reply) {

@@ -1,14 +1,18 @@
 package io.mirrorctl.nbd.server;
 
+import com.google.common.base.CharMatcher;
 import io.mirrorctl.nbd.DiskClientIdentity;
 import io.mirrorctl.nbd.NbdProtocolConstants;
 import io.mirrorctl.nbd.NodeIdentity;
 import io.mirrorctl.nbd.SessionId;
+import io.mirrorctl.nbd.SharedAccess;
 import java.nio.ByteBuffer;
 import java.nio.charset.CharacterCodingException;
 import java.nio.charset.StandardCharsets;
+import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.Optional;
 import java.util.UUID;
 
 /**
@@ -112,7 +116,38 @@ final class OptionDataReader {
       throw new MalformedOptionException(
           "a client that attaches an array must request write access");
     }
-    return new DiskClientIdentity.Attached(client.id(), client.reconnecting(), client.name());
+    return new DiskClientIdentity.Attached(
+        client.id(), client.reconnecting(), client.name(), Optional.empty());
+  }
+
+  /** Reads the identity of a host that attaches an array together with other hosts. */
+  DiskClientIdentity.Attached sharingClient() throws MalformedOptionException {
+    DiskClientIdentity.Attached client = attachedClient();
+    try {
+      return new DiskClientIdentity.Attached(
+          client.id(),
+          client.reconnecting(),
+          checkHostName(client.name()),
+          Optional.of(new SharedAccess(Duration.ofMillis(u32()))));
+    } catch (IllegalArgumentException e) {
+      throw new MalformedOptionException(e.getMessage());
+    }
+  }
+
+  /** Reads the name of a sharing host. */
+  String hostName() throws MalformedOptionException {
+    return checkHostName(string());
+  }
+
+  private static String checkHostName(String name) throws MalformedOptionException {
+    if (name.isEmpty()
+        || name.length() > SharedAccess.MAX_HOST_LENGTH
+        || !CharMatcher.inRange('!', '~').matchesAllOf(name)) {
+      throw new MalformedOptionException(
+          "the name of a sharing host must have 1 to %d printable ASCII characters and no spaces"
+              .formatted(SharedAccess.MAX_HOST_LENGTH));
+    }
+    return name;
   }
 
   /** Checks that all data has been consumed. */
