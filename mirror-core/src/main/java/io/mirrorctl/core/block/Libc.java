@@ -53,6 +53,10 @@ final class Libc {
   private static final int OFD_GETLK = 36;
   private static final int OFD_SETLK = 37;
   private static final int OFD_SETLKW = 38;
+  private static final int F_SETSIG = 10;
+  private static final int F_SETLEASE = 1024;
+  private static final int SIGURG = 23;
+  private static final int LOCK_EX = 2;
   private static final int AT_FDCWD = -100;
   private static final int AT_EMPTY_PATH = 0x1000;
   private static final int STATX_BASIC_AND_DIOALIGN = 0x227ff;
@@ -81,6 +85,8 @@ final class Libc {
       downcall("pwritev2", FunctionDescriptor.of(LONG, INT, POINTER, INT, LONG, INT));
   private static final MethodHandle FDATASYNC =
       downcall("fdatasync", FunctionDescriptor.of(INT, INT));
+  private static final MethodHandle FSYNC = downcall("fsync", FunctionDescriptor.of(INT, INT));
+  private static final MethodHandle FLOCK = downcall("flock", FunctionDescriptor.of(INT, INT, INT));
   private static final MethodHandle FALLOCATE =
       downcall("fallocate", FunctionDescriptor.of(INT, INT, INT, LONG, LONG));
   private static final MethodHandle FTRUNCATE =
@@ -265,6 +271,30 @@ final class Libc {
     } catch (Throwable t) {
       throw callFailure("fdatasync", t);
     }
+  }
+
+  static int fsync(int fd) {
+    return retryOnEintr("fsync", errno -> (int) FSYNC.invokeExact(errno, fd));
+  }
+
+  /** Waits for an exclusive flock(2) lock, which lasts until the descriptor is closed. */
+  static int flock(int fd) {
+    return retryOnEintr("flock", errno -> (int) FLOCK.invokeExact(errno, fd, LOCK_EX));
+  }
+
+  /**
+   * Takes a write lease, which lasts until the descriptor is closed. Fails with EAGAIN if the file
+   * is open through any other descriptor.
+   */
+  static int takeWriteLease(int fd) {
+    // Another open signals the lease holder. SIGIO would end this process, but SIGURG is ignored.
+    int result = fcntl(fd, F_SETSIG, SIGURG);
+    return result < 0 ? result : fcntl(fd, F_SETLEASE, LOCK_WRITE);
+  }
+
+  private static int fcntl(int fd, int command, int argument) {
+    MemorySegment value = MemorySegment.ofAddress(argument);
+    return retryOnEintr("fcntl", errno -> (int) FCNTL.invokeExact(errno, fd, command, value));
   }
 
   static int fallocate(int fd, int mode, long offset, long length) {

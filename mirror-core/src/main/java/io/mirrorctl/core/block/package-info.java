@@ -24,6 +24,8 @@
  *       describes the file, {@code TruncationDetector} detects truncation, and {@code
  *       SparseFileSpaceUsage} describes the file's space. {@code DevicePathVerifier} checks that
  *       the path still leads to the file, and {@code DiskPathCheckCache} holds the result.
+ *   <li><b>Directories of files.</b> An {@code OpenDirectory} changes its files through {@code
+ *       DirectoryFile}, and {@code BackingDisks} describes the disks that store it.
  *   <li><b>Mutual exclusion.</b> {@code FileLocks} enforces the {@code DeviceAccess}. {@code
  *       DeviceHolderFinder} and {@code FileLockHolderFinder} identify the other users.
  *   <li><b>Trim and zeroing.</b> A {@code ThinProvisioningOperations} is a {@code

@@ -1,0 +1,160 @@
+package io.mirrorctl.core.block;
+
+import java.io.Closeable;
+import java.io.File;
+import java.io.IOException;
+import java.nio.file.DirectoryIteratorException;
+import java.nio.file.DirectoryStream;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Optional;
+import java.util.concurrent.atomic.AtomicBoolean;
+
+/**
+ * A directory that is held open, so that a sequence of operations acts on the same directory even
+ * if its file system is unmounted meanwhile, or another is mounted over it.
+ *
+ * <p>Threading: any thread, but no operation may overlap {@link #close}. Methods block for as long
+ * as the file system does.
+ */
+public final class OpenDirectory implements Closeable {
+  private final Path name;
+  private final int descriptor;
+  private final FileStatus status;
+  private final Path handle;
+  private final AtomicBoolean closed = new AtomicBoolean();
+
+  /** The size of a regular file, and the storage that it occupies. */
+  public record FileSize(long bytes, long allocatedBytes) {}
+
+  /** The occupied space of a file system, and the space that ordinary users can still occupy. */
+  public record Usage(long usedBytes, long usableBytes) {}
+
+  private OpenDirectory(Path name, int descriptor, FileStatus status) {
+    this.name = name;
+    this.descriptor = descriptor;
+    this.status = status;
+    this.handle = Path.of("/proc/self/fd/" + descriptor);
+  }
+
+  /** Opens a directory. */
+  public static OpenDirectory open(Path path) throws DeviceException {
+    // With the final dot, only a directory can be opened.
+    int fd = Libc.open(path.resolve("."), Libc.O_RDONLY);
+    if (fd < 0) {
+      throw Errno.exception(fd, path.toString());
+    }
+    try {
+      return new OpenDirectory(path, fd, FileStatus.of(fd, path.toString()));
+    } catch (DeviceException e) {
+      Libc.close(fd);
+      throw e;
+    }
+  }
+
+  /** Returns the path by which the directory was opened. */
+  public Path name() {
+    return name;
+  }
+
+  /** Returns a path that leads to an entry of this directory for as long as it is open. */
+  public Path resolve(String entry) {
+    return handle.resolve(entry);
+  }
+
+  /** Returns whether {@link #name} still leads to this directory. */
+  public boolean isAtItsPath() throws DeviceException {
+    return FileStatus.find(name).filter(status::isSameFile).isPresent();
+  }
+
+  /** Returns whether opening an entry fails with an I/O error, as it does after a disk failure. */
+  public boolean hasFailed(String entry) {
+    int fd = Libc.open(resolve(entry), Libc.O_RDONLY);
+    if (fd >= 0) {
+      Libc.close(fd);
+    }
+    return Errno.EIO.is(fd) || Errno.EUCLEAN.is(fd);
+  }
+
+  /**
+   * Waits for exclusive use of the directory among all who call this method, until it is closed.
+   */
+  public void lock() throws DeviceException {
+    check(Libc.flock(descriptor), "locking ");
+  }
+
+  /** Makes the creation, renaming and removal of entries durable. */
+  public void flush() throws DeviceException {
+    check(Libc.fsync(descriptor), "fsync of ");
+  }
+
+  private void check(int result, String operation) throws DeviceException {
+    if (result < 0) {
+      throw Errno.exception(result, operation + name);
+    }
+  }
+
+  /** Returns the names of all entries, in no particular order. */
+  public List<String> entries() throws IOException {
+    List<String> names = new ArrayList<>();
+    try (DirectoryStream<Path> entries = Files.newDirectoryStream(handle)) {
+      entries.forEach(entry -> names.add(entry.getFileName().toString()));
+    } catch (DirectoryIteratorException e) {
+      throw e.getCause();
+    }
+    return names;
+  }
+
+  /** Returns the size of an entry, or empty if it is missing or is not a regular file. */
+  public Optional<FileSize> sizeOf(String entry) throws DeviceException {
+    FileStatus file;
+    try {
+      file = FileStatus.of(resolve(entry));
+    } catch (DeviceException e) {
+      if (e.isNoSuchFile() || Files.isSymbolicLink(resolve(entry))) {
+        return Optional.empty();
+      }
+      throw e;
+    }
+    return file.isRegularFile() && !Files.isSymbolicLink(resolve(entry))
+        ? Optional.of(new FileSize(file.sizeBytes(), file.allocatedBytes()))
+        : Optional.empty();
+  }
+
+  /** Opens an existing regular file in order to change its size or its name. */
+  public DirectoryFile openFile(String entry) throws DeviceException {
+    return DirectoryFile.open(resolve(entry), name.resolve(entry).toString());
+  }
+
+  /** Measures the space of the directory's file system. */
+  public Usage usage() throws IOException {
+    File directory = handle.toFile();
+    long total = directory.getTotalSpace();
+    if (total == 0) {
+      throw new IOException("the size of the file system of %s is unknown".formatted(name));
+    }
+    return new Usage(Math.max(0, total - directory.getFreeSpace()), directory.getUsableSpace());
+  }
+
+  /** Returns the disks that store the directory. */
+  public BackingDisks disks() {
+    return new BackingDisks(status.fileSystemMajor(), status.fileSystemMinor());
+  }
+
+  /**
+   * Returns a text that identifies this directory until the host reboots. On XFS and ext4, it also
+   * changes when the file system is mounted again, which can lose writes that were not flushed.
+   */
+  public String identity() {
+    return status.fileSystem() + " " + status.inode() + " " + disks().mountIdentity();
+  }
+
+  @Override
+  public void close() {
+    if (!closed.getAndSet(true)) {
+      Libc.close(descriptor);
+    }
+  }
+}

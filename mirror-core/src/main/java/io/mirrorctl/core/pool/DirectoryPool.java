@@ -1,0 +1,353 @@
+package io.mirrorctl.core.pool;
+
+import static java.nio.file.attribute.PosixFilePermissions.asFileAttribute;
+
+import com.google.common.math.LongMath;
+import io.mirrorctl.core.block.BackingDisks;
+import io.mirrorctl.core.block.DeviceAccess;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.DirectoryFile;
+import io.mirrorctl.core.block.FileDevice;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.OpenDirectory;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.pool.PoolException.Reason;
+import java.io.IOException;
+import java.nio.file.AccessDeniedException;
+import java.nio.file.FileAlreadyExistsException;
+import java.nio.file.FileSystemException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.nio.file.attribute.PosixFilePermissions;
+import java.util.ArrayList;
+import java.util.Comparator;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.UUID;
+
+/**
+ * A pool in a directory of this host.
+ *
+ * <p>Each operation opens the directory, checks its {@link PoolMarker}, and then works only through
+ * the open directory. An operation therefore never reaches a directory other than the one that it
+ * has checked. Changes hold a lock on the directory, so that two processes cannot promise the same
+ * space. Entries that are not regular files with a {@link MemberFileName} are never touched.
+ */
+public final class DirectoryPool implements Pool {
+  private final Path path;
+  private final UUID uuid;
+  private final boolean served;
+  private final Env env;
+
+  /** The body of an operation, which runs after the marker has been checked. */
+  private interface Operation<T> {
+    T run(OpenDirectory directory, PoolMarker marker) throws IOException;
+  }
+
+  /** The body of a change, which also runs under the directory's lock. */
+  private interface Change {
+    void run(OpenDirectory directory, PoolMarker marker) throws IOException;
+  }
+
+  private DirectoryPool(Path path, UUID uuid, boolean served, Env env) {
+    this.path = path.toAbsolutePath().normalize();
+    this.uuid = uuid;
+    this.served = served;
+    this.env = env;
+  }
+
+  /** Returns the pool of a standalone node, which is unavailable while a cluster owns it. */
+  public static DirectoryPool standalone(Path directory, UUID uuid, Env env) {
+    return new DirectoryPool(directory, uuid, false, env);
+  }
+
+  /** Returns the pool of a server, which is unavailable unless a cluster owns it. */
+  public static DirectoryPool served(Path directory, UUID uuid, Env env) {
+    return new DirectoryPool(directory, uuid, true, env);
+  }
+
+  @Override
+  public UUID uuid() {
+    return uuid;
+  }
+
+  /** Returns the absolute path of the directory. */
+  public Path path() {
+    return path;
+  }
+
+  @Override
+  public String location(MemberFileName file) {
+    return path.resolve(file.toString()).toString();
+  }
+
+  /** Opens the directory at the pool's path, without checking it. */
+  public OpenDirectory openDirectory() throws PoolException {
+    try {
+      return OpenDirectory.open(path);
+    } catch (DeviceException e) {
+      throw unavailable(e.getMessage() + "; mount the pool's disk there");
+    }
+  }
+
+  /** Returns the marker of a directory, after checking that the directory is this pool. */
+  public PoolMarker checkMarker(OpenDirectory directory) throws PoolException {
+    Optional<PoolMarker> found;
+    try {
+      found = PoolMarker.read(directory);
+    } catch (IOException e) {
+      throw unavailable("its marker cannot be read: " + describe(e));
+    }
+    if (found.isEmpty()) {
+      throw unavailable(
+          "the directory has no marker %s; mount the pool's disk there"
+              .formatted(PoolMarker.FILE_NAME));
+    }
+    PoolMarker marker = found.get();
+    if (!marker.uuid().equals(uuid)) {
+      throw unavailable(
+          "the directory holds pool %s instead of %s; mount the right disk there"
+              .formatted(marker.uuid(), uuid));
+    }
+    if (marker.retired() || marker.cluster().isPresent() != served) {
+      String owner = marker.cluster().map("cluster "::concat).orElse("a standalone node");
+      throw unavailable(
+          "it %s; to use it here, adopt it with mirrorctl setup --pool"
+              .formatted(marker.retired() ? "has been removed" : "belongs to " + owner));
+    }
+    return marker;
+  }
+
+  @Override
+  public PoolStatus status() throws PoolException {
+    return run(
+        Reason.UNAVAILABLE,
+        (directory, marker) -> {
+          List<PoolFile> files = files(directory);
+          BackingDisks disks = directory.disks();
+          return new PoolStatus(
+              disks.sectorBytes(), disks.names(), space(directory, marker, files), files);
+        });
+  }
+
+  private static List<PoolFile> files(OpenDirectory directory) throws IOException {
+    List<PoolFile> files = new ArrayList<>();
+    for (String entry : directory.entries()) {
+      Optional<MemberFileName> name = MemberFileName.tryParse(entry);
+      if (name.isPresent()) {
+        directory
+            .sizeOf(entry)
+            .ifPresent(
+                size -> files.add(new PoolFile(name.get(), size.bytes(), size.allocatedBytes())));
+      }
+    }
+    files.sort(Comparator.comparing(PoolFile::name));
+    return files;
+  }
+
+  private static PoolSpace space(OpenDirectory directory, PoolMarker marker, List<PoolFile> files)
+      throws IOException {
+    OpenDirectory.Usage usage = directory.usage();
+    return new PoolSpace(
+        usage.usedBytes() + usage.usableBytes(),
+        usage.usedBytes(),
+        files.stream().mapToLong(PoolFile::allocatedBytes).sum(),
+        files.stream().mapToLong(PoolFile::sizeBytes).reduce(0, LongMath::saturatedAdd),
+        marker.overcommit());
+  }
+
+  @Override
+  public void create(MemberFileName file, MemberFileSize size) throws PoolException {
+    change((directory, marker) -> {
+      if (exists(directory, file)) {
+        enlarge(directory, marker, file, size);
+        return;
+      }
+      checkSpace(directory, marker, size.bytes());
+      Path created =
+          Files.createFile(
+              directory.resolve(file.toString()),
+              asFileAttribute(PosixFilePermissions.fromString("rw-------")));
+      try {
+        allocate(directory, file, 0, size);
+      } catch (IOException e) {
+        Files.delete(created);
+        directory.flush();
+        throw e;
+      }
+    });
+  }
+
+  @Override
+  public void extend(MemberFileName file, MemberFileSize size) throws PoolException {
+    change((directory, marker) -> enlarge(directory, marker, file, size));
+  }
+
+  private void enlarge(
+      OpenDirectory directory, PoolMarker marker, MemberFileName file, MemberFileSize size)
+      throws IOException {
+    long current = directory.sizeOf(file.toString()).orElseThrow(() -> noSuchFile(file)).bytes();
+    if (current < size.bytes()) {
+      checkSpace(directory, marker, size.bytes() - current);
+    }
+    allocate(directory, file, current, size);
+  }
+
+  /** Sets the size last, so that a file that has its size also has its storage. */
+  private static void allocate(
+      OpenDirectory directory, MemberFileName name, long currentBytes, MemberFileSize size)
+      throws IOException {
+    try (DirectoryFile file = directory.openFile(name.toString())) {
+      if (currentBytes < size.bytes()) {
+        try {
+          file.allocate(0, size.headBytes());
+          file.allocate(size.bytes() - size.tailBytes(), size.tailBytes());
+          file.growTo(size.bytes());
+        } catch (DeviceException e) {
+          file.growTo(currentBytes);
+          throw e;
+        }
+      }
+      file.flush();
+    }
+  }
+
+  private void checkSpace(OpenDirectory directory, PoolMarker marker, long additionalBytes)
+      throws IOException {
+    PoolSpace space = space(directory, marker, files(directory));
+    if (!space.canPromise(additionalBytes)) {
+      throw new PoolException(
+          Reason.NO_SPACE,
+          space.isFull()
+              ? ("pool %s accepts no new or larger files, because at least 90%% of its space is in"
+                      + " use; delete or trim volumes, or remove other files from its file system")
+                  .formatted(path)
+              : ("pool %s cannot promise %d MiB more, but only %d MiB; choose a smaller size,"
+                      + " delete volumes, or raise the limit with mirrorctl setup --overcommit")
+                  .formatted(
+                      path, Math.ceilDiv(additionalBytes, 1 << 20), space.unpromisedBytes() >> 20));
+    }
+  }
+
+  @Override
+  public void rename(MemberFileName from, MemberFileName to) throws PoolException {
+    if (from.equals(to) || !from.array().equals(to.array())) {
+      throw new PoolException(
+          Reason.INVALID,
+          "%s cannot be renamed to %s; the new name must differ, and have the same array UUID"
+              .formatted(location(from), to));
+    }
+    change((directory, _) -> {
+      if (exists(directory, from)) {
+        try (DirectoryFile file = directory.openFile(from.toString())) {
+          file.excludeWriters();
+          Files.move(directory.resolve(from.toString()), directory.resolve(to.toString()));
+        }
+      } else if (!exists(directory, to)) {
+        throw noSuchFile(from);
+      }
+    });
+  }
+
+  @Override
+  public void remove(MemberFileName name) throws PoolException {
+    change((directory, _) -> {
+      if (exists(directory, name)) {
+        try (DirectoryFile file = directory.openFile(name.toString())) {
+          file.excludeAll(env);
+          Files.delete(directory.resolve(name.toString()));
+        }
+      }
+    });
+  }
+
+  @Override
+  public FileDevice open(MemberFileName file, DeviceAccess access) throws IOException {
+    try (OpenDirectory directory = openDirectory()) {
+      var _ = checkMarker(directory);
+      if (!exists(directory, file)) {
+        throw noSuchFile(file);
+      }
+      // The device uses the pool's path, which is its name and which it keeps checking.
+      FileDevice device = FileDevice.open(Path.of(location(file)), access);
+      boolean unchanged = false;
+      try {
+        unchanged = directory.isAtItsPath();
+      } finally {
+        if (!unchanged) {
+          device.close();
+        }
+      }
+      if (!unchanged) {
+        throw unavailable("the directory was replaced while a file was being opened; try again");
+      }
+      return device;
+    }
+  }
+
+  @Override
+  public void fence(Map<Integer, Long> departed) throws PoolException {
+    var _ = run(Reason.UNAVAILABLE, (_, marker) -> marker);
+  }
+
+  private static boolean exists(OpenDirectory directory, MemberFileName file) throws IOException {
+    return directory.sizeOf(file.toString()).isPresent();
+  }
+
+  /** Flushes the directory even if nothing changes, because an earlier attempt may not have. */
+  private void change(Change change) throws PoolException {
+    var _ =
+        run(
+            Reason.FAILED,
+            (directory, marker) -> {
+              directory.lock();
+              change.run(directory, marker);
+              directory.flush();
+              return marker;
+            });
+  }
+
+  private <T> T run(Reason onError, Operation<T> operation) throws PoolException {
+    try (OpenDirectory directory = openDirectory()) {
+      return operation.run(directory, checkMarker(directory));
+    } catch (PoolException e) {
+      throw e;
+    } catch (IOException e) {
+      Reason reason =
+          e instanceof FileAlreadyExistsException
+              ? Reason.EXISTS
+              : switch (DeviceException.kindOf(e)) {
+                case IoFailure.BUSY -> Reason.IN_USE;
+                case IoFailure.NO_SPACE -> Reason.NO_SPACE;
+                default -> onError;
+              };
+      String advice =
+          switch (reason) {
+            case IN_USE, EXISTS -> "";
+            case NO_SPACE -> "; choose a smaller size, or free space in the pool";
+            default -> "; check the pool's disk and the kernel's log";
+          };
+      throw new PoolException(reason, "pool %s: %s%s".formatted(path, describe(e), advice), e);
+    }
+  }
+
+  /** Describes an error without the path of the open directory, which means nothing to a user. */
+  private static String describe(IOException error) {
+    return switch (error) {
+      case FileAlreadyExistsException e ->
+          Path.of(String.valueOf(e.getFile())).getFileName() + " already exists";
+      case AccessDeniedException _ -> "permission denied";
+      case FileSystemException e when e.getReason() != null -> e.getReason();
+      default -> String.valueOf(error.getMessage());
+    };
+  }
+
+  private PoolException noSuchFile(MemberFileName file) {
+    return new PoolException(Reason.NO_SUCH_FILE, "pool %s has no file %s".formatted(path, file));
+  }
+
+  private PoolException unavailable(String why) {
+    return new PoolException(Reason.UNAVAILABLE, "pool %s is unavailable: %s".formatted(path, why));
+  }
+}

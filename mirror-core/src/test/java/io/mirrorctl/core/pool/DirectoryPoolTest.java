@@ -1,0 +1,156 @@
+package io.mirrorctl.core.pool;
+
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatIOException;
+
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.pool.PoolException.Reason;
+import java.io.IOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.nio.file.attribute.PosixFilePermissions;
+import java.util.Optional;
+import java.util.OptionalDouble;
+import java.util.UUID;
+import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
+
+class DirectoryPoolTest extends PoolContract {
+  private static final Env ENV = Env.system();
+
+  @TempDir Path root;
+  private Path directory;
+  private Pool pool;
+
+  @BeforeEach
+  void createPool() throws IOException {
+    directory = Files.createDirectory(root.resolve("pool"));
+    pool = DirectoryPool.standalone(directory, adopt(Optional.empty()).uuid(), ENV);
+  }
+
+  private PoolMarker adopt(Optional<String> cluster) throws IOException {
+    return PoolMarker.adopt(directory, cluster, OptionalDouble.empty(), ENV);
+  }
+
+  @Override
+  protected Pool pool() {
+    return pool;
+  }
+
+  @Override
+  protected void setAvailable(boolean available) throws IOException {
+    if (available) {
+      Files.delete(directory); // This fails if anything was written to the mount point.
+      Files.move(root.resolve("away"), directory);
+    } else {
+      Files.move(directory, root.resolve("away"));
+      Files.createDirectory(directory);
+    }
+  }
+
+  @Test
+  void anotherPoolAtThePathIsNotUsed() throws IOException {
+    pool.create(FILE, SMALL);
+    new PoolMarker(new UUID(1, 2), Optional.empty(), 1, false).write(directory);
+
+    assertRefused(Reason.UNAVAILABLE, pool::list);
+    assertRefused(Reason.UNAVAILABLE, () -> pool.remove(FILE));
+    assertThat(Path.of(pool.location(FILE))).exists();
+  }
+
+  @Test
+  void aDamagedMarkerMakesThePoolUnavailableAndIsNotReplaced() throws IOException {
+    Files.writeString(directory.resolve(PoolMarker.FILE_NAME), "mirrorctl-pool 1\nuu");
+
+    assertRefused(Reason.UNAVAILABLE, pool::list);
+    assertThatIOException().isThrownBy(() -> adopt(Optional.empty()));
+  }
+
+  @Test
+  void aRetiredPoolKeepsItsFilesAndItsSettingsUntilItIsAdopted() throws IOException {
+    PoolMarker before = PoolMarker.adopt(directory, Optional.empty(), OptionalDouble.of(2.5), ENV);
+    createWith(FILE, 5);
+    PoolMarker.retire(directory);
+    assertRefused(Reason.UNAVAILABLE, pool::list);
+
+    assertThat(adopt(Optional.empty())).isEqualTo(before);
+    assertThat(pool.status().space().overcommit()).isEqualTo(2.5);
+    assertThat(read(FILE, 0)).containsOnly(5);
+  }
+
+  @Test
+  void aPoolIsEitherServedOrStandalone() throws IOException {
+    Pool served = DirectoryPool.served(directory, pool.uuid(), ENV);
+    assertRefused(Reason.UNAVAILABLE, served::list);
+
+    var _ = adopt(Optional.of("lab"));
+    assertThat(served.list()).isEmpty();
+    assertRefused(Reason.UNAVAILABLE, pool::list);
+  }
+
+  @Test
+  void aDirectoryWithOtherContentsIsNotAdopted() throws IOException {
+    directory = Files.createDirectory(root.resolve("home"));
+    Files.createDirectory(directory.resolve("lost+found"));
+    Path notes = Files.createFile(directory.resolve("notes"));
+    assertThatIOException().isThrownBy(() -> adopt(Optional.empty()));
+    assertThat(PoolMarker.read(directory)).isEmpty();
+
+    Files.delete(notes);
+    assertThat(adopt(Optional.empty())).isEqualTo(PoolMarker.read(directory).orElseThrow());
+  }
+
+  @Test
+  void onlyTheOwnerCanReadThePool() throws IOException {
+    pool.create(FILE, SMALL);
+
+    assertThat(Files.getPosixFilePermissions(directory))
+        .isEqualTo(PosixFilePermissions.fromString("rwx------"));
+    assertThat(Files.getPosixFilePermissions(Path.of(pool.location(FILE))))
+        .isEqualTo(PosixFilePermissions.fromString("rw-------"));
+  }
+
+  @Test
+  void foreignEntriesAndLinksAreNeverMembers() throws IOException {
+    Path outside = Files.write(root.resolve("outside"), block(5));
+    Files.createSymbolicLink(Path.of(pool.location(FILE)), outside);
+    Files.createDirectory(Path.of(pool.location(OTHER)));
+    Files.createFile(directory.resolve(FILE + ".bak"));
+
+    assertThat(pool.list()).isEmpty();
+    assertRefused(Reason.NO_SUCH_FILE, () -> pool.open(FILE, WRITE).close());
+    assertRefused(Reason.NO_SUCH_FILE, () -> pool.extend(FILE, SMALL));
+    assertRefused(Reason.EXISTS, () -> pool.create(FILE, SMALL));
+    pool.remove(FILE);
+    pool.remove(OTHER);
+    assertThat(Path.of(pool.location(FILE))).hasBinaryContent(block(5));
+    assertThat(Path.of(pool.location(OTHER))).isDirectory();
+  }
+
+  @Test
+  void aFileThatAnotherProgramReadsIsNotRemoved() throws Exception {
+    pool.create(FILE, SMALL);
+    Process reader =
+        new ProcessBuilder("sh", "-c", "exec 3<\"$0\"; echo; read line", pool.location(FILE))
+            .start();
+    try {
+      assertThat(reader.getInputStream().read()).isEqualTo('\n');
+      assertRefused(Reason.IN_USE, () -> pool.remove(FILE));
+    } finally {
+      reader.destroyForcibly().waitFor();
+    }
+    pool.remove(FILE);
+    assertThat(pool.list()).isEmpty();
+  }
+
+  @Test
+  void anInterruptedCreateIsCompletedOrRemoved() throws IOException {
+    Files.createFile(Path.of(pool.location(FILE)));
+    Files.createFile(Path.of(pool.location(OTHER)));
+    pool.create(FILE, SMALL);
+    pool.remove(OTHER);
+
+    assertThat(pool.list()).extracting(PoolFile::sizeBytes).containsExactly((long) MIB);
+  }
+}
