@@ -244,3 +244,41 @@ tests:
             exp_annotations:
               summary: a reports spare-unavailable for s
               description: mirrorctl status shows the cause and the remedy.
+
+  - name: a pool raises one alert, however many nodes and volumes it affects
+    interval: 1m
+    input_series:
+      - {series: 'mirrorctl_health_status{instance="a"}', values: 1x20}
+      - {series: 'mirrorctl_array_degraded{instance="a", array="v1"}', values: 1x20}
+      - {series: 'mirrorctl_array_degraded{instance="a", array="v2"}', values: 1x20}
+      - {series: 'mirrorctl_problem{instance="a", subject="h1:sdb", code="pool-degraded", severity="warning"}', values: 1x20}
+      - {series: 'mirrorctl_problem{instance="b", subject="h1:sdb", code="pool-degraded", severity="warning"}', values: 1x20}
+      - {series: 'mirrorctl_problem{instance="a", subject="h3:sdb", code="pool-degraded", severity="info"}', values: 1x20}
+      - {series: 'mirrorctl_problem{instance="a", subject="h2:sdb", code="pool-space-low", severity="warning"}', values: 1x20}
+      - {series: 'mirrorctl_problem{instance="a", array="v1", subject="v1", code="volume-waiting", severity="warning"}', values: 1x20}
+      - {series: 'mirrorctl_problem{instance="b", array="v2", subject="v2", code="volume-waiting", severity="warning"}', values: 1x20}
+      - {series: 'mirrorctl_problem{instance="b", subject="h2:sdb", code="pool-space-low", severity="warning"}', values: 1x20}
+    alert_rule_test:
+      - {eval_time: 10m, alertname: MirrorArrayDegraded}
+      - {eval_time: 10m, alertname: MirrorProblemWarning}
+      - eval_time: 10m
+        alertname: MirrorPoolDegraded
+        exp_alerts:
+          - exp_labels: {severity: warning, subject: "h1:sdb"}
+            exp_annotations:
+              summary: Pool h1:sdb is unavailable, or volumes lack their copies in it
+              description: mirrorctl status shows the cause, the volumes and the remedy.
+      - eval_time: 10m
+        alertname: MirrorPoolFilling
+        exp_alerts:
+          - exp_labels: {severity: warning, subject: "h2:sdb"}
+            exp_annotations:
+              summary: Pool h2:sdb is at least 85% full
+              description: Free space in the pool, or move members to another one. When it is full, the members in it fail.
+      - eval_time: 10m
+        alertname: MirrorVolumesNeedAttention
+        exp_alerts:
+          - exp_labels: {severity: warning, code: volume-waiting}
+            exp_annotations:
+              summary: The nodes report volume-waiting
+              description: mirrorctl status lists the volumes or files, and the remedy.

@@ -92,6 +92,33 @@ groups:
           summary: "{{ $labels.array }} is degraded"
           description: "mirrorctl detail {{ $labels.array }} shows the members. It also gives the remedy for each failed disk, which depends on the cause."
 
+      # Every node reports every pool, so these rules merge the instances.
+      - alert: MirrorPoolDegraded
+        expr: max without (instance, code, severity) (mirrorctl_problem{code="pool-degraded", severity!="info"})
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "Pool {{ $labels.subject }} is unavailable, or volumes lack their copies in it"
+          description: "mirrorctl status shows the cause, the volumes and the remedy."
+
+      - alert: MirrorPoolFilling
+        expr: max without (instance, code, severity) (mirrorctl_problem{code="pool-space-low"})
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "Pool {{ $labels.subject }} is at least 85% full"
+          description: "Free space in the pool, or move members to another one. When it is full, the members in it fail."
+
+      - alert: MirrorVolumesNeedAttention
+        expr: |
+          max without (instance, severity, array, subject) (
+            mirrorctl_problem{code=~"volume-waiting|files-unclaimed|files-kept", severity!="info"})
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The nodes report {{ $labels.code }}"
+          description: "mirrorctl status lists the volumes or files, and the remedy."
+
       - alert: MirrorDiskReadErrors
         expr: increase(mirrorctl_disk_read_errors_total[1h]) > 0
         labels: {severity: warning}
@@ -138,7 +165,8 @@ groups:
       - alert: MirrorProblemWarning
         expr: |
           mirrorctl_problem{severity="warning",
-            code!~"array-degraded|node-down|iscsi-path-hidden|sync-paused|node-halted|lease-expired"}
+            code!~"array-degraded|node-down|iscsi-path-hidden|sync-paused|node-halted|lease-expired",
+            code!~"pool-degraded|pool-space-low|volume-waiting|files-unclaimed|files-kept"}
         for: 1m
         labels: {severity: warning}
         annotations:

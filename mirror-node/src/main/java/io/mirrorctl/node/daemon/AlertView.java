@@ -2,7 +2,9 @@ package io.mirrorctl.node.daemon;
 
 import com.fasterxml.jackson.annotation.JsonIgnoreProperties;
 import java.util.List;
+import java.util.Map;
 import java.util.Optional;
+import org.jspecify.annotations.Nullable;
 
 /**
  * The information that a node gives to a monitor that sends alerts. All connected nodes of a
@@ -16,6 +18,8 @@ import java.util.Optional;
  * @param starting whether the node has only just started
  * @param record the text of the incident record, which is an empty string if the record was never
  *     written, and absent if the node cannot read and write it
+ * @param pools the pool of each member of a volume, by the member's path or URL; nodes of earlier
+ *     releases omit this key
  */
 @JsonIgnoreProperties(ignoreUnknown = true)
 public record AlertView(
@@ -24,7 +28,25 @@ public record AlertView(
     List<Finding> findings,
     boolean settled,
     boolean starting,
-    Optional<String> record) {
+    Optional<String> record,
+    Map<String, String> pools) {
+  public AlertView(
+      String node,
+      List<String> shared,
+      List<Finding> findings,
+      boolean settled,
+      boolean starting,
+      Optional<String> record,
+      @Nullable Map<String, String> pools) {
+    this.node = node;
+    this.shared = shared;
+    this.findings = findings;
+    this.settled = settled;
+    this.starting = starting;
+    this.record = record;
+    this.pools = pools == null ? Map.of() : pools;
+  }
+
   /**
    * Something that an operator should hear about once.
    *

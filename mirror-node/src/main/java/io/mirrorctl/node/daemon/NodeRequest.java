@@ -162,6 +162,10 @@ public sealed interface NodeRequest<A> {
   @JsonTypeName("disk-names")
   record DiskNames() implements Query<ShortDiskNames> {}
 
+  /** Reports the pools and volumes. Nodes of earlier releases reject this request. */
+  @JsonTypeName("pools")
+  record Pools() implements Query<PoolOverview> {}
+
   /**
    * Reports which host has each array attached, by array name. Nodes of earlier releases reject
    * this request.

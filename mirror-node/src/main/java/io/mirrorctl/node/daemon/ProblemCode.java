@@ -142,6 +142,24 @@ public enum ProblemCode {
       EventKind.ARRAY_DEGRADED,
       "The array has fewer copies than it should.",
       "Restore the missing disk, or add a new one with `add`."),
+  POOL_DEGRADED(
+      Severity.WARNING,
+      Scope.NODE,
+      null,
+      "A pool is unavailable, or several volumes lack their copies in it. This problem replaces the warnings of those volumes.",
+      "Restore the pool, or move its members away with `replace --pool`."),
+  POOL_DUPLICATE(
+      Severity.WARNING,
+      Scope.NODE,
+      null,
+      "Two pools have the same UUID, because one is a copy of the other.",
+      "Find out which pool is the copy, and run `setup --remove-pool` for it on its host."),
+  VOLUME_WAITING(
+      Severity.WARNING,
+      Scope.NODE,
+      null,
+      "A volume cannot be created, started or grown, or a lost copy cannot be replaced.",
+      "Resolve the cause that the message gives. The work then continues automatically."),
   DISK_UNRESPONSIVE(
       Severity.WARNING,
       Scope.NODE,
@@ -220,6 +238,24 @@ public enum ProblemCode {
       null,
       "A file system cannot hold its sparse members once they are fully written.",
       "Free space in the file system, or enlarge it."),
+  POOL_SPACE_LOW(
+      Severity.WARNING,
+      Scope.NODE,
+      null,
+      "At least 85% of a pool is in use. When it is full, the members in it fail.",
+      "Remove foreign files from the pool, run `fstrim` in its volumes, delete a volume, or move a member with `replace VOLUME POOL --with POOL`."),
+  FILES_UNCLAIMED(
+      Severity.WARNING,
+      Scope.NODE,
+      null,
+      "Member files in a pool belong to no volume, because their record was lost or forgotten.",
+      "Adopt them with `assemble NAME --remember`, or remove each with `delete POOL/FILE --force`."),
+  FILES_KEPT(
+      Severity.WARNING,
+      Scope.NODE,
+      null,
+      "A replaced member file has not been removed, because it may hold the only good copy of some data.",
+      "Repair the volume. When the file is not needed, remove it with `delete POOL/FILE --force`."),
   STATE_SPACE_LOW(
       Severity.WARNING,
       Scope.NODE,

@@ -15,6 +15,7 @@ import io.mirrorctl.node.daemon.ArraySummary;
 import io.mirrorctl.node.daemon.DiskIoMethodStatus;
 import io.mirrorctl.node.daemon.Health;
 import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.PoolOverview;
 import io.mirrorctl.node.daemon.Problem;
 import io.mirrorctl.node.daemon.ProblemCode;
 import io.mirrorctl.node.daemon.Severity;
@@ -32,7 +33,9 @@ import picocli.CommandLine.Mixin;
 import picocli.CommandLine.Option;
 
 /** The {@code status} command, which shows a node's arrays and the problems of the cluster. */
-@Command(name = "status", description = "Show the node's arrays and the problems of the cluster.")
+@Command(
+    name = "status",
+    description = "Show the node's arrays, the pools and the problems of the cluster.")
 public final class StatusCommand extends NodeSubcommand {
   private static final CountDownLatch NEVER = new CountDownLatch(1);
 
@@ -71,6 +74,7 @@ public final class StatusCommand extends NodeSubcommand {
     }
     Map<String, List<String>> risks = sendIfSupported(new NodeRequest.Risks()).orElse(Map.of());
     Optional<Health> health = sendIfSupported(new NodeRequest.Problems());
+    PoolOverview pools = sendIfSupported(new NodeRequest.Pools()).orElse(PoolOverview.NONE);
     CommandOutputReport.Builder report =
         CommandOutputReport.builder()
             .addAll(
@@ -81,8 +85,10 @@ public final class StatusCommand extends NodeSubcommand {
                     health,
                     targets(),
                     sendIfSupported(new NodeRequest.Holders()).orElse(Map.of()),
-                    sendIfSupported(new NodeRequest.DiskIo()).orElse(null)));
-    health.ifPresent(known -> report.addAll(HealthReportFormatter.of(known, console)));
+                    pools,
+                    sendIfSupported(new NodeRequest.DiskIo()).orElse(null)))
+            .addAll(PoolStatusFormatter.tables(pools, console));
+    health.ifPresent(known -> report.addAll(HealthReportFormatter.of(known, pools, console)));
     console.print(report.build());
     console.checkOutputWritten();
     // Nodes of earlier releases have no list of problems.
@@ -101,7 +107,10 @@ public final class StatusCommand extends NodeSubcommand {
   private static boolean failsTest(Problem problem, String node, List<ArraySummary> arrays) {
     boolean critical = problem.severity() == Severity.CRITICAL;
     if (problem.nodes().contains(node)) {
-      return critical || ProblemCode.ARRAY_DEGRADED.matches(problem);
+      return critical
+          || ProblemCode.ARRAY_DEGRADED.matches(problem)
+          || (ProblemCode.POOL_DEGRADED.matches(problem)
+              && !arrays.stream().allMatch(ArraySummary::hasAllMembers));
     }
     return critical
         && arrays.stream()
@@ -122,6 +131,7 @@ public final class StatusCommand extends NodeSubcommand {
       Optional<Health> health,
       List<TargetStatus> targets,
       Map<String, ArrayHolder> holders,
+      PoolOverview pools,
       @Nullable DiskIoMethodStatus diskIo) {
     CommandOutputReport.Builder report = CommandOutputReport.builder();
     if (!console.isHumanReadable()) {
@@ -130,7 +140,11 @@ public final class StatusCommand extends NodeSubcommand {
           arrays.stream()
               .map(array ->
                   summary(
-                      array, risks, targets, holders.getOrDefault(array.name(), ArrayHolder.NONE)))
+                      array,
+                      risks,
+                      targets,
+                      pools,
+                      holders.getOrDefault(array.name(), ArrayHolder.NONE)))
               .toList());
       return diskIo == null
           ? report.data("diskIo", null).build()
@@ -154,7 +168,7 @@ public final class StatusCommand extends NodeSubcommand {
                   problem.severity() == Severity.CRITICAL && problem.array().equals(array.name()))
               .findFirst();
       report.line(
-          "%s : %s%s raid1 %s [%d/%d] [%s]%s%s%s%s%s%s"
+          "%s : %s%s raid1 %s [%d/%d] [%s]%s%s%s%s%s%s%s"
               .formatted(
                   array.name(),
                   array.state(),
@@ -163,7 +177,9 @@ public final class StatusCommand extends NodeSubcommand {
                   array.raidDisks(),
                   array.inSync(),
                   array.map(),
-                  array.slots().size() > 1
+                  PoolStatusFormatter.suffix(array.name(), pools),
+                  // Every node runs every volume, so their slots would only repeat each other.
+                  array.slots().size() > 1 && pools.volume(array.name()).isEmpty()
                       ? "  slots " + ArrayStatusFormatter.slots(array.slots())
                       : "",
                   array.sync().map(sync -> "  " + ArrayStatusFormatter.sync(sync)).orElse(""),
@@ -217,6 +233,7 @@ public final class StatusCommand extends NodeSubcommand {
       ArraySummary array,
       Map<String, List<String>> risks,
       List<TargetStatus> targets,
+      PoolOverview pools,
       ArrayHolder holder) {
     CommandOutputReport.Builder report =
         CommandOutputReport.builder()
@@ -228,6 +245,7 @@ public final class StatusCommand extends NodeSubcommand {
             .data("raidDisks", array.raidDisks())
             .data("inSync", array.inSync())
             .data("map", array.map())
+            .data("pools", pools.volume(array.name()).map(PoolOverview.Volume::pools))
             .items("slots", array.slots().stream().map(ArrayStatusFormatter::slot).toList());
     report.group("sync", array.sync().map(ArrayStatusFormatter::syncData));
     array.namesake().ifPresent(notice -> report.data("namesake", notice));

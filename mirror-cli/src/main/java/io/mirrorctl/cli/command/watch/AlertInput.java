@@ -12,7 +12,9 @@ import io.mirrorctl.node.daemon.NodeEvent;
 import io.mirrorctl.node.daemon.ProblemCode;
 import io.mirrorctl.node.daemon.Severity;
 import java.util.ArrayList;
+import java.util.HashMap;
 import java.util.List;
+import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
 import java.util.stream.Stream;
@@ -27,7 +29,7 @@ import java.util.stream.Stream;
 final class AlertInput {
   /** The view of a node of an earlier release, which reports only through its events. */
   static final AlertView EARLIER_RELEASE =
-      new AlertView("", List.of(), List.of(), true, false, Optional.empty());
+      new AlertView("", List.of(), List.of(), true, false, Optional.empty(), Map.of());
 
   private static final Set<String> REPEAT_A_PROBLEM =
       names(
@@ -55,6 +57,14 @@ final class AlertInput {
           EventKind.LEFT,
           EventKind.MEMBER_FAILED);
 
+  /** For how many steps the failure of a volume's member may still be explained by its pool. */
+  private static final int POOL_STEPS = 10;
+
+  /** The failure of a member in a pool, and the step from which it is reported on its own. */
+  private record PoolFailure(String pool, long dueStep) {}
+
+  private final Map<NodeEvent, PoolFailure> poolFailures = new HashMap<>();
+  private long steps;
   private final IncidentTracker tracker;
   private final Severity minSeverity;
   private final String host;
@@ -88,6 +98,8 @@ final class AlertInput {
       tracker.onTransition();
     }
     events.forEach(event -> accept(event, view.isPresent()));
+    steps++;
+    poolFailures.entrySet().removeIf(failure -> attribute(failure.getKey(), failure.getValue()));
     List<Finding> findings = new ArrayList<>(view.map(AlertView::findings).orElse(List.of()));
     unreachable.ifPresent(findings::add);
     findings.removeIf(finding -> finding.severity().compareTo(minSeverity) < 0);
@@ -116,18 +128,42 @@ final class AlertInput {
     } else if (EventKind.NODE_DOWN.matches(event) || EventKind.HALTED.matches(event)) {
       add(nodeDownKey(event.node().orElse(latest.node())), event, State.PENDING, false);
     } else if (EventKind.MEMBER_FAILED.matches(event)) {
-      String key =
-          Finding.key(
-              ProblemCode.ARRAY_DEGRADED.toString(), event.array(), event.array(), owner(event));
+      String key = degradedKey(event);
       if (tracker.isReported(key)) {
         // The failure of a disk that is being rebuilt changes no problem, but it ends the repair.
         add(noticeKey(event), event, State.PENDING, true);
       }
-      add(key, event, State.PENDING, false);
+      event
+          .disk()
+          .map(latest.pools()::get)
+          .ifPresentOrElse(
+              pool -> poolFailures.put(event, new PoolFailure(pool, steps + POOL_STEPS)),
+              () -> add(key, event, State.PENDING, false));
     } else {
       State state = SIDE_EFFECTS.contains(event.event()) ? State.TENTATIVE : State.PENDING;
       add(noticeKey(event), event, state, true);
     }
+  }
+
+  /**
+   * Counts a member's failure as part of its pool's problem if there is one, so that the volumes of
+   * a lost pool cause one alert. Returns false if it is too early to tell.
+   */
+  private boolean attribute(NodeEvent event, PoolFailure failure) {
+    String key = Finding.key(ProblemCode.POOL_DEGRADED.toString(), "", failure.pool(), "");
+    if (latest.findings().stream().anyMatch(finding -> finding.key().equals(key))) {
+      add(key, event, State.PENDING, false);
+    } else if (steps >= failure.dueStep()) {
+      add(degradedKey(event), event, State.PENDING, false);
+    } else {
+      return false;
+    }
+    return true;
+  }
+
+  private String degradedKey(NodeEvent event) {
+    return Finding.key(
+        ProblemCode.ARRAY_DEGRADED.toString(), event.array(), event.array(), owner(event));
   }
 
   private void add(String key, NodeEvent event, State state, boolean notice) {

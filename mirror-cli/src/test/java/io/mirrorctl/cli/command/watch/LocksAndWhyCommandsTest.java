@@ -152,6 +152,8 @@ class LocksAndWhyCommandsTest {
     // These metrics need an attached host, which ArrayHolderStatusTest has.
     documented.removeAll(Http.documented("mirrorctl_failover_"));
     documented.remove("mirrorctl_array_attached");
+    // These metrics need a pool, which PoolStatusTest has.
+    documented.removeAll(Http.documented("mirrorctl_pool_"));
     assertThat(Http.names(metrics)).isEqualTo(documented);
     assertThat(MetricQueries.missing(metrics)).isEmpty();
   }

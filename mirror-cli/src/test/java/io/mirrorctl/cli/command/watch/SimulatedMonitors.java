@@ -29,6 +29,7 @@ final class SimulatedMonitors {
   final Random random;
   final List<Host> hosts = List.of(new Host("h1"), new Host("h2"), new Host("h3"));
   final List<NodeEvent> mails = new ArrayList<>();
+  final Map<String, String> pools = new TreeMap<>();
   boolean settled = true;
   boolean isRecordWritable = true;
   boolean losesReplies;
@@ -171,7 +172,8 @@ final class SimulatedMonitors {
           isolation.map(List::of).orElse(List.copyOf(problems.values())),
           settled && isolation.isEmpty(),
           false,
-          Optional.of(record).filter(_ -> isolation.isEmpty()));
+          Optional.of(record).filter(_ -> isolation.isEmpty()),
+          Map.copyOf(pools));
     }
 
     @Override

@@ -7,16 +7,25 @@ import io.mirrorctl.cli.output.DurationFormatter;
 import io.mirrorctl.cli.output.OutputSeverity;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.daemon.Health;
+import io.mirrorctl.node.daemon.PoolOverview;
 import io.mirrorctl.node.daemon.Problem;
 import io.mirrorctl.node.daemon.Severity;
 import java.time.Instant;
 import java.time.ZoneId;
 import java.time.format.DateTimeFormatter;
+import java.util.ArrayList;
+import java.util.Collection;
+import java.util.LinkedHashMap;
 import java.util.List;
+import java.util.Map;
 
 /** The renderer of the problem list that the {@code status} and {@code why} commands print. */
 public final class HealthReportFormatter {
   private static final String INDENT = " ".repeat(10);
+
+  /** The largest number of volumes whose similar problems are shown separately. */
+  private static final int MAX_SIMILAR = 3;
+
   private static final DateTimeFormatter TIME =
       DateTimeFormatter.ofPattern("yyyy-MM-dd HH:mm:ss").withZone(ZoneId.systemDefault());
 
@@ -26,6 +35,14 @@ public final class HealthReportFormatter {
    * Returns a report of the node's problems. The human-readable form is empty if nothing is wrong.
    */
   public static CommandOutputReport of(Health health, Console console) {
+    return of(health, PoolOverview.NONE, console);
+  }
+
+  /**
+   * Returns a report of the node's problems, whose human-readable form shows a problem that many
+   * volumes have only once.
+   */
+  public static CommandOutputReport of(Health health, PoolOverview pools, Console console) {
     CommandOutputReport.Builder report = CommandOutputReport.builder();
     if (!console.isHumanReadable()) {
       return report
@@ -34,7 +51,8 @@ public final class HealthReportFormatter {
           .data("stale", health.stale())
           .build();
     }
-    for (Problem problem : health.problems()) {
+    for (List<Problem> group : group(health.problems(), pools)) {
+      Problem problem = group.getFirst();
       long age = Math.max(0, Env.system().wallClock().millis() - problem.since().toEpochMilli());
       String reporters =
           problem.nodes().equals(List.of(health.node()))
@@ -59,9 +77,38 @@ public final class HealthReportFormatter {
               ? ""
               : "  # on node " + String.join(" or ", problem.nodes());
       problem.command().ifPresent(command -> report.line(INDENT + "  " + command + where));
+      if (group.size() > 1) {
+        report.line(
+            "%sThis problem affects %s. Add --json to see each volume's details."
+                .formatted(INDENT, PoolOverview.abbreviate(arraysOf(group))));
+      }
     }
     health.stale().forEach(reason -> report.line("").line("NOTE      " + reason));
     return report.build();
+  }
+
+  private static Collection<List<Problem>> group(List<Problem> problems, PoolOverview pools) {
+    Map<Object, List<Problem>> groups = new LinkedHashMap<>();
+    for (Problem problem : problems) {
+      List<Problem> similar =
+          problems.stream()
+              .filter(other ->
+                  other.code().equals(problem.code())
+                      && other.severity() == problem.severity()
+                      && pools.volume(other.array()).isPresent())
+              .toList();
+      boolean isCommon = similar.contains(problem) && arraysOf(similar).size() > MAX_SIMILAR;
+      groups
+          .computeIfAbsent(
+              isCommon ? List.of(problem.code(), problem.severity()) : groups.size(),
+              _ -> new ArrayList<>())
+          .add(problem);
+    }
+    return groups.values();
+  }
+
+  private static List<String> arraysOf(List<Problem> problems) {
+    return problems.stream().map(Problem::array).distinct().toList();
   }
 
   /** Returns the colour of a severity. */

@@ -142,6 +142,7 @@ public final class NodeRequestDispatcher {
           new ArrayPlacementFinder(slots.membership(), arrays, remembered, health).find(r);
       case NodeRequest.Discover _ -> addressRegistry.topology(remembered.sharedNames());
       case NodeRequest.DiskNames _ -> health.diskNames();
+      case NodeRequest.Pools _ -> health.pools();
       case NodeRequest.Holders _ -> health.holders().current();
       case NodeRequest.Detail r -> detail(arrays.find(r.array()));
       case NodeRequest.Status r ->

@@ -29,6 +29,8 @@ final class HealthFinding {
   private Optional<String> command = Optional.empty();
   private boolean planned;
   private long ageMillis;
+  private int missingCopies;
+  private Optional<String> returningDisk = Optional.empty();
 
   HealthFinding(ProblemCode code, String array, String subject, String message) {
     this.key = new Key(code, array, subject);
@@ -91,6 +93,31 @@ final class HealthFinding {
   HealthFinding age(long millis) {
     ageMillis = Math.max(0, millis);
     return this;
+  }
+
+  /**
+   * Records what a degraded array lacks.
+   *
+   * @param returning the disk of the only missing copy, if that copy returns without an operator
+   */
+  @CanIgnoreReturnValue
+  HealthFinding lacks(int copies, Optional<String> returning) {
+    missingCopies = copies;
+    returningDisk = returning;
+    return this;
+  }
+
+  int missingCopies() {
+    return missingCopies;
+  }
+
+  Optional<String> returningDisk() {
+    return returningDisk;
+  }
+
+  /** Returns a finding with the same code and message, which concerns no particular array. */
+  HealthFinding about(String subject) {
+    return new HealthFinding(key.code(), "", subject, message);
   }
 
   /** Returns a copy whose message and command use the short names of disks. */

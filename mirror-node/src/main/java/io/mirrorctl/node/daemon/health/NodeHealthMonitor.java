@@ -6,6 +6,7 @@ import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.reconcile.ArrayReconciler;
 import io.mirrorctl.dlm.reconcile.ArrayState;
+import io.mirrorctl.dlm.volume.VolumeReport;
 import io.mirrorctl.node.cluster.ClusterConfig;
 import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.cluster.ClusterSnapshot;
@@ -14,6 +15,7 @@ import io.mirrorctl.node.daemon.AlertView;
 import io.mirrorctl.node.daemon.Health;
 import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.PoolOverview;
 import io.mirrorctl.node.daemon.Problem;
 import io.mirrorctl.node.daemon.ProblemCode;
 import io.mirrorctl.node.daemon.ShortDiskNames;
@@ -33,12 +35,14 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
+import java.util.Set;
 import java.util.TreeMap;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.Future;
 import java.util.function.BooleanSupplier;
 import java.util.function.Supplier;
+import java.util.stream.Collectors;
 import java.util.stream.Stream;
 
 /**
@@ -84,6 +88,8 @@ public final class NodeHealthMonitor implements AutoCloseable {
   private final AsyncProbeResultCache<ClusterHealthExchange.PeerReports> peerReports;
   private final AsyncProbeResultCache<List<HealthFinding>> attachments;
   private final AsyncProbeResultCache<ShortDiskNames> diskNames;
+  private final AsyncProbeResultCache<PoolOverview> pools;
+  private volatile Await.Task<VolumeReport> poolQuery = () -> VolumeReport.EMPTY;
   private volatile Await.Task<List<Problem>> attachmentQuery = List::of;
   private volatile BooleanSupplier knowsItsArrays = () -> true;
   private volatile long startedMillis;
@@ -145,6 +151,13 @@ public final class NodeHealthMonitor implements AutoCloseable {
     this.attachments =
         new AsyncProbeResultCache<>(
             "the attachments", List.of(), Duration.ZERO, this::findAttachmentProblems, env);
+    this.pools =
+        new AsyncProbeResultCache<>(
+            "the pools",
+            PoolOverview.NONE,
+            Duration.ZERO,
+            () -> new PoolOverviewBuilder(poolQuery.run()).build(),
+            env);
     this.diskNames =
         new AsyncProbeResultCache<>(
             "the names of the disks",
@@ -207,6 +220,19 @@ public final class NodeHealthMonitor implements AutoCloseable {
    */
   public void watchAttachments(Await.Task<List<Problem>> query) {
     attachmentQuery = query;
+  }
+
+  /**
+   * Sets the query that describes the pools and volumes. It runs for every health query, so it must
+   * not wait for a disk or for ZooKeeper.
+   */
+  public void watchPools(Await.Task<VolumeReport> query) {
+    poolQuery = query;
+  }
+
+  /** Returns the pools and volumes. */
+  public PoolOverview pools() {
+    return pools.freshOrLatest();
   }
 
   private List<HealthFinding> findAttachmentProblems() throws IOException {
@@ -277,12 +303,13 @@ public final class NodeHealthMonitor implements AutoCloseable {
         AlertFindings.of(reports),
         settled,
         !isServing || env.millis() - startedMillis < JUST_STARTED.toMillis(),
-        check.stream().allMatch(ClusterHealthCheck::isConnected) ? record.get() : Optional.empty());
+        check.stream().allMatch(ClusterHealthCheck::isConnected) ? record.get() : Optional.empty(),
+        diskNames().members());
   }
 
   private void refreshSnapshots(Duration timeout) {
     try {
-      for (Future<?> snapshot : List.of(cluster.refresh(), targets.refresh())) {
+      for (Future<?> snapshot : List.of(cluster.refresh(), targets.refresh(), pools.refresh())) {
         boolean _ = Await.completesWithin(snapshot, timeout);
       }
     } catch (InterruptedException e) {
@@ -317,7 +344,7 @@ public final class NodeHealthMonitor implements AutoCloseable {
 
   /** Returns the most recently known short names of the cluster's disks. */
   public ShortDiskNames diskNames() {
-    return diskNames.latest();
+    return diskNames.latest().withMembersOf(pools.latest());
   }
 
   /** Returns the latest snapshot of this node's cluster membership. */
@@ -441,10 +468,16 @@ public final class NodeHealthMonitor implements AutoCloseable {
       targets.latest().findProblems(name, offlineNodes(), found::add);
     }
     DiskSpaceAndCertExpiryCheck.findProblems(hosts, env.wallClock().instant(), found::add);
-    Stream.of(cluster, targets, resources, attachments)
+    Stream.of(cluster, targets, resources, attachments, pools)
         .forEach(probe -> probe.overdue().ifPresent(found::add));
     ShortDiskNames names = diskNames();
-    return found.stream().map(finding -> finding.withShortNames(names)).toList();
+    Set<String> rebooting =
+        offlineNodes().stream()
+            .filter(node -> !node.lost())
+            .map(OfflineNode::name)
+            .collect(Collectors.toSet());
+    return new PoolHealthCheck(halted ? PoolOverview.NONE : pools.latest(), rebooting)
+        .apply(found).stream().map(finding -> finding.withShortNames(names)).toList();
   }
 
   private HealthFinding notRunningFinding(NotRunningArray array) {

@@ -17,6 +17,7 @@ import java.util.Comparator;
 import java.util.List;
 import java.util.Optional;
 import java.util.function.Consumer;
+import java.util.stream.Stream;
 
 /**
  * A health check that compares the number of an array's in-sync copies with the configured number.
@@ -154,6 +155,7 @@ final class RedundancyHealthCheck {
                 name,
                 "%s has %d of %d copies: %s"
                     .formatted(name, copies, status.raidDisks(), String.join("; ", reasons)))
+            .lacks(status.raidDisks() - copies, returningDisk(status, unused))
             .planned(
                 explained
                     && missing.stream().allMatch(RedundancyHealthCheck::isPlanned)
@@ -195,6 +197,20 @@ final class RedundancyHealthCheck {
         : finding
             .advice("If the disk is defective, add a new one. If it works, run:")
             .command("mirrorctl re-add %s %s", name, failed.getFirst().disk());
+  }
+
+  /** Returns the disk of the only missing copy, if it is being rebuilt or will be re-added. */
+  private static Optional<String> returningDisk(ArrayStatus status, List<UnusedDisk> unused) {
+    if (status.raidDisks() - inState(status, OfMember.IN_SYNC).size() > 1) {
+      return Optional.empty();
+    }
+    return Stream.concat(
+            inState(status, OfMember.RECOVERING).stream().map(ArrayStatus.MemberStatus::disk),
+            unused.stream()
+                .filter(
+                    disk -> disk.cause().isTransient() && disk.state() != ReAddStatus.State.MANUAL)
+                .map(UnusedDisk::disk))
+        .findFirst();
   }
 
   /**

@@ -188,6 +188,28 @@ public final class Metric {
           "cluster",
           "node");
 
+  static final Metric POOL_AVAILABLE =
+      gauge("pool_available", "1 if this node can use the pool, else 0.", "pool");
+  static final Metric POOL_VOLUMES =
+      gauge("pool_volumes", "Volumes that have a member in the pool.", "pool");
+  static final Metric POOL_SIZE =
+      gauge("pool_size_bytes", "Size of the pool. Absent while the pool is unavailable.", "pool");
+  static final Metric POOL_USED =
+      gauge("pool_used_bytes", "Space that members and all other files occupy.", "pool");
+  static final Metric POOL_PROMISED =
+      gauge("pool_promised_bytes", "Total size of the pool's sparse member files.", "pool");
+  static final Metric POOL_PROMISE_LIMIT =
+      gauge(
+          "pool_promise_limit_bytes",
+          "Largest total size of member files that the pool accepts.",
+          "pool");
+  static final Metric POOL_UNUSED_FILES =
+      gauge(
+          "pool_unused_files",
+          "Member files that no volume uses, by state: unclaimed, kept, trash.",
+          "pool",
+          "state");
+
   static final Metric ISCSI_LUNS = gauge("iscsi_luns", "LUNs of the target.", "target");
   static final Metric ISCSI_HEADS =
       gauge("iscsi_heads", "Nodes that serve the target now.", "target");

@@ -11,6 +11,9 @@ import io.mirrorctl.node.cluster.ClusterSnapshot;
 import io.mirrorctl.node.cluster.OfflineNode;
 import io.mirrorctl.node.daemon.ArrayHolder;
 import io.mirrorctl.node.daemon.Health;
+import io.mirrorctl.node.daemon.PoolOverview;
+import io.mirrorctl.node.daemon.PoolOverview.UnusedFile;
+import io.mirrorctl.node.daemon.ShortDiskNames;
 import io.mirrorctl.node.daemon.arrays.ArrayStatusReportBuilder;
 import io.mirrorctl.node.daemon.arrays.RunningArray;
 import io.mirrorctl.node.daemon.arrays.RunningArrayRegistry;
@@ -87,6 +90,7 @@ final class NodeMetrics {
         .forEach(notRunning -> addState(notRunning.array(), notRunning.cause().state(), families));
     health.holders().current().forEach((array, holder) -> addHolder(array, holder, families));
     slots.membership().ifPresent(membership -> addCluster(membership, families));
+    addPools(health.pools(), families);
     Map<String, TargetTraffic> traffic = iscsi.traffic();
     for (TargetStatus target : iscsi.list()) {
       addTarget(target, traffic.getOrDefault(target.iqn(), TargetTraffic.NONE), families);
@@ -112,6 +116,28 @@ final class NodeMetrics {
                 problem.severity().toString(),
                 problem.array(),
                 problem.subject()));
+  }
+
+  static void addPools(PoolOverview overview, MetricSampleCollector samples) {
+    for (PoolOverview.Pool pool : overview.pools()) {
+      String name = pool.name();
+      samples.add(Metric.POOL_AVAILABLE, pool.fault().isEmpty() ? 1 : 0, name);
+      samples.add(Metric.POOL_VOLUMES, overview.volumesIn(pool).size(), name);
+      pool.space()
+          .ifPresent(space -> {
+            samples.add(Metric.POOL_SIZE, space.capacityBytes(), name);
+            samples.add(Metric.POOL_USED, space.usedBytes(), name);
+            samples.add(Metric.POOL_PROMISED, space.promisedBytes(), name);
+            samples.add(Metric.POOL_PROMISE_LIMIT, space.promiseLimitBytes(), name);
+          });
+      for (String state : List.of(UnusedFile.UNCLAIMED, UnusedFile.KEPT, UnusedFile.TRASH)) {
+        long files =
+            overview.files().stream()
+                .filter(file -> file.pool().equals(name) && file.state().equals(state))
+                .count();
+        samples.add(Metric.POOL_UNUSED_FILES, files, name, state);
+      }
+    }
   }
 
   private static void addHolder(String array, ArrayHolder holder, MetricSampleCollector samples) {
@@ -185,9 +211,10 @@ final class NodeMetrics {
   private void addMembers(String array, ArrayStatus status, MetricSampleCollector samples) {
     Map<String, Integer> counts = new TreeMap<>();
     MEMBER_STATES.forEach(state -> counts.put(state, 0));
+    ShortDiskNames names = health.diskNames();
     for (ArrayStatus.MemberStatus member : status.members()) {
       counts.merge(member.state().word(), 1, Integer::sum);
-      String name = health.diskNames().find(member.disk()).orElse(member.disk());
+      String name = names.find(member.disk()).orElse(member.disk());
       samples.add(Metric.DISK_NAME, 1, array, member.disk(), name);
       samples.add(Metric.DISK_READ_ERRORS, member.readErrors(), array, member.disk());
       arrays

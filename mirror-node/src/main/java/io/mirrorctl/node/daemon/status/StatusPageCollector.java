@@ -10,6 +10,7 @@ import io.mirrorctl.node.daemon.ArrayDetail;
 import io.mirrorctl.node.daemon.ArrayHolder;
 import io.mirrorctl.node.daemon.BlockedOperation;
 import io.mirrorctl.node.daemon.Health;
+import io.mirrorctl.node.daemon.ShortDiskNames;
 import io.mirrorctl.node.daemon.SyncState;
 import io.mirrorctl.node.daemon.arrays.ArrayStatusReportBuilder;
 import io.mirrorctl.node.daemon.arrays.RunningArray;
@@ -130,6 +131,7 @@ final class StatusPageCollector {
         problems,
         arrayViews,
         absent,
+        health.pools(),
         nodes,
         iscsi.list(),
         health.iscsiPaths(),
@@ -146,6 +148,7 @@ final class StatusPageCollector {
   private ArrayView describeArray(
       RunningArray array, Optional<SyncState> sync, Health problems, ArrayHolder holder) {
     ArrayDetail detail = ArrayStatusReportBuilder.detail(array, slots, sync, Optional.empty());
+    ShortDiskNames names = health.diskNames();
     List<Window> windows = new ArrayList<>();
     array
         .mirror()
@@ -157,9 +160,7 @@ final class StatusPageCollector {
         detail.members().stream()
             .map(disk -> arrays.disk(disk.path()).map(requestRates::of).orElse(List.of()))
             .toList(),
-        detail.members().stream()
-            .map(disk -> health.diskNames().find(disk.path()).orElse(disk.path()))
-            .toList(),
+        detail.members().stream().map(disk -> names.find(disk.path()).orElse(disk.path())).toList(),
         latestDirtyMaps(array),
         windows,
         health.outageState(array, problems).orElse(detail.state()),
@@ -194,8 +195,11 @@ final class StatusPageCollector {
   }
 
   private List<AbsentArray> absentArrays() {
+    ShortDiskNames names = health.diskNames();
     return arrays.notRunningArrays().stream()
-        .map(offline -> new AbsentArray(offline.array(), offline.cause().state(), offline.reason()))
+        .map(offline ->
+            new AbsentArray(
+                offline.array(), offline.cause().state(), names.shorten(offline.reason())))
         .sorted(Comparator.comparing(AbsentArray::name))
         .toList();
   }

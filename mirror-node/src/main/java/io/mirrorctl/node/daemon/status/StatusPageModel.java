@@ -6,6 +6,7 @@ import io.mirrorctl.node.daemon.ArrayDetail;
 import io.mirrorctl.node.daemon.ArrayHolder;
 import io.mirrorctl.node.daemon.BlockedOperation;
 import io.mirrorctl.node.daemon.Health;
+import io.mirrorctl.node.daemon.PoolOverview;
 import io.mirrorctl.node.daemon.Severity;
 import io.mirrorctl.node.daemon.status.RequestRateTracker.Traffic;
 import io.mirrorctl.node.targets.TargetRegistry;
@@ -20,6 +21,7 @@ import java.util.Optional;
  * @param node the name of this node
  * @param paths the paths to multi-head iSCSI targets
  * @param absent the arrays that should be running here but are not
+ * @param storage the pools and volumes
  * @param events the recent events, newest first
  */
 @JsonInclude(JsonInclude.Include.NON_ABSENT)
@@ -29,6 +31,7 @@ record StatusPageModel(
     Health health,
     List<ArrayView> arrays,
     List<AbsentArray> absent,
+    PoolOverview storage,
     List<Peer> nodes,
     List<TargetStatus> targets,
     List<TargetRegistry.HeadPath> paths,

@@ -9,6 +9,7 @@ import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.daemon.Health;
 import io.mirrorctl.node.daemon.HttpAddress;
+import io.mirrorctl.node.daemon.PoolOverview;
 import io.mirrorctl.node.daemon.Problem;
 import io.mirrorctl.node.daemon.Severity;
 import io.prometheus.metrics.model.snapshots.MetricSnapshots;
@@ -52,6 +53,7 @@ class HttpEndpointTest {
         new Health(node, problems, List.of()),
         List.of(),
         List.of(),
+        PoolOverview.NONE,
         List.of(),
         List.of(),
         List.of(),

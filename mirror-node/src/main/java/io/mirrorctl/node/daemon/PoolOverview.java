@@ -1,0 +1,156 @@
+package io.mirrorctl.node.daemon;
+
+import com.fasterxml.jackson.annotation.JsonIgnoreProperties;
+import java.util.List;
+import java.util.Optional;
+import java.util.UUID;
+
+/**
+ * The pools and volumes as one node last saw them. Only displays and checks that precede a command
+ * use it, because it may be some seconds old.
+ *
+ * @param files the member files that no volume uses
+ */
+@JsonIgnoreProperties(ignoreUnknown = true)
+public record PoolOverview(List<Pool> pools, List<Volume> volumes, List<UnusedFile> files) {
+  public static final PoolOverview NONE = new PoolOverview(List.of(), List.of(), List.of());
+
+  public PoolOverview {
+    pools = List.copyOf(pools);
+    volumes = List.copyOf(volumes);
+    files = List.copyOf(files);
+  }
+
+  /**
+   * A pool.
+   *
+   * @param name the name that commands accept, such as {@code h1:sdb}
+   * @param space the space, which is unknown while the pool is unavailable
+   * @param fault why the pool is unavailable
+   * @param draining whether an operator has ordered its members to be moved away
+   * @param duplicate whether another pool has the same UUID, so that neither accepts changes
+   */
+  @JsonIgnoreProperties(ignoreUnknown = true)
+  public record Pool(
+      String name,
+      UUID uuid,
+      Optional<Space> space,
+      Optional<String> fault,
+      boolean draining,
+      boolean duplicate) {
+    /** Returns {@code available}, {@code draining}, {@code duplicate} or {@code unavailable}. */
+    public String state() {
+      return fault.isPresent()
+          ? "unavailable"
+          : duplicate ? "duplicate" : draining ? "draining" : "available";
+    }
+  }
+
+  /**
+   * The space of a pool.
+   *
+   * @param usedBytes the storage that member files and all other files occupy
+   * @param promisedBytes the total size of the member files, which are sparse
+   * @param promiseLimitBytes the largest total size of member files that the pool accepts
+   */
+  @JsonIgnoreProperties(ignoreUnknown = true)
+  public record Space(
+      long capacityBytes, long usedBytes, long promisedBytes, long promiseLimitBytes) {
+    /** Returns the share of the capacity that is in use, from 0 to 1. */
+    public double usedShare() {
+      return capacityBytes == 0 ? 1 : (double) usedBytes / capacityBytes;
+    }
+  }
+
+  /**
+   * A volume.
+   *
+   * @param obstacle what keeps the volume from starting, or from regaining a copy automatically
+   */
+  @JsonIgnoreProperties(ignoreUnknown = true)
+  public record Volume(String name, List<Member> members, Optional<Obstacle> obstacle) {
+    public Volume {
+      members = List.copyOf(members);
+    }
+
+    /** Returns the names of the pools that hold the members. */
+    public List<String> pools() {
+      return members.stream().map(Member::pool).distinct().toList();
+    }
+  }
+
+  /**
+   * A member file of a volume.
+   *
+   * @param disk the path or URL under which the array knows the file
+   */
+  @JsonIgnoreProperties(ignoreUnknown = true)
+  public record Member(String pool, String disk) {}
+
+  /**
+   * Something that a volume waits for.
+   *
+   * @param reason a human-readable clause
+   */
+  @JsonIgnoreProperties(ignoreUnknown = true)
+  public record Obstacle(Kind kind, String reason) {
+    /** The kinds of obstacles, the most important first. */
+    public enum Kind {
+      /** Unclaimed files with another UUID have the volume's name, so it does not start. */
+      NAMESAKE,
+      /** An interrupted create needs an unavailable pool. */
+      CREATE,
+      /** A lost copy is due to be replaced, but no pool can take it. */
+      NO_POOL,
+      /** An interrupted grow needs all members. */
+      GROW,
+      /** A lost copy is not replaced automatically. */
+      OPERATOR,
+      /** The last step has failed, and is retried. */
+      FAILED_STEP
+    }
+  }
+
+  /**
+   * A member file that no volume uses.
+   *
+   * @param volume the name of the volume for which the file was created
+   * @param state {@code unclaimed} if no record lists the file, {@code kept} if it was replaced but
+   *     may still be needed, or {@code trash} if it will be removed automatically
+   * @param reason why the file has not been removed, as a human-readable clause
+   */
+  @JsonIgnoreProperties(ignoreUnknown = true)
+  public record UnusedFile(
+      String pool, String file, String volume, long usedBytes, String state, String reason) {
+    public static final String UNCLAIMED = "unclaimed";
+    public static final String KEPT = "kept";
+    public static final String TRASH = "trash";
+
+    /** Returns the name that {@code delete} accepts. */
+    public String name() {
+      return pool + "/" + file;
+    }
+  }
+
+  /** Returns the volume with the given name. */
+  public Optional<Volume> volume(String name) {
+    return volumes.stream().filter(volume -> volume.name().equals(name)).findFirst();
+  }
+
+  /** Returns the names of the volumes that have a member in a pool. */
+  public List<String> volumesIn(Pool pool) {
+    return volumes.stream()
+        .filter(volume -> volume.pools().contains(pool.name()))
+        .map(Volume::name)
+        .toList();
+  }
+
+  /** Lists names in a sentence, and abbreviates a long list. */
+  public static String abbreviate(List<String> names) {
+    int shown = 5;
+    return names.size() <= shown + 1
+        ? String.join(", ", names)
+        : "%s and %d more"
+            .formatted(String.join(", ", names.subList(0, shown)), names.size() - shown);
+  }
+}

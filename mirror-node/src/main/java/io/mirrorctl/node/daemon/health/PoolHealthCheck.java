@@ -1,0 +1,299 @@
+package io.mirrorctl.node.daemon.health;
+
+import static io.mirrorctl.node.daemon.PoolOverview.abbreviate;
+
+import io.mirrorctl.core.pool.PoolSpace;
+import io.mirrorctl.node.answer.ByteSize;
+import io.mirrorctl.node.daemon.PoolOverview;
+import io.mirrorctl.node.daemon.PoolOverview.Obstacle;
+import io.mirrorctl.node.daemon.PoolOverview.Pool;
+import io.mirrorctl.node.daemon.PoolOverview.UnusedFile;
+import io.mirrorctl.node.daemon.PoolOverview.Volume;
+import io.mirrorctl.node.daemon.ProblemCode;
+import java.util.ArrayList;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.Set;
+
+/**
+ * The health check of pools and volumes. All volumes in a pool suffer from the same fault, so the
+ * check also replaces their findings with one for the pool. It never replaces a critical finding.
+ */
+final class PoolHealthCheck {
+  private final PoolOverview overview;
+  private final Set<String> rebootingNodes;
+  private final Map<String, Pool> poolsByName = new HashMap<>();
+  private final Map<String, Pool> poolsByDisk = new HashMap<>();
+
+  /**
+   * Creates the check for one overview.
+   *
+   * @param rebootingNodes the nodes that have left the cluster in an orderly way
+   */
+  PoolHealthCheck(PoolOverview overview, Set<String> rebootingNodes) {
+    this.overview = overview;
+    this.rebootingNodes = rebootingNodes;
+    overview.pools().forEach(pool -> poolsByName.put(pool.name(), pool));
+    for (Volume volume : overview.volumes()) {
+      for (PoolOverview.Member member : volume.members()) {
+        pool(member.pool()).ifPresent(pool -> poolsByDisk.put(member.disk(), pool));
+      }
+    }
+  }
+
+  /** Returns the findings of the pools, and those of the given ones that they do not replace. */
+  List<HealthFinding> apply(List<HealthFinding> findings) {
+    List<HealthFinding> result = new ArrayList<>();
+    Map<Pool, List<HealthFinding>> symptoms = new HashMap<>();
+    for (HealthFinding finding : findings) {
+      Optional<Pool> cause = causeOf(finding);
+      if (cause.isPresent()) {
+        symptoms.computeIfAbsent(cause.get(), _ -> new ArrayList<>()).add(finding);
+      } else {
+        adapt(finding).ifPresent(result::add);
+      }
+    }
+    List<String> covered = new ArrayList<>();
+    for (Pool pool : overview.pools()) {
+      List<HealthFinding> own = symptoms.getOrDefault(pool, List.of());
+      if (pool.fault().isPresent() || volumesOf(own).size() > 1) {
+        result.add(degraded(pool, own));
+        covered.addAll(volumesOf(own));
+      } else {
+        result.addAll(own);
+      }
+      if (pool.duplicate()) {
+        result.add(
+            new HealthFinding(
+                ProblemCode.POOL_DUPLICATE,
+                "",
+                pool.name(),
+                "Pool %s has the same UUID as another pool, so no file is created or removed in either"
+                    .formatted(pool.name())));
+      }
+      pool.space()
+          .filter(space -> space.usedShare() >= PoolSpace.WARNING_SHARE)
+          .ifPresent(space -> result.add(spaceLow(pool, space)));
+    }
+    for (Volume volume : overview.volumes()) {
+      boolean isCovered = covered.contains(volume.name());
+      volume
+          .obstacle()
+          .flatMap(obstacle -> waiting(volume.name(), obstacle, isCovered))
+          .ifPresent(result::add);
+    }
+    unclaimedFiles().ifPresent(result::add);
+    keptFiles().ifPresent(result::add);
+    return result;
+  }
+
+  private Optional<Pool> pool(String name) {
+    return Optional.ofNullable(poolsByName.get(name));
+  }
+
+  private Optional<Pool> poolOfDisk(String disk) {
+    return Optional.ofNullable(poolsByDisk.get(disk));
+  }
+
+  private List<Pool> unavailablePoolsOf(String array) {
+    return overview.volume(array).map(Volume::pools).orElse(List.of()).stream()
+        .flatMap(name -> pool(name).stream())
+        .filter(pool -> pool.fault().isPresent())
+        .toList();
+  }
+
+  /** Returns the pool whose fault would explain a finding completely. */
+  private Optional<Pool> causeOf(HealthFinding finding) {
+    HealthFinding.Key key = finding.key();
+    return switch (key.code()) {
+      case ARRAY_DEGRADED -> {
+        List<Pool> lost = unavailablePoolsOf(key.array());
+        yield !lost.isEmpty() && finding.missingCopies() <= lost.size()
+            ? Optional.of(lost.getFirst())
+            : finding.returningDisk().flatMap(this::poolOfDisk);
+      }
+      case DISK_UNRESPONSIVE, SPARE_UNAVAILABLE -> poolOfDisk(key.subject());
+      case DISK_FAILED -> poolOfDisk(key.subject()).filter(pool -> pool.fault().isPresent());
+      default -> Optional.empty();
+    };
+  }
+
+  /** Returns the form that a finding takes if it concerns a volume, or empty if it has none. */
+  private Optional<HealthFinding> adapt(HealthFinding finding) {
+    HealthFinding.Key key = finding.key();
+    Optional<Pool> pool = poolOfDisk(key.subject());
+    return switch (key.code()) {
+      // A pool limits its promises itself, and may have been told to exceed its capacity.
+      case MEMBER_SPACE_LOW -> Optional.of(finding).filter(_ -> pool.isEmpty());
+      case STATE_SPACE_LOW, CERTIFICATE_EXPIRING ->
+          Optional.of(pool.map(server -> finding.about(server.name())).orElse(finding));
+      case ARRAY_WAITING ->
+          Optional.of(
+              unavailablePoolsOf(key.array()).isEmpty()
+                  ? finding
+                  : finding
+                      .advice(
+                          "Restore its pools. If a pool is lost for good, start the waiting volumes from their other copies, which loses any data that only that pool has:")
+                      .command("mirrorctl assemble --volumes --run"));
+      default -> Optional.of(finding);
+    };
+  }
+
+  private static List<String> volumesOf(List<HealthFinding> findings) {
+    return findings.stream().map(finding -> finding.key().array()).distinct().sorted().toList();
+  }
+
+  private boolean anyWaits(List<String> volumes, Obstacle.Kind kind) {
+    return volumes.stream()
+        .flatMap(name -> overview.volume(name).flatMap(Volume::obstacle).stream())
+        .anyMatch(obstacle -> obstacle.kind() == kind);
+  }
+
+  private HealthFinding degraded(Pool pool, List<HealthFinding> symptoms) {
+    List<String> volumes =
+        volumesOf(
+            symptoms.stream().filter(one -> one.key().code() != ProblemCode.DISK_FAILED).toList());
+    String effect =
+        "%s a copy: %s"
+            .formatted(count(volumes.size(), "volume lacks", "volumes lack"), abbreviate(volumes));
+    String message =
+        pool.fault()
+            .map(fault ->
+                "Pool %s is unavailable (%s)%s"
+                    .formatted(pool.name(), fault, volumes.isEmpty() ? "" : ", and " + effect))
+            .orElse("In pool %s, %s".formatted(pool.name(), effect));
+    boolean rebooting =
+        rebootingNodes.stream().anyMatch(node -> pool.name().startsWith(node + ":"));
+    var finding =
+        new HealthFinding(ProblemCode.POOL_DEGRADED, "", pool.name(), message)
+            .planned(
+                symptoms.isEmpty()
+                    ? rebooting
+                    : symptoms.stream().allMatch(HealthFinding::isPlanned));
+    if (anyWaits(volumes, Obstacle.Kind.NO_POOL)) {
+      return finding
+          .advice(
+              "No other pool can take the lost copies. Restore this pool, or add one on a host or disk that holds no other copy:")
+          .command("mirrorctl setup --pool NEW");
+    } else if (pool.fault().isEmpty()) {
+      return finding.advice(
+          "The copies are restored automatically while the pool works and has space. Keep the other pools running until then.");
+    } else if (overview.volumesIn(pool).isEmpty()) {
+      return finding.advice(
+          "No volume uses the pool. Restore it, or run mirrorctl setup --remove-pool %s on its host. If that host is gone, remove it from the cluster."
+              .formatted(pool.name()));
+    } else if (anyWaits(volumes, Obstacle.Kind.OPERATOR) && !pool.draining()) {
+      return finding
+          .advice(
+              "Some of its copies are neither re-added nor replaced automatically. Restore the pool and re-add them, or rebuild all of them in other pools:")
+          .command("mirrorctl replace --pool %s", pool.name());
+    } else if (pool.draining()) {
+      return finding.advice("Its copies are being rebuilt in other pools. Keep those running.");
+    }
+    return finding
+        .advice(
+            "Restore the pool, and its copies are updated automatically. Otherwise, they are rebuilt in other pools after the time in replace-after. To begin that now, run:")
+        .command("mirrorctl replace --pool %s", pool.name());
+  }
+
+  private static HealthFinding spaceLow(Pool pool, PoolOverview.Space space) {
+    return new HealthFinding(
+        ProblemCode.POOL_SPACE_LOW,
+        "",
+        pool.name(),
+        "Pool %s is %d %% full, with %s left%s"
+            .formatted(
+                pool.name(),
+                (int) (100 * space.usedShare()),
+                ByteSize.format(Math.max(0, space.capacityBytes() - space.usedBytes())),
+                space.usedShare() >= PoolSpace.LIMIT_SHARE
+                    ? ", and accepts no new or larger volumes"
+                    : ""));
+  }
+
+  /**
+   * Returns the finding for an obstacle, unless another finding already gives the remedy.
+   *
+   * @param covered whether the finding of a pool names the volume
+   */
+  private static Optional<HealthFinding> waiting(
+      String volume, Obstacle obstacle, boolean covered) {
+    var finding =
+        new HealthFinding(
+            ProblemCode.VOLUME_WAITING,
+            volume,
+            volume,
+            "Volume %s is waiting: %s".formatted(volume, obstacle.reason()));
+    return switch (obstacle.kind()) {
+      case NAMESAKE ->
+          Optional.of(
+              finding.advice(
+                  "Decide which data is current. To use the unclaimed files, run mirrorctl stop %1$s --forget and mirrorctl assemble %1$s --remember --uuid UUID. Otherwise, remove each with mirrorctl delete POOL/FILE --force."
+                      .formatted(volume)));
+      case CREATE ->
+          Optional.of(
+              finding
+                  .advice(
+                      "Restore its pools, and it is completed automatically. To cancel it, run:")
+                  .command("mirrorctl delete %s --force", volume));
+      case NO_POOL ->
+          Optional.of(
+                  finding
+                      .advice(
+                          "Free space in a pool, or add one on a host or disk that holds no other copy:")
+                      .command("mirrorctl setup --pool NEW"))
+              .filter(_ -> !covered);
+      case GROW ->
+          Optional.of(finding.advice("Restore its missing copies, and it grows automatically."));
+      case OPERATOR -> Optional.empty();
+      case FAILED_STEP -> Optional.of(finding.planned(true)).filter(_ -> !covered);
+    };
+  }
+
+  private List<UnusedFile> files(String state) {
+    return overview.files().stream().filter(file -> file.state().equals(state)).toList();
+  }
+
+  private Optional<HealthFinding> unclaimedFiles() {
+    List<UnusedFile> files = files(UnusedFile.UNCLAIMED);
+    List<String> volumes = files.stream().map(UnusedFile::volume).distinct().sorted().toList();
+    return volumes.stream()
+        .findFirst()
+        .map(first ->
+            new HealthFinding(
+                    ProblemCode.FILES_UNCLAIMED,
+                    "",
+                    "pools",
+                    "%s to no volume, and may hold the data of %s"
+                        .formatted(
+                            count(files.size(), "file in a pool belongs", "files in pools belong"),
+                            abbreviate(volumes)))
+                .advice(
+                    "If the data is not needed, remove each file with mirrorctl delete POOL/FILE --force. To use a volume again, run:")
+                .command("mirrorctl assemble %s --remember", first));
+  }
+
+  private Optional<HealthFinding> keptFiles() {
+    List<UnusedFile> files = files(UnusedFile.KEPT);
+    return files.stream()
+        .findFirst()
+        .map(first ->
+            new HealthFinding(
+                    ProblemCode.FILES_KEPT,
+                    "",
+                    "pools",
+                    "%s kept, and may hold data that is missing from %s"
+                        .formatted(
+                            count(files.size(), "replaced file is", "replaced files are"),
+                            abbreviate(files.stream().map(UnusedFile::volume).distinct().toList())))
+                .advice(
+                    "mirrorctl status shows the reason for each file. When you are sure that a file is not needed, run:")
+                .command("mirrorctl delete %s --force", first.name()));
+  }
+
+  private static String count(int number, String one, String many) {
+    return number + " " + (number == 1 ? one : many);
+  }
+}

@@ -1,0 +1,95 @@
+package io.mirrorctl.node.daemon.health;
+
+import io.mirrorctl.core.pool.PoolFile;
+import io.mirrorctl.core.pool.PoolStatus;
+import io.mirrorctl.dlm.volume.VolumeFile;
+import io.mirrorctl.dlm.volume.VolumeReport;
+import io.mirrorctl.dlm.volume.VolumeReport.PoolState;
+import io.mirrorctl.node.daemon.PoolOverview;
+import io.mirrorctl.node.daemon.PoolOverview.Obstacle;
+import io.mirrorctl.node.daemon.PoolOverview.UnusedFile;
+import java.util.Comparator;
+import java.util.Optional;
+
+/** Converts the report of the volume logic into the form that displays use. */
+record PoolOverviewBuilder(VolumeReport report) {
+  PoolOverview build() {
+    return new PoolOverview(
+        report.pools().stream().map(PoolOverviewBuilder::pool).toList(),
+        report.volumes().stream().map(this::volume).toList(),
+        report.strayFiles().stream().map(this::file).toList());
+  }
+
+  private static PoolOverview.Pool pool(PoolState state) {
+    return new PoolOverview.Pool(
+        state.pool().label(),
+        state.pool().uuid(),
+        state
+            .status()
+            .map(PoolStatus::space)
+            .map(space ->
+                new PoolOverview.Space(
+                    space.capacityBytes(),
+                    space.usedBytes(),
+                    space.promisedBytes(),
+                    space.promiseLimitBytes())),
+        state.failure(),
+        state.drained(),
+        state.duplicate());
+  }
+
+  private Optional<PoolState> poolOf(VolumeFile file) {
+    return report.pools().stream()
+        .filter(state -> state.pool().uuid().equals(file.pool()))
+        .min(Comparator.comparing(state -> state.status().isEmpty()));
+  }
+
+  private PoolOverview.Volume volume(VolumeReport.Volume volume) {
+    return new PoolOverview.Volume(
+        volume.record().name(),
+        volume.record().memberFiles().stream().flatMap(file -> member(file).stream()).toList(),
+        volume.waits().stream()
+            .flatMap(wait -> obstacle(wait).stream())
+            .min(Comparator.comparing(Obstacle::kind)));
+  }
+
+  /** Returns a member, unless its pool has been removed. */
+  private Optional<PoolOverview.Member> member(VolumeFile file) {
+    return poolOf(file)
+        .map(PoolState::pool)
+        .map(pool -> new PoolOverview.Member(pool.label(), pool.pool().location(file.fileName())));
+  }
+
+  private static Optional<Obstacle> obstacle(VolumeReport.Wait wait) {
+    Optional<Obstacle.Kind> kind =
+        switch (wait.kind()) {
+          case UNCLAIMED_NAMESAKE -> Optional.of(Obstacle.Kind.NAMESAKE);
+          case CREATE_INTERRUPTED -> Optional.of(Obstacle.Kind.CREATE);
+          case NO_ELIGIBLE_POOL -> Optional.of(Obstacle.Kind.NO_POOL);
+          case GROW_INTERRUPTED -> Optional.of(Obstacle.Kind.GROW);
+          case OPERATOR_NEEDED -> Optional.of(Obstacle.Kind.OPERATOR);
+          case STEP_FAILED -> Optional.of(Obstacle.Kind.FAILED_STEP);
+          case REPLACEMENT_DUE, REPLACEMENT_QUEUED, REBUILDING -> Optional.empty();
+        };
+    return kind.map(known -> new Obstacle(known, wait.detail()));
+  }
+
+  private UnusedFile file(VolumeReport.StrayFile stray) {
+    VolumeFile file = stray.file();
+    return new UnusedFile(
+        stray.pool(),
+        file.name(),
+        file.fileName().volume(),
+        poolOf(file)
+            .flatMap(PoolState::status)
+            .flatMap(status -> status.file(file.fileName()))
+            .map(PoolFile::allocatedBytes)
+            .orElse(0L),
+        switch (stray.kind()) {
+          case UNCLAIMED -> UnusedFile.UNCLAIMED;
+          case KEPT -> UnusedFile.KEPT;
+          case PENDING_REMOVAL -> UnusedFile.TRASH;
+        },
+        stray.reason());
+  }
+}

@@ -1,0 +1,132 @@
+package io.mirrorctl.node.daemon.health;
+
+import static org.assertj.core.api.Assertions.assertThat;
+
+import io.mirrorctl.node.daemon.PoolOverview;
+import io.mirrorctl.node.daemon.PoolOverview.Member;
+import io.mirrorctl.node.daemon.PoolOverview.Obstacle;
+import io.mirrorctl.node.daemon.PoolOverview.Pool;
+import io.mirrorctl.node.daemon.PoolOverview.Space;
+import io.mirrorctl.node.daemon.PoolOverview.UnusedFile;
+import io.mirrorctl.node.daemon.PoolOverview.Volume;
+import io.mirrorctl.node.daemon.ProblemCode;
+import java.time.Instant;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Optional;
+import java.util.Set;
+import java.util.UUID;
+import java.util.function.Function;
+import java.util.stream.IntStream;
+import org.junit.jupiter.api.Test;
+
+/** Tests which problems remain when 50 volumes share the pools h1:a and h2:b. */
+class PoolHealthCheckTest {
+  private static final List<String> NAMES = IntStream.range(0, 50).mapToObj(n -> "v" + n).toList();
+
+  private final List<HealthFinding> findings = new ArrayList<>();
+  private Optional<String> fault = Optional.empty();
+  private Optional<Obstacle> obstacle = Optional.empty();
+  private List<UnusedFile> files = List.of();
+  private long usedPercent;
+
+  private List<HealthFinding> check() {
+    var space = Optional.of(new Space(100, usedPercent, 0, 90));
+    List<Pool> pools =
+        List.of(
+            new Pool("h1:a", new UUID(0, 1), space, Optional.empty(), false, false),
+            new Pool("h2:b", new UUID(0, 2), Optional.empty(), fault, false, false));
+    List<Volume> volumes =
+        NAMES.stream()
+            .map(name ->
+                new Volume(
+                    name,
+                    List.of(new Member("h1:a", "/a/" + name), new Member("h2:b", "/b/" + name)),
+                    obstacle))
+            .toList();
+    return new PoolHealthCheck(new PoolOverview(pools, volumes, files), Set.of()).apply(findings);
+  }
+
+  private List<String> keys() {
+    return check().stream().map(one -> one.key().code() + " " + one.key().subject()).toList();
+  }
+
+  private List<String> commands() {
+    return check().stream()
+        .flatMap(one -> one.toProblem("h1", Instant.EPOCH, false).command().stream())
+        .toList();
+  }
+
+  private void forEachVolume(Function<String, HealthFinding> finding) {
+    NAMES.stream().map(finding).forEach(findings::add);
+  }
+
+  private static HealthFinding degraded(String array, int missing, Optional<String> returning) {
+    return new HealthFinding(ProblemCode.ARRAY_DEGRADED, array, array, "")
+        .lacks(missing, returning);
+  }
+
+  @Test
+  void aLostPoolIsOneProblem() {
+    fault = Optional.of("refused");
+    forEachVolume(name -> degraded(name, 1, Optional.empty()));
+    forEachVolume(name -> new HealthFinding(ProblemCode.DISK_UNRESPONSIVE, name, "/b/" + name, ""));
+
+    assertThat(keys()).containsExactly("pool-degraded h2:b");
+    assertThat(commands()).containsExactly("mirrorctl replace --pool h2:b");
+
+    obstacle = Optional.of(new Obstacle(Obstacle.Kind.NO_POOL, "no pool"));
+    assertThat(keys()).containsExactly("pool-degraded h2:b");
+    assertThat(commands()).containsExactly("mirrorctl setup --pool NEW");
+  }
+
+  @Test
+  void aLostPoolHidesNeitherCriticalNorUnrelatedProblems() {
+    fault = Optional.of("refused");
+    findings.add(new HealthFinding(ProblemCode.LAST_COPY_UNRESPONSIVE, "v1", "/b/v1", ""));
+    findings.add(degraded("v2", 2, Optional.empty()));
+    findings.add(degraded("plain", 1, Optional.of("/dev/sdb")));
+
+    assertThat(keys())
+        .containsExactlyInAnyOrder(
+            "pool-degraded h2:b",
+            "last-copy-unresponsive /b/v1",
+            "array-degraded v2",
+            "array-degraded plain");
+  }
+
+  @Test
+  void theProblemLastsWhileTheCopiesReturn() {
+    forEachVolume(name -> degraded(name, 1, Optional.of("/b/" + name)).planned(true));
+    assertThat(keys()).containsExactly("pool-degraded h2:b");
+    assertThat(check().getFirst().isPlanned()).isTrue();
+
+    findings.set(0, degraded("v0", 1, Optional.of("/b/v0")));
+    assertThat(check().getFirst().isPlanned()).isFalse();
+
+    findings.set(0, degraded("v0", 1, Optional.empty()));
+    assertThat(keys()).containsExactlyInAnyOrder("pool-degraded h2:b", "array-degraded v0");
+  }
+
+  @Test
+  void aFillingPoolIsReportedOnceAndInAdvance() {
+    forEachVolume(name -> new HealthFinding(ProblemCode.MEMBER_SPACE_LOW, name, "/a/" + name, ""));
+    usedPercent = 84;
+    assertThat(keys()).isEmpty();
+    usedPercent = 85;
+    assertThat(keys()).containsExactly("pool-space-low h1:a");
+  }
+
+  @Test
+  void filesThatNeedADecisionAreReportedWithACommand() {
+    files =
+        List.of(
+            new UnusedFile("h1:a", "old.1", "old", 0, UnusedFile.UNCLAIMED, ""),
+            new UnusedFile("h2:b", "old.2", "old", 0, UnusedFile.UNCLAIMED, ""),
+            new UnusedFile("h1:a", "v1.3", "v1", 0, UnusedFile.TRASH, ""),
+            new UnusedFile("h1:a", "v2.4", "v2", 0, UnusedFile.KEPT, ""));
+
+    assertThat(commands())
+        .containsExactly("mirrorctl assemble old --remember", "mirrorctl delete h1:a/v2.4 --force");
+  }
+}
