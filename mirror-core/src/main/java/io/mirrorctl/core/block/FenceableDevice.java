@@ -51,4 +51,13 @@ public interface FenceableDevice extends BlockDevice {
    * before it serves a node that has fenced this incarnation. This method does not block.
    */
   default void onIncarnationFenced() {}
+
+  /**
+   * Returns whether the storage executes a write of this node either before every request of a node
+   * that has fenced it, or never. Such a write cannot overwrite newer data, however late its result
+   * arrives. This method does not block.
+   */
+  default boolean excludesLateWrites() {
+    return false;
+  }
 }

@@ -224,9 +224,17 @@ public final class LeasedDevice extends DelegatingBlockDevice implements Fenceab
     try {
       lease.await();
     } catch (DeviceException e) {
-      lease.reportLateWrite(name(), SectorRange.coveringBytes(offset, length));
+      // A needless repair would resync the array, and prevent the automatic re-add of failed disks.
+      if (!excludesLateWrites()) {
+        lease.reportLateWrite(name(), SectorRange.coveringBytes(offset, length));
+      }
       throw e;
     }
+  }
+
+  @Override
+  public boolean excludesLateWrites() {
+    return device instanceof FenceableDevice fencing && fencing.excludesLateWrites();
   }
 
   @Override

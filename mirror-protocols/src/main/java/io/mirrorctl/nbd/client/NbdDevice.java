@@ -318,6 +318,11 @@ public final class NbdDevice
   }
 
   @Override
+  public boolean excludesLateWrites() {
+    return adminClient.isPresent();
+  }
+
+  @Override
   public void close() {
     link.close(0);
     replacePoller(null);

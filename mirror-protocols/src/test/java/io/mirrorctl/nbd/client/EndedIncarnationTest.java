@@ -43,6 +43,7 @@ import java.time.Duration;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
+import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CountDownLatch;
 import org.junit.jupiter.api.AfterEach;
@@ -66,6 +67,7 @@ class EndedIncarnationTest {
   private final Env env = StallTolerantClock.env();
   private final Closer closer = Closer.create();
   private final SimDisk disk = new SimDisk("a", 24 << 20);
+  private final LateWriteRegistry lateWrites = new LateWriteRegistry();
 
   @AfterEach
   void stop() throws IOException {
@@ -200,6 +202,30 @@ class EndedIncarnationTest {
   }
 
   @Test
+  void aWriteToADiskServerNeedsNoRepair() throws Exception {
+    Assembled cluster = assemble();
+    UUID array = cluster.array().array().status().uuid();
+    DiskOperationGate hold = holdWrites(disk);
+    CompletableFuture<Optional<IoFailure>> written = startWrite(cluster.array().device(), 1);
+    hold.awaitHeld(1);
+
+    cluster.node().close();
+    hold.release();
+
+    assertThat(written.get()).isPresent();
+    cluster.node().whenQuiescent().get();
+    assertThat(lateWrites.rangesOf(array)).as("the late writes").isEmpty();
+  }
+
+  @Test
+  void onlyAServerThatFencesExcludesLateWrites() throws Exception {
+    FakeServer other = closer.register(new FakeServer(directory, new SimDisk("b", 1 << 20)));
+
+    assertThat(connect(other.uri(), node(1, 6)).excludesLateWrites()).as("unfenced").isFalse();
+    assertThat(connect(serve(disk).uri(), node(1, 6)).excludesLateWrites()).isTrue();
+  }
+
+  @Test
   void aSupersededNodeDoesNotWaitForUnreachableServers() throws Exception {
     Assembled cluster = assemble();
     ClusterNode node = cluster.node();
@@ -232,7 +258,7 @@ class EndedIncarnationTest {
     var options = ZooKeeperOptions.of(zooKeeper.connectString(), "/cluster");
     ClusterNode node =
         ClusterNode.join(
-            new ClusterNode.NodeContext("c", "n1", new LateWriteRegistry()),
+            new ClusterNode.NodeContext("c", "n1", lateWrites),
             MemberSettings.of(1),
             loop ->
                 timeout ->

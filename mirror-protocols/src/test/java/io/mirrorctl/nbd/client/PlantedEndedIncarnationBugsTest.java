@@ -56,6 +56,16 @@ class PlantedEndedIncarnationBugsTest {
   }
 
   @Test
+  void aNeedlessRepairIsFound() throws Exception {
+    PlantedBug.of(
+            "a write to a disk server is repaired as a late write",
+            "core/block/LeasedDevice",
+            "if (!excludesLateWrites()) {",
+            "if (true) {")
+        .assertFoundBy(TESTS + "aWriteToADiskServerNeedsNoRepair", "[the late writes]");
+  }
+
+  @Test
   void aForgottenWriteIsFound() throws Exception {
     PlantedBug.of(
             "a halted node does not wait for its writes to a server that cannot fence",

@@ -136,6 +136,11 @@ public final class MeteredDisk extends MeteredDevice
   }
 
   @Override
+  public boolean excludesLateWrites() {
+    return device() instanceof FenceableDevice disk && disk.excludesLateWrites();
+  }
+
+  @Override
   public void close() throws IOException {
     try {
       super.close();
