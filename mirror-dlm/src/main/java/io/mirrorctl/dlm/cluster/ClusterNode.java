@@ -296,6 +296,11 @@ public final class ClusterNode implements AutoCloseable {
     return gate.isValid() ? membership.lease().remaining() : Duration.ZERO;
   }
 
+  /** Returns, for every node number, the latest incarnation that may be fenced. */
+  public Map<Integer, Long> endedIncarnations() throws IOException {
+    return DiskServerNodeFencer.endedIncarnations(membership, settings.maxNodes());
+  }
+
   /** Returns whether the slots of all dead nodes in an array have been taken over. */
   public boolean hasTakenOver(ClusterArray array) {
     Standing standing = membership.standing();

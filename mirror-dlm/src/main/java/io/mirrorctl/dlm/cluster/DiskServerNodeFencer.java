@@ -149,6 +149,12 @@ final class DiskServerNodeFencer {
   }
 
   private Map<Integer, Long> endedIncarnations() throws IOException {
+    return endedIncarnations(membership, highestNode);
+  }
+
+  /** Returns the latest ended incarnation of every node number, according to the current view. */
+  static Map<Integer, Long> endedIncarnations(Membership membership, int highestNode)
+      throws IOException {
     Standing standing = membership.standing();
     long next = standing.nextIncarnation();
     var departed = new TreeMap<Integer, Long>();

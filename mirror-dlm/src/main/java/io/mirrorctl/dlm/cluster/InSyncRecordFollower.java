@@ -8,6 +8,7 @@ import io.mirrorctl.dlm.log.Slf4jLoggerBridge;
 import io.mirrorctl.dlm.record.ClusterTextRecordStore;
 import io.mirrorctl.dlm.store.SessionEvent;
 import io.mirrorctl.dlm.store.Store;
+import io.mirrorctl.dlm.store.StoreChangeEvent;
 import io.mirrorctl.dlm.store.WatchDepth;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
@@ -70,9 +71,17 @@ final class InSyncRecordFollower {
       var _ =
           Await.uninterruptibly(
               store.watch(
-                  path, WatchDepth.SUBTREE, event -> schedule(() -> read(event.path(), isRecord))),
+                  path, WatchDepth.SUBTREE, event -> schedule(() -> onChange(event, isRecord))),
               ACTION);
     });
+  }
+
+  private void onChange(StoreChangeEvent event, boolean isRecord) throws IOException {
+    if (isRecord && event.kind() == StoreChangeEvent.Kind.DELETED) {
+      // Only the deletion of a volume removes a record. Lost data causes no such event.
+      arrayOf(event.path()).ifPresent(copies::discard);
+    }
+    read(event.path(), isRecord);
   }
 
   private void schedule(Work work) {

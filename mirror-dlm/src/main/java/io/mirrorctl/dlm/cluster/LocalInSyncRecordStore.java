@@ -43,6 +43,9 @@ public interface LocalInSyncRecordStore {
     }
   }
 
+  /** Discards the copy of an array's record. A store may instead keep the copy. */
+  default void discard(UUID array) {}
+
   /** Returns the copy that was saved last. */
   Optional<String> load(UUID array);
 }

@@ -117,6 +117,11 @@ public final class ArrayReconciler<A extends StartedArray> {
     redeclare(name, Source.REMEMBERED, Optional.empty());
   }
 
+  /** Removes the declaration of a volume, like {@link #forget}. */
+  public void forgetVolume(String name) {
+    redeclare(name, Source.VOLUME, Optional.empty());
+  }
+
   /**
    * Sets or removes the remembered declaration of an array that this node has just recorded. Unlike
    * {@link #declare} and {@link #forget}, this method neither starts nor stops the array.

@@ -23,6 +23,8 @@ public record DesiredArray(
     COMMAND_LINE,
     /** The node's configuration file. */
     CONFIGURATION,
+    /** The record of a volume, whose members are found in pools. */
+    VOLUME,
     /** A record in the cluster or in the node's state directory. */
     REMEMBERED,
     /** An operator's command, which is executed once and never declared. */
@@ -58,5 +60,10 @@ public record DesiredArray(
 
   public DesiredArray {
     disks = List.copyOf(disks);
+  }
+
+  /** Returns a copy that lists other disks. */
+  public DesiredArray withDisks(List<String> others) {
+    return new DesiredArray(name, source, uuid, others, settings);
   }
 }

@@ -13,6 +13,7 @@ import io.mirrorctl.node.daemon.disks.DiskOpener;
 import io.mirrorctl.node.daemon.disks.DiskSearchPatterns;
 import io.mirrorctl.node.daemon.disks.MemberDiskScanner;
 import io.mirrorctl.node.daemon.disks.OpenDiskSet;
+import io.mirrorctl.node.daemon.disks.PoolFileNames;
 import java.io.IOException;
 import java.io.InterruptedIOException;
 import java.nio.file.Files;
@@ -66,13 +67,25 @@ public final class AutomaticReAddStarter {
     }
   }
 
+  /** Deletes this node's failure record of an array that no longer exists. */
+  public void erase(UUID array) throws IOException {
+    memoryStores.remove(array);
+    Optional<Path> file = failureFile(array);
+    if (file.isPresent()) {
+      Files.deleteIfExists(file.get());
+    }
+  }
+
+  private Optional<Path> failureFile(UUID array) {
+    return config
+        .scan()
+        .last()
+        .map(last ->
+            last.resolveSibling(last.getFileName() + ".failures").resolve(array.toString()));
+  }
+
   private DiskFailureRecordStore localStore(UUID array) {
-    Optional<Path> file =
-        config
-            .scan()
-            .last()
-            .map(last ->
-                last.resolveSibling(last.getFileName() + ".failures").resolve(array.toString()));
+    Optional<Path> file = failureFile(array);
     return file.isPresent()
         ? new DiskFailureFileStore(file)
         : memoryStores.computeIfAbsent(array, _ -> new DiskFailureFileStore(file));
@@ -80,6 +93,10 @@ public final class AutomaticReAddStarter {
 
   private final class Locator implements DiskLocator {
     private final RunningArray array;
+
+    /** Whether the array is a volume, whose members are searched for only in the pools. */
+    private final boolean isVolume;
+
     private final Map<UUID, Long> searchedAt = new ConcurrentHashMap<>();
 
     /** The listed disks that the array started without, and that have not responded since. */
@@ -87,10 +104,17 @@ public final class AutomaticReAddStarter {
 
     Locator(RunningArray array) {
       this.array = array;
-      Stream.concat(array.request().disks().stream(), config.scan().disks().stream())
+      this.isVolume = array.request().disks().stream().allMatch(PoolFileNames::isPoolFile);
+      (isVolume ? Stream.<String>empty() : candidates())
           .filter(name -> NbdUri.hasNbdScheme(name) || !DiskSearchPatterns.hasWildcard(name))
           .filter(name -> !array.hasDisk(name) && !array.isOmitted(name))
           .forEach(unread::add);
+    }
+
+    private Stream<String> candidates() {
+      return isVolume
+          ? arrays.volumes().files(array.uuid()).stream()
+          : Stream.concat(array.request().disks().stream(), config.scan().disks().stream());
     }
 
     @Override
@@ -117,11 +141,14 @@ public final class AutomaticReAddStarter {
 
     @Override
     public Optional<DiskId> probe(DiskId disk) {
+      if (isVolume) {
+        // A file that has moved to the trash must not return, whatever its superblock says.
+        return firstMatch(candidates(), disk);
+      }
       if (disk.isIdentified()) {
         return readIfMatching(disk.name(), disk).or(() -> searchIfDue(disk));
       }
-      return firstMatch(
-          Stream.concat(array.request().disks().stream(), config.scan().disks().stream()), disk);
+      return firstMatch(candidates(), disk);
     }
 
     /**
@@ -130,7 +157,11 @@ public final class AutomaticReAddStarter {
      */
     @Override
     public Optional<DiskId> findExcluded(DiskId disk) {
-      return probe(disk).filter(found -> !array.wasAssemblyCandidate(found.name(), scanner));
+      return probe(disk)
+          .filter(found ->
+              isVolume
+                  ? array.isOmitted(found.name())
+                  : !array.wasAssemblyCandidate(found.name(), scanner));
     }
 
     /**

@@ -64,6 +64,8 @@ final class NodeArrayHost implements ArrayHost<RunningArray> {
   private final List<ProtocolFrontEnd> frontEnds = new CopyOnWriteArrayList<>();
   private final List<Consumer<RunningArray>> startListeners = new CopyOnWriteArrayList<>();
 
+  private volatile VolumeDisks volumes = VolumeDisks.NONE;
+
   /** The arrays whose disks are open, including those that are not running yet or any longer. */
   private final Set<RunningArray> open = ConcurrentHashMap.newKeySet();
 
@@ -105,7 +107,30 @@ final class NodeArrayHost implements ArrayHost<RunningArray> {
 
   @Override
   public List<String> findDisks(DesiredArray array) throws IOException {
-    return new DesiredArrayDiskFinder(catalog).find(array);
+    var finder = new DesiredArrayDiskFinder(catalog);
+    Optional<List<String>> files = volumes.filesToStart(array);
+    return files.isPresent() ? finder.findListed(array.withDisks(files.get())) : finder.find(array);
+  }
+
+  void setVolumes(VolumeDisks value) {
+    volumes = value;
+  }
+
+  VolumeDisks volumes() {
+    return volumes;
+  }
+
+  /** Returns whether the disks of an array are open, even if it is not running. */
+  boolean isOpen(UUID array) {
+    return open.stream().anyMatch(one -> one.uuid().equals(array));
+  }
+
+  /** Removes what this node has recorded about the disks of an array that no longer exists. */
+  void erase(UUID array) throws IOException {
+    diskLocks.keySet().removeIf(disk -> disk.contains(array.toString()));
+    assembler.degradedStartPolicy().inSyncRecords().discard(array);
+    currentDisks.erase(array);
+    catalog.lastKnownDisks().erase(array);
   }
 
   @Override
@@ -147,8 +172,14 @@ final class NodeArrayHost implements ArrayHost<RunningArray> {
   }
 
   @Override
-  public RunningArray assemble(DesiredArray array, List<String> disks, StartPermission permission)
+  public RunningArray assemble(DesiredArray array, List<String> found, StartPermission permission)
       throws IOException {
+    List<String> disks = found;
+    if (array.source() == DesiredArray.Source.RESTART
+        && permission.degraded() == StartPermission.Degraded.IF_PROVEN) {
+      // This start follows a failed search, which may have been a refusal to start the volume.
+      disks = volumes.filesToStart(array).orElse(found);
+    }
     try {
       return assemble(array, disks, permission, array.settings().coherent());
     } catch (CoherenceRequiredException e) {
@@ -227,7 +258,7 @@ final class NodeArrayHost implements ArrayHost<RunningArray> {
       case REFUSED ->
           switch (array.source()) {
             case COMMAND, COMMAND_LINE -> Requirement.NONE;
-            case CONFIGURATION, REMEMBERED, RESTART -> Requirement.NO_CONTRADICTION;
+            case CONFIGURATION, VOLUME, REMEMBERED, RESTART -> Requirement.NO_CONTRADICTION;
           };
     };
   }

@@ -15,6 +15,7 @@ import java.util.HashSet;
 import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
+import java.util.UUID;
 import java.util.stream.Stream;
 
 /**
@@ -43,10 +44,15 @@ public final class OverwrittenCopyFileStore implements OverwrittenCopyArchiver.A
 
   /** Returns the archive directory of an array, or empty if the node has no state directory. */
   public static Optional<Path> directory(NodeConfig config, RunningArray array) {
+    return directory(config, array.uuid());
+  }
+
+  /** Returns the archive directory of the array with this UUID, if there is a state directory. */
+  public static Optional<Path> directory(NodeConfig config, UUID array) {
     return config
         .scan()
         .last()
-        .map(file -> file.resolveSibling("discarded").resolve(array.uuid().toString()));
+        .map(file -> file.resolveSibling("discarded").resolve(array.toString()));
   }
 
   /**

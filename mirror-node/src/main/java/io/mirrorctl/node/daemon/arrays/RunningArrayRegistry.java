@@ -73,6 +73,29 @@ public final class RunningArrayRegistry implements ClusterMembership.MembershipL
     host.addStartListener(listener);
   }
 
+  /** Sets the source of the volumes' files. Must be called before the first array is assembled. */
+  public void setVolumes(VolumeDisks volumes) {
+    host.setVolumes(volumes);
+  }
+
+  VolumeDisks volumes() {
+    return host.volumes();
+  }
+
+  /** Returns whether this node runs an array, has its disks open, or is trying to start it. */
+  public boolean uses(UUID array) {
+    return table().stream()
+            .filter(entry -> entry.state().isPending())
+            .flatMap(entry -> entry.declaration().stream())
+            .anyMatch(declared -> declared.uuid().equals(Optional.of(array)))
+        || host.isOpen(array);
+  }
+
+  /** Removes what this node has recorded about the disks of an array that no longer exists. */
+  public void erase(UUID array) throws IOException {
+    host.erase(array);
+  }
+
   /** Returns the arrays that are declared or not stopped, sorted by name. */
   public List<ArrayReconciler.Entry<RunningArray>> table() {
     return reconciler.entries();

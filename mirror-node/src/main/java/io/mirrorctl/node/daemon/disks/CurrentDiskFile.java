@@ -115,6 +115,12 @@ final class CurrentDiskFile {
     flush(directory);
   }
 
+  /** Deletes the file and its stamp. */
+  void erase() throws IOException {
+    Files.deleteIfExists(path());
+    Files.deleteIfExists(stamp);
+  }
+
   /** Durably deletes the files of all arrays. */
   static void deleteAll(Path directory) throws IOException {
     if (Files.notExists(directory) || !Files.isDirectory(directory.toAbsolutePath().getParent())) {

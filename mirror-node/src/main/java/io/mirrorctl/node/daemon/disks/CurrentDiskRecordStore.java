@@ -114,6 +114,14 @@ public final class CurrentDiskRecordStore {
     }
   }
 
+  /** Deletes all files of an array that no longer exists. */
+  public synchronized void erase(UUID array) throws IOException {
+    Optional<CurrentDiskFile> file = file(array);
+    if (file.isPresent()) {
+      file.get().erase();
+    }
+  }
+
   private Optional<CurrentDiskFile> file(UUID array) {
     return directory.map(in -> new CurrentDiskFile(in, array));
   }

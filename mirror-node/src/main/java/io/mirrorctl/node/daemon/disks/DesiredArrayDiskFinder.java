@@ -1,5 +1,7 @@
 package io.mirrorctl.node.daemon.disks;
 
+import static java.util.stream.Collectors.joining;
+
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.internal.assembly.SharedArrayProperties;
 import io.mirrorctl.dlm.reconcile.DesiredArray;
@@ -31,6 +33,24 @@ public record DesiredArrayDiskFinder(DiskCatalog catalog) {
     return array.source() == DesiredArray.Source.RESTART
         ? readableMembers(array, array.uuid().get())
         : scan(array, array.uuid().get());
+  }
+
+  /** Returns the members of a volume among the files that it lists, and probes no other disk. */
+  public List<String> findListed(DesiredArray volume) throws IOException {
+    UUID uuid = volume.uuid().orElseThrow();
+    if (volume.source() == DesiredArray.Source.RESTART) {
+      return readableMembers(volume, uuid);
+    }
+    List<MemberDiskScanner.ProbeResult> probes = catalog.scanner().probeNamed(volume.disks());
+    List<String> members = ScannedDiskSet.fromProbes(probes).ofArray(uuid).names();
+    if (members.isEmpty()) {
+      throw ArrayException.failed(
+              probes.stream()
+                  .map(probe -> "; " + probe.whyNot())
+                  .collect(joining("", "no member file is available", "")))
+          .withRemedy(ArrayException.Remedy.OPERATOR);
+    }
+    return members;
   }
 
   private List<String> scan(DesiredArray array, UUID uuid) throws ArrayException {

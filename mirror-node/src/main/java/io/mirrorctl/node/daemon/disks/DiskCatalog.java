@@ -146,7 +146,7 @@ public record DiskCatalog(
     private final Set<String> renamed;
     private final ImmutableList<ProbeResult> named;
     private final Supplier<Map<String, ProbeResult>> known = memoize(this::readKnown);
-    private final Supplier<ScannedDiskSet> host = memoize(() -> members(hostDevices.get()));
+    private final Supplier<ScannedDiskSet> host = memoize(this::readHost);
     private final Supplier<ScannedDiskSet> siblings = memoize(this::readSiblings);
 
     private Survey(List<String> names, Set<String> renamed) {
@@ -232,7 +232,19 @@ public record DiskCatalog(
       return renamed.contains(name);
     }
 
+    /** Returns whether the request is for a volume, which has no members outside its pools. */
+    private boolean isVolume() {
+      return names.stream().allMatch(PoolFileNames::isPoolFile);
+    }
+
+    private ScannedDiskSet readHost() {
+      return isVolume() ? ScannedDiskSet.NONE : members(hostDevices.get());
+    }
+
     private Map<String, ProbeResult> readKnown() {
+      if (isVolume()) {
+        return Map.of();
+      }
       List<String> disks =
           DiskSearchPatterns.distinct(
               Stream.of(
@@ -247,6 +259,9 @@ public record DiskCatalog(
     }
 
     private ScannedDiskSet readSiblings() {
+      if (isVolume()) {
+        return ScannedDiskSet.NONE;
+      }
       return members(
           DiskSearchPatterns.distinct(
               names.stream().flatMap(disk -> DiskSearchPatterns.siblings(disk).stream()).toList()));

@@ -66,6 +66,7 @@ public final class FileInSyncRecordStore implements LocalInSyncRecordStore {
    * Discards this node's copy of the record that lists an array's in-sync disks. Afterwards, this
    * node can no longer confirm that the cluster's copy of the record is up to date.
    */
+  @Override
   public void discard(UUID array) {
     replace(array, Optional.empty());
   }

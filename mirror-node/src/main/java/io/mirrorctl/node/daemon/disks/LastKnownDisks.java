@@ -152,9 +152,29 @@ public final class LastKnownDisks {
     return Optional.ofNullable(arrays.get(name));
   }
 
-  /** Returns all disks that any of the arrays had. */
+  /** Returns all disks that any of the arrays had, except the files in pools. */
   synchronized List<String> allDisks() {
-    return arrays.values().stream().flatMap(last -> last.disks().stream()).distinct().toList();
+    return arrays.values().stream()
+        .flatMap(last -> last.disks().stream())
+        .filter(disk -> !PoolFileNames.isPoolFile(disk))
+        .distinct()
+        .toList();
+  }
+
+  /** Returns the UUIDs of the arrays whose disks are files in pools. */
+  public synchronized List<UUID> volumes() {
+    return arrays.values().stream()
+        .filter(last -> last.disks().stream().anyMatch(PoolFileNames::isPoolFile))
+        .map(ArrayDisks::array)
+        .toList();
+  }
+
+  /** Removes the entries and the claim of an array that no longer exists. This method blocks. */
+  public synchronized void erase(UUID array) {
+    claims.remove(array);
+    if (arrays.values().removeIf(last -> last.array().equals(array))) {
+      save();
+    }
   }
 
   /**

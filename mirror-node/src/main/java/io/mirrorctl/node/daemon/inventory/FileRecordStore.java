@@ -3,6 +3,7 @@ package io.mirrorctl.node.daemon.inventory;
 import com.google.common.io.MoreFiles;
 import io.mirrorctl.core.block.StateFile;
 import io.mirrorctl.core.block.StateFile.FailurePolicy;
+import io.mirrorctl.dlm.record.ClusterTextRecordStore;
 import java.io.IOException;
 import java.nio.charset.CharacterCodingException;
 import java.nio.file.DirectoryStream;
@@ -34,13 +35,19 @@ record FileRecordStore(Path directory) implements NamedTextRecordStore {
   }
 
   @Override
-  public synchronized void update(String name, Update update) throws IOException {
+  public synchronized void change(String name, ClusterTextRecordStore.Change change)
+      throws IOException {
     StateFile file = stateFile(directory.resolve(name + SUFFIX));
     Optional<String> current = read(file);
-    String text = update.apply(current);
-    if (!current.equals(Optional.of(text))) {
+    Optional<String> next = change.apply(current);
+    if (next.equals(current)) {
+      return;
+    }
+    if (next.isPresent()) {
       file.createDirectories();
-      file.write(text);
+      file.write(next.get());
+    } else {
+      file.delete();
     }
   }
 

@@ -1,5 +1,6 @@
 package io.mirrorctl.node.daemon.inventory;
 
+import io.mirrorctl.dlm.record.ClusterTextRecordStore;
 import java.io.IOException;
 import java.util.Map;
 import java.util.Optional;
@@ -19,5 +20,10 @@ interface NamedTextRecordStore {
   Map<String, String> readAll() throws IOException;
 
   /** Atomically creates or replaces a record. Nothing is written if the text does not change. */
-  void update(String name, Update update) throws IOException;
+  default void update(String name, Update update) throws IOException {
+    change(name, current -> Optional.of(update.apply(current)));
+  }
+
+  /** Works like {@link #update}, but the change can also remove the record or leave it absent. */
+  void change(String name, ClusterTextRecordStore.Change change) throws IOException;
 }

@@ -1,10 +1,12 @@
 package io.mirrorctl.node.daemon.inventory;
 
 import com.google.common.collect.Maps;
+import com.google.common.collect.Sets;
 import com.google.common.io.MoreFiles;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapKind;
+import io.mirrorctl.dlm.reconcile.DesiredArray;
 import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.NodeRequest;
@@ -51,7 +53,8 @@ public final class RememberedArrays implements Closeable {
 
   private record StoredRecord(RememberedArrayRecord record, NamedTextRecordStore store) {}
 
-  private final Optional<NamedTextRecordStore> localStore;
+  private final Optional<ClusterMembership> membership;
+  private final Optional<FileRecordStore> localStore;
   private final Optional<ZooKeeperRecordStore> clusterStore;
   private final Set<String> configured;
   private final RunningArrayRegistry arrays;
@@ -81,6 +84,7 @@ public final class RememberedArrays implements Closeable {
       RunningArrayRegistry arrays,
       MemberDiskScanner scanner,
       Env env) {
+    this.membership = membership;
     this.localStore =
         config
             .scan()
@@ -117,7 +121,26 @@ public final class RememberedArrays implements Closeable {
 
   /** Returns the names of the arrays that this node will assemble at its next start. */
   public NodeRequest.Autostart.Names autostart() {
-    return new NodeRequest.Autostart.Names(configured, Set.copyOf(recordsByName.keySet()));
+    return new NodeRequest.Autostart.Names(
+        configured, Sets.union(recordsByName.keySet(), volumeNames()).immutableCopy());
+  }
+
+  private Set<String> volumeNames() {
+    return arrays.table().stream()
+        .flatMap(entry -> entry.declaration().stream())
+        .filter(declared -> declared.source() == DesiredArray.Source.VOLUME)
+        .map(DesiredArray::name)
+        .collect(Collectors.toSet());
+  }
+
+  /** Returns whether an array that is not a volume starts automatically under this name. */
+  public boolean hasOrdinaryArray(String name) {
+    return configured.contains(name) || recordsByName.containsKey(name);
+  }
+
+  /** Returns the store of the volumes' records, which share their names with these records. */
+  public VolumeRecordStore newVolumeStore() {
+    return new VolumeRecordStore(membership, localStore);
   }
 
   /**
@@ -130,6 +153,9 @@ public final class RememberedArrays implements Closeable {
             Maps.filterValues(
                     recordsByName, stored -> stored.store() instanceof ZooKeeperRecordStore)
                 .keySet());
+    if (clusterStore.isPresent()) {
+      names.addAll(volumeNames());
+    }
     names.removeAll(configured);
     for (RunningArray array : arrays.all()) {
       if (array.shared().isPresent()) {
@@ -161,6 +187,10 @@ public final class RememberedArrays implements Closeable {
       store.update(
           name,
           current -> {
+            if (current.filter(VolumeRecordStore::isVolume).isPresent()) {
+              throw ArrayException.failed(
+                  "a volume named %s exists; use another name".formatted(name));
+            }
             if (current.isPresent()) {
               checkReplaceable(decode(name, current.get()), record);
             }
@@ -280,10 +310,18 @@ public final class RememberedArrays implements Closeable {
   private Collection<StoredRecord> load() throws IOException {
     Map<String, StoredRecord> all = new TreeMap<>();
     for (NamedTextRecordStore store :
-        Stream.concat(localStore.stream(), clusterStore.stream()).toList()) {
+        Stream.<NamedTextRecordStore>concat(localStore.stream(), clusterStore.stream()).toList()) {
       store
           .readAll()
           .forEach((name, text) -> {
+            if (VolumeRecordStore.isVolume(text)) {
+              // A volume takes only the name of a forgotten array, whose record was missed here.
+              Optional.ofNullable(recordsByName.get(name))
+                  .filter(known -> known.store().equals(store))
+                  .ifPresent(known ->
+                      all.putIfAbsent(name, new StoredRecord(known.record().asForgotten(), store)));
+              return;
+            }
             try {
               all.merge(
                   name,

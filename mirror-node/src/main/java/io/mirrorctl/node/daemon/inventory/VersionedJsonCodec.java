@@ -4,6 +4,7 @@ import io.mirrorctl.core.block.SizeLimitedFileIo;
 import io.mirrorctl.node.daemon.ControlSocketJsonSettings;
 import java.io.IOException;
 import tools.jackson.core.JacksonException;
+import tools.jackson.databind.JsonNode;
 import tools.jackson.databind.node.ObjectNode;
 
 /** A codec that stores a record as a JSON object with an additional {@code version} key. */
@@ -13,7 +14,11 @@ public final class VersionedJsonCodec {
   private VersionedJsonCodec() {}
 
   public static String encode(Record value) {
-    ObjectNode tree = ControlSocketJsonSettings.MAPPER.createObjectNode().put(VERSION, 1);
+    return encode(value, 1);
+  }
+
+  static String encode(Record value, int version) {
+    ObjectNode tree = ControlSocketJsonSettings.MAPPER.createObjectNode().put(VERSION, version);
     ObjectNode fields = ControlSocketJsonSettings.MAPPER.valueToTree(value);
     return tree.setAll(fields) + "\n";
   }
@@ -25,11 +30,28 @@ public final class VersionedJsonCodec {
    *     text, which may contain secrets.
    */
   public static <T extends Record> T decode(String text, Class<T> type) throws IOException {
+    return decode(text, type, 1);
+  }
+
+  /** Returns whether a text is a record of the given version. */
+  static boolean hasVersion(String text, int version) {
+    try {
+      JsonNode stored =
+          ControlSocketJsonSettings.MAPPER
+              .readTree(SizeLimitedFileIo.stripLine(text))
+              .path(VERSION);
+      return stored.isInt() && stored.intValue() == version;
+    } catch (JacksonException damaged) {
+      return false;
+    }
+  }
+
+  static <T extends Record> T decode(String text, Class<T> type, int version) throws IOException {
     try {
       if (ControlSocketJsonSettings.MAPPER.readTree(SizeLimitedFileIo.stripLine(text))
               instanceof ObjectNode tree
           && tree.path(VERSION).isInt()) {
-        if (tree.remove(VERSION).intValue() != 1) {
+        if (tree.remove(VERSION).intValue() != version) {
           throw new IOException("the record was written by a later release");
         }
         return ControlSocketJsonSettings.MAPPER.treeToValue(tree, type);

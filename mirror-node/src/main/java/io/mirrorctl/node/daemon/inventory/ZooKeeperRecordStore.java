@@ -1,7 +1,10 @@
 package io.mirrorctl.node.daemon.inventory;
 
+import com.google.common.collect.Maps;
 import io.mirrorctl.core.env.Await;
+import io.mirrorctl.dlm.cluster.ClusterNode;
 import io.mirrorctl.dlm.member.Incarnation;
+import io.mirrorctl.dlm.record.ClusterTextRecord;
 import io.mirrorctl.dlm.record.ClusterTextRecordStore;
 import io.mirrorctl.node.cluster.ClusterMembership;
 import java.io.IOException;
@@ -16,12 +19,16 @@ import org.jspecify.annotations.Nullable;
 final class ZooKeeperRecordStore implements NamedTextRecordStore {
   private static final Duration TIMEOUT = Duration.ofSeconds(15);
 
-  private final ClusterMembership membership;
+  private final Await.Task<ClusterNode> incarnation;
   private final String kind;
   private @Nullable Incarnation watchingIncarnation;
 
   ZooKeeperRecordStore(ClusterMembership membership, String kind) {
-    this.membership = membership;
+    this(membership::node, kind);
+  }
+
+  private ZooKeeperRecordStore(Await.Task<ClusterNode> incarnation, String kind) {
+    this.incarnation = incarnation;
     this.kind = kind;
   }
 
@@ -31,7 +38,7 @@ final class ZooKeeperRecordStore implements NamedTextRecordStore {
    * changes might have been missed between sessions.
    */
   synchronized void watch(Runnable listener) throws IOException {
-    Incarnation self = membership.node().self();
+    Incarnation self = incarnation.run().self();
     if (!self.equals(watchingIncarnation)) {
       var _ = await(records().watch(listener));
       watchingIncarnation = self;
@@ -42,20 +49,27 @@ final class ZooKeeperRecordStore implements NamedTextRecordStore {
   @Override
   public Map<String, String> readAll() throws IOException {
     ClusterTextRecordStore records = records();
+    Map<String, Future<Optional<ClusterTextRecord>>> reads =
+        Maps.toMap(await(records.names()), records::read);
     Map<String, String> texts = new TreeMap<>();
-    for (String name : await(records.names())) {
-      await(records.read(name)).ifPresent(record -> texts.put(name, record.text()));
+    for (var read : reads.entrySet()) {
+      await(read.getValue()).ifPresent(record -> texts.put(read.getKey(), record.text()));
     }
     return texts;
   }
 
   @Override
-  public void update(String name, Update update) throws IOException {
-    records().update(name, description(), TIMEOUT, current -> Optional.of(update.apply(current)));
+  public void change(String name, ClusterTextRecordStore.Change change) throws IOException {
+    records().update(name, description(), TIMEOUT, change);
+  }
+
+  /** Returns a store whose operations fail once the given incarnation has ended. */
+  ZooKeeperRecordStore boundTo(ClusterNode node) {
+    return new ZooKeeperRecordStore(() -> node, kind);
   }
 
   private ClusterTextRecordStore records() throws IOException {
-    return new ClusterTextRecordStore(membership.node().lockspaceContext(), kind);
+    return new ClusterTextRecordStore(incarnation.run().lockspaceContext(), kind);
   }
 
   private <T> T await(Future<T> future) throws IOException {

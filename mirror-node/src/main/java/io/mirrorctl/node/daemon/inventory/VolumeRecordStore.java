@@ -1,0 +1,246 @@
+package io.mirrorctl.node.daemon.inventory;
+
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.dlm.cluster.ClusterNode;
+import io.mirrorctl.dlm.volume.VolumeRecord;
+import io.mirrorctl.dlm.volume.VolumeStore;
+import io.mirrorctl.node.cluster.ClusterMembership;
+import java.io.Closeable;
+import java.io.IOException;
+import java.io.InterruptedIOException;
+import java.lang.System.Logger.Level;
+import java.time.Duration;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.Set;
+import java.util.TreeMap;
+import java.util.TreeSet;
+import java.util.UUID;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.locks.ReentrantLock;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * The records of volumes, in ZooKeeper or, without a cluster, in the node's state directory. They
+ * are stored among the {@link RememberedArrays}, so that a name belongs to one array. Their version
+ * is 2, which earlier releases neither start nor overwrite.
+ *
+ * <p>Threading: any thread.
+ */
+public final class VolumeRecordStore implements VolumeStore {
+  private static final System.Logger LOG = System.getLogger(VolumeRecordStore.class.getName());
+  private static final int VERSION = 2;
+  private static final String SETTINGS = "volumes";
+  private static final String DRAINED = "drained";
+  private static final Duration LOCK_TIMEOUT = Duration.ofSeconds(60);
+
+  /** The stored form of the pools that an operator is emptying. */
+  record DrainedPools(List<UUID> pools) {
+    DrainedPools {
+      pools = List.copyOf(new TreeSet<>(pools));
+    }
+  }
+
+  private final Optional<ClusterMembership> membership;
+  private final Optional<NamedTextRecordStore> records;
+  private final Optional<NamedTextRecordStore> settings;
+  private final ReentrantLock localLock = new ReentrantLock();
+
+  /** The unreadable records that have been logged. */
+  private final Set<String> reported = ConcurrentHashMap.newKeySet();
+
+  /**
+   * The incarnation that may hold the cluster's lock, which outlives the local lock if its release
+   * has failed. Guarded by {@link #localLock}.
+   */
+  private @Nullable ClusterNode holder;
+
+  VolumeRecordStore(Optional<ClusterMembership> membership, Optional<FileRecordStore> local) {
+    this.membership = membership;
+    if (membership.isPresent()) {
+      records = Optional.of(new ZooKeeperRecordStore(membership.get(), "remembered"));
+      settings = Optional.of(new ZooKeeperRecordStore(membership.get(), SETTINGS));
+    } else {
+      records = local.map(store -> store);
+      settings = local.map(store -> new FileRecordStore(store.directory().resolve(SETTINGS)));
+    }
+  }
+
+  /** Returns whether a stored text is the record of a volume. */
+  static boolean isVolume(String text) {
+    return VersionedJsonCodec.hasVersion(text, VERSION);
+  }
+
+  static String encode(VolumeRecord record) {
+    return VersionedJsonCodec.encode(record, VERSION);
+  }
+
+  static VolumeRecord decode(String text) throws IOException {
+    return VersionedJsonCodec.decode(text, VolumeRecord.class, VERSION);
+  }
+
+  /**
+   * Makes the node's current incarnation call a listener whenever another node may have changed a
+   * record. It also repeats a release of the lock that has failed. Call it periodically.
+   */
+  public void maintain(Runnable listener) throws IOException {
+    for (Optional<NamedTextRecordStore> store : List.of(records, settings)) {
+      if (store.orElse(null) instanceof ZooKeeperRecordStore shared) {
+        shared.watch(listener);
+      }
+    }
+    if (localLock.tryLock()) {
+      unlock();
+    }
+  }
+
+  @Override
+  public Closeable lock() throws IOException {
+    try {
+      localLock.lockInterruptibly();
+    } catch (InterruptedException e) {
+      Thread.currentThread().interrupt();
+      throw new InterruptedIOException("interrupted while locking the records of the volumes");
+    }
+    try {
+      if (membership.isPresent()) {
+        ClusterNode node = membership.get().node();
+        holder = node;
+        mutex(node).acquire(LOCK_TIMEOUT);
+      }
+      return this::unlock;
+    } catch (IOException | RuntimeException | Error e) {
+      unlock();
+      throw e;
+    }
+  }
+
+  private void unlock() {
+    try {
+      ClusterNode node = holder;
+      if (node != null && node.endReason().isEmpty()) {
+        mutex(node).release();
+      }
+      holder = null;
+    } catch (IOException e) {
+      LOG.log(Level.DEBUG, "cannot unlock the records of the volumes; will retry", e);
+    } finally {
+      localLock.unlock();
+    }
+  }
+
+  private static ClusterMutex mutex(ClusterNode node) {
+    return new ClusterMutex(node.lockspaceContext(), "/volume-locks", "records");
+  }
+
+  @Override
+  public Map<String, VolumeRecord> readAll() throws IOException {
+    Map<String, VolumeRecord> all = new TreeMap<>();
+    if (records.isEmpty()) {
+      return all;
+    }
+    for (Map.Entry<String, String> stored : records().readAll().entrySet()) {
+      try {
+        if (isVolume(stored.getValue())) {
+          all.put(stored.getKey(), decode(stored.getValue()));
+        }
+      } catch (IOException e) {
+        if (reported.add(stored.getKey())) {
+          LOG.log(
+              Level.WARNING,
+              "cannot read the record of the volume {0}, whose files are left alone: {1}",
+              stored.getKey(),
+              e.getMessage());
+        }
+      }
+    }
+    return all;
+  }
+
+  @Override
+  public void update(String key, Change change) throws IOException {
+    records()
+        .change(
+            key,
+            text -> {
+              Optional<VolumeRecord> current =
+                  text.isPresent() ? volumeIn(key, text.get()) : Optional.empty();
+              Optional<VolumeRecord> next = change.apply(current);
+              return next.equals(current) ? text : next.map(VolumeRecordStore::encode);
+            });
+  }
+
+  /** Returns the volume that a record describes, or empty if its name is free. */
+  private static Optional<VolumeRecord> volumeIn(String key, String text) throws IOException {
+    try {
+      if (isVolume(text)) {
+        return Optional.of(decode(text));
+      }
+      if (VersionedJsonCodec.decode(text, RememberedArrayRecord.class).forgotten()) {
+        return Optional.empty();
+      }
+    } catch (IOException e) {
+      throw ArrayException.failed(
+          "cannot read the record of %s: %s; choose another name".formatted(key, e.getMessage()),
+          e);
+    }
+    throw ArrayException.failed(
+        "an array named %1$s exists, and is not a volume; choose another name, or first run mirrorctl stop %1$s --forget"
+            .formatted(key));
+  }
+
+  /** Returns the records. The holder of the lock keeps using the session that has acquired it. */
+  private NamedTextRecordStore records() throws ArrayException {
+    NamedTextRecordStore store = records.orElseThrow(VolumeRecordStore::noStateDirectory);
+    ClusterNode node = localLock.isHeldByCurrentThread() ? holder : null;
+    return node != null && store instanceof ZooKeeperRecordStore shared
+        ? shared.boundTo(node)
+        : store;
+  }
+
+  private static ArrayException noStateDirectory() {
+    return ArrayException.failed(
+        "the node has no state directory in which to record volumes; a Java program sets one with ScanConfig.withLast");
+  }
+
+  @Override
+  public Set<UUID> readDrainedPools() throws IOException {
+    return settings.isEmpty()
+        ? Set.of()
+        : drainedIn(Optional.ofNullable(settings.get().readAll().get(DRAINED)));
+  }
+
+  @Override
+  public void setDrained(UUID pool, boolean drained) throws IOException {
+    settings
+        .orElseThrow(VolumeRecordStore::noStateDirectory)
+        .change(
+            DRAINED,
+            text -> {
+              Set<UUID> pools = drainedIn(text);
+              boolean _ = drained ? pools.add(pool) : pools.remove(pool);
+              return pools.isEmpty()
+                  ? Optional.empty()
+                  : Optional.of(VersionedJsonCodec.encode(new DrainedPools(List.copyOf(pools))));
+            });
+  }
+
+  /** Decodes the drained pools. An unreadable record lists none, so that volumes still start. */
+  private Set<UUID> drainedIn(Optional<String> text) {
+    Set<UUID> pools = new TreeSet<>();
+    try {
+      if (text.isPresent()) {
+        pools.addAll(VersionedJsonCodec.decode(text.get(), DrainedPools.class).pools());
+      }
+    } catch (IOException e) {
+      if (reported.add(SETTINGS + "/" + DRAINED)) {
+        LOG.log(
+            Level.WARNING,
+            "cannot read the list of pools that are being emptied: {0}; repeat mirrorctl replace --pool",
+            e.getMessage());
+      }
+    }
+    return pools;
+  }
+}

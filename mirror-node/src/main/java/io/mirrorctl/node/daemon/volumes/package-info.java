@@ -1,0 +1,9 @@
+/**
+ * Volumes on a node: starting them from their pools, executing the commands that change them, and
+ * connecting the reconciliation in {@code dlm.volume} to the node's arrays and clients. See
+ * docs/protocols/volumes.md. This package is not part of the API.
+ */
+@NullMarked
+package io.mirrorctl.node.daemon.volumes;
+
+import org.jspecify.annotations.NullMarked;
