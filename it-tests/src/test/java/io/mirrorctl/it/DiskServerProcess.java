@@ -101,6 +101,16 @@ final class DiskServerProcess implements AutoCloseable {
     process.kill();
   }
 
+  /** Sends SIGSTOP. */
+  void pause() {
+    process.pause();
+  }
+
+  /** Sends SIGCONT. */
+  void resume() {
+    process.resume();
+  }
+
   /** Starts the server again with the same command. */
   void restart() {
     start();

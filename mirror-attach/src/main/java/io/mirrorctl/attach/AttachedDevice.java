@@ -23,6 +23,7 @@ final class AttachedDevice {
 
   private final String array;
   private final BlockDeviceBackend via;
+  private final boolean shared;
   private final String process;
   private final Env env;
 
@@ -51,10 +52,12 @@ final class AttachedDevice {
   AttachedDevice(
       String array,
       BlockDeviceBackend via,
+      boolean shared,
       Optional<AttachmentStateRecord.ServiceEntry> service,
       Env env) {
     this.array = array;
     this.via = via;
+    this.shared = shared;
     this.service = service;
     this.process = service.isPresent() ? AttachmentStateRecord.NO_PROCESS : thisProcess();
     this.env = env;
@@ -172,6 +175,7 @@ final class AttachedDevice {
         process,
         service,
         via,
+        shared,
         path,
         binding,
         now.node(),

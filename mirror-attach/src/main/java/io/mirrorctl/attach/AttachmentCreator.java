@@ -77,13 +77,13 @@ public final class AttachmentCreator {
         leftover.get().deleteFiles();
       }
       ExclusiveClientAttachLock.Client self = FirstNodeConnector.identify(request, env);
-      UsableNodeFinder.Found<NbdDevice> found =
+      UsableNodeFinder.Found<FirstNodeConnector.Connection> found =
           FirstNodeConnector.connect(request, self, notes, cancelled, env);
       WorkerConfig config = configure(request, self, found.connection());
       var attachment =
           new BlockDeviceAttachment(name, config, found.node(), request.owner(), lock, host);
       cleanup = attachment;
-      attachment.setUp(request, found.connection(), onCreated);
+      attachment.setUp(request, found.connection().device(), onCreated);
       cleanup = () -> {};
       return attachment;
     } finally {
@@ -94,11 +94,13 @@ public final class AttachmentCreator {
   private static WorkerConfig configure(
       BlockDeviceAttachment.Request request,
       ExclusiveClientAttachLock.Client self,
-      NbdDevice connection) {
+      FirstNodeConnector.Connection first) {
+    NbdDevice connection = first.device();
     return new WorkerConfig(
         request.nodes(),
         request.tls(),
         self,
+        first.sharing(),
         connection.description(),
         new AttachedDeviceGeometry(
             connection.sizeBytes(),

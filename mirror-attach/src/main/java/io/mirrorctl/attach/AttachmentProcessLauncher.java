@@ -125,6 +125,7 @@ public final class AttachmentProcessLauncher {
     if (request.waitForNode()) {
       command.add("--wait");
     }
+    request.sharing().ifPresent(sharing -> command.addAll(sharing.toArguments()));
     addPathOption(command, "--disk-tls-ca", request.tls().authorities());
     addPathOption(command, "--disk-tls-cert", request.tls().certificate());
     addPathOption(command, "--disk-tls-key", request.tls().key());

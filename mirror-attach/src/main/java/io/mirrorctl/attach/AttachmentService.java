@@ -327,7 +327,7 @@ public final class AttachmentService {
           host.find(request.get("array"))
               .filter(found -> found.clientId().toString().equals(request.get("client")));
       switch (request.type()) {
-        case ATTACH -> {
+        case ATTACH, ATTACH_SHARED -> {
           if (existing.isEmpty()) {
             attach(request.toRequest());
           }

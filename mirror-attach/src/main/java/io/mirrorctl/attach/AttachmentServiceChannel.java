@@ -11,6 +11,7 @@ import java.io.StringWriter;
 import java.nio.channels.Channels;
 import java.nio.channels.SocketChannel;
 import java.nio.file.Path;
+import java.time.Duration;
 import java.util.HashMap;
 import java.util.Map;
 import java.util.Optional;
@@ -36,6 +37,11 @@ final class AttachmentServiceChannel implements Closeable {
   enum MessageType {
     /** Requests an attachment. Repeating the request with the same client ID has no effect. */
     ATTACH,
+    /**
+     * Requests a shared attachment. The type is separate, because the service of an earlier release
+     * would ignore an additional key and attach the array exclusively.
+     */
+    ATTACH_SHARED,
     /** Requests a clean detach. */
     DETACH,
     /** Requests that a device be aborted. */
@@ -62,7 +68,7 @@ final class AttachmentServiceChannel implements Closeable {
       return new Message(type, Map.of("array", attachment.name(), "client", client));
     }
 
-    /** Returns an {@link MessageType#ATTACH} request. The mount point is left to the command. */
+    /** Returns the request for an attachment. The mount point is left to the command. */
     static Message attach(BlockDeviceAttachment.Request request, UUID client) {
       Map<String, String> values = new HashMap<>();
       values.put("array", request.array());
@@ -78,7 +84,13 @@ final class AttachmentServiceChannel implements Closeable {
           .forEach((key, file) ->
               file.ifPresent(path -> values.put(key, path.toAbsolutePath().toString())));
       values.put("tls-verify-hostname", Boolean.toString(tls.verifyHostname()));
-      return new Message(MessageType.ATTACH, values);
+      if (request.sharing().isEmpty()) {
+        return new Message(MessageType.ATTACH, values);
+      }
+      SharedAttachOptions sharing = request.sharing().get();
+      sharing.ioTimeout().ifPresent(timeout -> values.put("io-timeout", timeout.toString()));
+      values.put("force", Boolean.toString(sharing.force()));
+      return new Message(MessageType.ATTACH_SHARED, values);
     }
 
     /** Reverses {@link #attach}. */
@@ -98,7 +110,13 @@ final class AttachmentServiceChannel implements Closeable {
           "",
           Boolean.parseBoolean(get("wait")),
           Optional.of(UUID.fromString(get("client"))),
-          AttachmentOwner.valueOf(get("owner")));
+          AttachmentOwner.valueOf(get("owner")),
+          type == MessageType.ATTACH_SHARED
+              ? Optional.of(
+                  new SharedAttachOptions(
+                      Optional.ofNullable(values.get("io-timeout")).map(Duration::parse),
+                      Boolean.parseBoolean(get("force"))))
+              : Optional.empty());
     }
 
     /** Returns a value, or an empty string if the message has none. */

@@ -101,11 +101,7 @@ public final class AttachmentServiceClient {
       throws IOException, InterruptedException {
     AttachmentStateRecord attached = AttachmentStateRecord.find(request.array()).orElseThrow();
     try {
-      FileSystemMounter.mount(
-          request.array(),
-          attached.device().orElseThrow(),
-          request.mountPoint().orElseThrow(),
-          request.mountOptions());
+      FileSystemMounter.mount(request, attached.device().orElseThrow());
     } catch (IOException e) {
       new AttachmentDetacher(attached, notes, env).stop(() -> {});
       throw e;

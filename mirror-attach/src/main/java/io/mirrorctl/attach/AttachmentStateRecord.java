@@ -32,6 +32,7 @@ import java.util.stream.Stream;
  * @param process the ID and start time of the supervisor, or {@link #NO_PROCESS} if the supervisor
  *     is the attach service. Earlier releases send signals to this process.
  * @param service the details of an attachment that the attach service holds
+ * @param shared whether other hosts may attach the array at the same time
  * @param device the block device, or empty if the device has already been removed but some writes
  *     are not yet durable
  * @param binding the {@linkplain BlockDeviceBackend#binding binding} of the device, or an empty
@@ -47,6 +48,7 @@ public record AttachmentStateRecord(
     String process,
     Optional<ServiceEntry> service,
     BlockDeviceBackend via,
+    boolean shared,
     Optional<Path> device,
     String binding,
     String node,
@@ -170,6 +172,7 @@ public record AttachmentStateRecord(
                             UUID.fromString(state.getProperty("client")),
                             AttachmentOwner.valueOf(state.getProperty("owner")))),
                 BlockDeviceBackend.valueOf(state.getProperty("via")),
+                Boolean.parseBoolean(state.getProperty("shared")),
                 Optional.of(state.getProperty("device"))
                     .filter(path -> !path.isEmpty())
                     .map(Path::of),
@@ -216,6 +219,7 @@ public record AttachmentStateRecord(
         process,
         service,
         via,
+        shared,
         owned,
         owned.isPresent() ? current : binding,
         node,
@@ -227,7 +231,17 @@ public record AttachmentStateRecord(
   /** Returns a copy of this record for an attachment that the attach service no longer holds. */
   AttachmentStateRecord withoutService() {
     return new AttachmentStateRecord(
-        name, process, Optional.empty(), via, device, binding, node, reason, reported, since);
+        name,
+        process,
+        Optional.empty(),
+        via,
+        shared,
+        device,
+        binding,
+        node,
+        reason,
+        reported,
+        since);
   }
 
   static boolean exists(String name) {
@@ -243,6 +257,7 @@ public record AttachmentStateRecord(
       state.setProperty("owner", entry.owner().name());
     });
     state.setProperty("via", via.name());
+    state.setProperty("shared", Boolean.toString(shared));
     state.setProperty("device", device.map(Path::toString).orElse(""));
     state.setProperty("binding", binding);
     state.setProperty("node", node);

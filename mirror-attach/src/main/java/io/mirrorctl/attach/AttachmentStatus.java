@@ -30,7 +30,7 @@ public record AttachmentStatus(String array, State state, Instant since, String 
     WAITING_FOR_SPACE,
     /** I/O requests are waiting for a new worker process. */
     RESTARTING,
-    /** Requests fail because another host has attached the array. */
+    /** Requests fail because another host has attached the array, or after a revocation. */
     FAILED,
     /** The device has been removed, and its last writes are being flushed. */
     DETACHING,

@@ -2,7 +2,6 @@ package io.mirrorctl.attach;
 
 import io.mirrorctl.attach.worker.DeviceDescriptors;
 import io.mirrorctl.attach.worker.NativeFileDescriptor;
-import io.mirrorctl.attach.worker.RequestLog;
 import io.mirrorctl.attach.worker.WorkerConfig;
 import io.mirrorctl.core.block.LockFile;
 import io.mirrorctl.core.block.ShellQuoter;
@@ -21,6 +20,7 @@ import java.nio.file.Path;
 import java.util.List;
 import java.util.Optional;
 import java.util.UUID;
+import java.util.concurrent.Future;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.BooleanSupplier;
@@ -56,6 +56,7 @@ public final class BlockDeviceAttachment implements Closeable {
    * @param mountOptions the mount options, in the format of {@code mount -o}; may be empty
    * @param waitForNode whether to wait for a node if none can be reached
    * @param client the client ID, or empty for a {@linkplain FirstNodeConnector#newClientId new one}
+   * @param sharing the options of a shared attachment, or empty for an exclusive one
    */
   public record Request(
       String array,
@@ -66,7 +67,8 @@ public final class BlockDeviceAttachment implements Closeable {
       String mountOptions,
       boolean waitForNode,
       Optional<UUID> client,
-      AttachmentOwner owner) {}
+      AttachmentOwner owner,
+      Optional<SharedAttachOptions> sharing) {}
 
   private final String array;
   private final AttachmentHost host;
@@ -117,6 +119,7 @@ public final class BlockDeviceAttachment implements Closeable {
         new AttachedDevice(
             array,
             config.fuse() ? BlockDeviceBackend.FUSE : BlockDeviceBackend.NBD,
+            config.sharing().isPresent(),
             Optional.of(entry).filter(_ -> host.isService()),
             env);
     progress = new DetachProgress(device, env);
@@ -173,16 +176,25 @@ public final class BlockDeviceAttachment implements Closeable {
    * Verifies that the array is not attached on this host.
    *
    * @param mountPoint the directory at which the array is to be mounted, if any
+   * @param shared whether the array is to be attached as shared
    * @throws CommandException if the array is already attached; the message may include the command
    *     that mounts it at that directory
    */
-  public static void checkNotAttached(String name, Optional<Path> mountPoint) throws IOException {
+  public static void checkNotAttached(String name, Optional<Path> mountPoint, boolean shared)
+      throws IOException {
     Optional<AttachmentStateRecord> found =
         AttachmentStateRecord.find(name).filter(AttachmentStateRecord::isServed);
     if (found.isPresent()) {
       AttachmentStateRecord attached = found.get();
       String advice = SEE_LIST;
-      if (mountPoint.isPresent() && attached.device().isPresent() && attached.mounts().isEmpty()) {
+      if (shared != attached.shared()) {
+        advice =
+            "its attachment is %s, which can change only if you detach it first"
+                .formatted(attached.shared() ? "shared" : "exclusive");
+      } else if (!shared // Only FileSystemMounter can tell whether a shared mount is safe.
+          && mountPoint.isPresent()
+          && attached.device().isPresent()
+          && attached.mounts().isEmpty()) {
         String directory = ShellQuoter.quote(mountPoint.get().toString());
         advice = "to mount it: mount %s %s".formatted(attached.device().get(), directory);
       }
@@ -217,9 +229,12 @@ public final class BlockDeviceAttachment implements Closeable {
       Path disk =
           request.via().create(directory, config.geometry(), fd -> serve(fd, connection), env);
       device.onCreated(disk);
+      if (config.sharing().isPresent()) {
+        request.via().checkUncached(disk);
+      }
       listenForWritebackRequests();
       if (request.mountPoint().isPresent()) {
-        FileSystemMounter.mount(array, disk, request.mountPoint().get(), request.mountOptions());
+        FileSystemMounter.mount(request, disk);
       }
     } finally {
       lifecycleLock.unlock();
@@ -230,7 +245,7 @@ public final class BlockDeviceAttachment implements Closeable {
     Closeable cleanup = kernel;
     DeviceDescriptors descriptors;
     try {
-      NativeFileDescriptor log = RequestLog.create(config.geometry().bytes());
+      NativeFileDescriptor log = config.createLog();
       cleanup =
           () -> {
             kernel.close();
@@ -243,11 +258,15 @@ public final class BlockDeviceAttachment implements Closeable {
     } finally {
       cleanup.close();
     }
+    Optional<Future<?>> keepAlive =
+        config.sharing().map(access -> FirstNodeConnector.keepAlive(connection, access, env));
     try {
       supervisor.start(descriptors, connection::close);
     } catch (IOException e) {
       host.store().remove(clientId()); // Otherwise, the backend's cleanup would wait for a worker.
       throw e;
+    } finally {
+      keepAlive.ifPresent(task -> task.cancel(false));
     }
   }
 

@@ -136,6 +136,17 @@ public enum BlockDeviceBackend {
       }
     }
 
+    // losetup succeeds even if the kernel falls back to buffered I/O.
+    @Override
+    void checkUncached(Path device) throws IOException {
+      if (!Files.readString(sysfsPath(device, "loop/dio")).strip().equals("1")) {
+        throw new CommandException(
+            ExitCode.FAILED,
+            "the kernel has not enabled direct I/O for %s, so the device could hide the writes of other hosts; use --via nbd, or a newer kernel"
+                .formatted(device));
+      }
+    }
+
     @Override
     void grow(Path directory, Path device, long bytes) throws IOException {
       ExternalProgramRunner.run("losetup", "--set-capacity", device.toString());
@@ -330,6 +341,9 @@ public enum BlockDeviceBackend {
   /** Creates the device and returns its path. */
   abstract Path create(Path directory, AttachedDeviceGeometry geometry, Server server, Env env)
       throws IOException;
+
+  /** Verifies that the kernel keeps no cache between a new device and the worker. */
+  void checkUncached(Path device) throws IOException {}
 
   /**
    * Grows the device to the new size of the array, even if the device is mounted.

@@ -4,53 +4,77 @@ import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import java.io.IOException;
 import java.nio.file.Path;
+import java.util.List;
+import java.util.Optional;
 
 /** Mounts the file system of an attached device. */
 public final class FileSystemMounter {
   /** The exit status of blkid when it recognizes nothing on the disk. */
   private static final int BLKID_NOTHING_FOUND = 2;
 
+  /**
+   * The file systems that several hosts can mount at the same time, as {@code mount -t} lists them.
+   */
+  public static final String CLUSTER_TYPES = "ocfs2,gfs2";
+
+  private static final String TYPE_KEY = "TYPE=";
+
   private FileSystemMounter() {}
 
   /**
-   * Mounts a device.
+   * Mounts a device at the mount point of a request.
    *
-   * @param options the mount options, in the format of {@code mount -o}; may be empty
-   * @throws CommandException if the device contains no file system
+   * @throws CommandException if the device contains no file system, or if the attachment is shared
+   *     and the file system is not a cluster file system
    */
-  public static void mount(String array, Path device, Path directory, String options)
-      throws IOException {
-    checkFileSystem(array, device.toString());
+  static void mount(BlockDeviceAttachment.Request request, Path device) throws IOException {
+    boolean shared = request.sharing().isPresent();
+    if (shared) {
+      // udev has probably read the device, and another host may have written to it since.
+      ExternalProgramRunner.run("blockdev", "--flushbufs", device.toString());
+    }
+    String type = probe(request.array(), device.toString(), shared);
+    if (shared && !List.of(CLUSTER_TYPES.split(",", -1)).contains(type)) {
+      throw new CommandException(
+          ExitCode.PROTECTED,
+          "%s was not mounted, because it holds %s, which is not a cluster file system and is corrupted if two hosts mount it. --shared --at accepts only OCFS2 and GFS2. To mount it on one host at a time, omit --shared, or use --failover"
+              .formatted(request.array(), type));
+    }
     ExternalProgramRunner.run(
         "mount",
+        "-t",
+        shared ? CLUSTER_TYPES : "auto",
         "-o",
-        options.isEmpty() ? "defaults" : options,
+        request.mountOptions().isEmpty() ? "defaults" : request.mountOptions(),
         device.toString(),
-        directory.toString());
+        request.mountPoint().orElseThrow().toString());
   }
 
   /**
-   * Verifies that the device contains a file system. The error message suggests creating a file
-   * system only if blkid recognizes nothing on the device.
+   * Returns the type of the device's file system. The error message suggests creating a file system
+   * only if blkid recognizes nothing on the device.
    */
-  private static void checkFileSystem(String array, String disk) throws IOException {
+  private static String probe(String array, String disk, boolean shared) throws IOException {
     ExternalProgramRunner.ExitResult found =
         ExternalProgramRunner.runUnchecked("blkid", "-p", "-o", "export", disk);
+    Optional<String> type =
+        found.output().lines().filter(line -> line.startsWith(TYPE_KEY)).findFirst();
     String reason;
     if (found.status() == BLKID_NOTHING_FOUND) {
       reason =
           "there is no file system on it that Linux recognizes; attach it without --at,"
               + " and check for partitions or a damaged file system. If the array is new, format"
-              + " it with mkfs.ext4, which destroys any existing data";
+              + " it with %s, which destroys any existing data"
+                  .formatted(shared ? "mkfs.ocfs2" : "mkfs.ext4");
     } else if (found.status() != 0) {
       reason =
           "blkid cannot tell what is on it (%s); attach it without --at, and inspect the device"
               .formatted(found.output().isEmpty() ? "status " + found.status() : found.output());
-    } else if (found.output().lines().noneMatch(line -> line.startsWith("TYPE="))) {
+    } else if (type.isEmpty()) {
       reason =
           "it has partitions, and no file system of its own; attach it without --at, run partx -a on its device, and mount one of them";
     } else {
-      return;
+      return type.get().substring(TYPE_KEY.length());
     }
     throw new CommandException(ExitCode.FAILED, array + ": " + reason);
   }

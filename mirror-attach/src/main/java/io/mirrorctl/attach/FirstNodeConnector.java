@@ -5,22 +5,38 @@ import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.nbd.ExclusiveClientAttachLock;
+import io.mirrorctl.nbd.NbdUri;
+import io.mirrorctl.nbd.SharedAccess;
+import io.mirrorctl.nbd.SharedAttachLock;
+import io.mirrorctl.nbd.client.NbdClientConfig;
 import io.mirrorctl.nbd.client.NbdDevice;
+import io.mirrorctl.nbd.client.SharingClient;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.CommandFailure;
 import io.mirrorctl.node.answer.ExitCode;
 import java.io.IOException;
 import java.io.InterruptedIOException;
+import java.nio.ByteBuffer;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
+import java.util.Optional;
 import java.util.UUID;
+import java.util.concurrent.Future;
 import java.util.function.BooleanSupplier;
 import java.util.function.Consumer;
+import java.util.stream.Stream;
 
 /** Opens the first connection of a new attachment, which reserves the array for this host. */
 public final class FirstNodeConnector {
   private static final Duration RETRY_DELAY = Duration.ofSeconds(1);
+
+  /**
+   * The first connection.
+   *
+   * @param sharing the settings with which the node has admitted a shared attachment
+   */
+  record Connection(NbdDevice device, Optional<SharedAccess> sharing) {}
 
   private FirstNodeConnector() {}
 
@@ -51,7 +67,7 @@ public final class FirstNodeConnector {
    * @param notes receives each new reason to wait
    * @param cancelled returns whether to stop waiting
    */
-  static UsableNodeFinder.Found<NbdDevice> connect(
+  static UsableNodeFinder.Found<Connection> connect(
       BlockDeviceAttachment.Request request,
       ExclusiveClientAttachLock.Client self,
       Consumer<String> notes,
@@ -62,9 +78,15 @@ public final class FirstNodeConnector {
     try {
       while (true) {
         try {
-          return UsableNodeFinder.attach(request.nodes(), request.tls(), self, env);
+          return UsableNodeFinder.attach(
+              request.nodes(),
+              request.tls(),
+              (node, client) -> open(request, self, node, client, env),
+              env);
         } catch (IOException e) {
-          if (!request.waitForNode() || cancelled.getAsBoolean()) {
+          if (!request.waitForNode()
+              || cancelled.getAsBoolean()
+              || (request.sharing().isPresent() && isFinalRefusalToShare(e))) {
             throw withAdvice(e);
           }
           String reason = CommandFailure.of(e).text();
@@ -82,6 +104,45 @@ public final class FirstNodeConnector {
       Thread.currentThread().interrupt();
       throw new InterruptedIOException("interrupted while connecting to a node");
     }
+  }
+
+  private static Connection open(
+      BlockDeviceAttachment.Request request,
+      ExclusiveClientAttachLock.Client self,
+      NbdUri node,
+      NbdClientConfig client,
+      Env env)
+      throws IOException {
+    Optional<SharedAccess> sharing = Optional.empty();
+    if (request.sharing().isPresent()) {
+      SharedAttachLock.Terms terms = SharingClient.terms(node, client, env);
+      sharing = Optional.of(request.sharing().get().accept(request.array(), terms));
+    }
+    return new Connection(NbdDevice.attach(node, client, self, sharing, false, env), sharing);
+  }
+
+  /** Reads periodically, so that the node does not expire the client while its worker starts. */
+  static Future<?> keepAlive(NbdDevice connection, SharedAccess access, Env env) {
+    return env.repeat(
+        "keeping a shared attachment alive",
+        access.pingInterval(),
+        () -> {
+          try {
+            connection.read(0, ByteBuffer.allocate(connection.blockSizes().minimum()));
+          } catch (IOException e) {
+            // The worker opens a connection of its own, and reports any problem.
+          }
+        });
+  }
+
+  /** Returns whether waiting cannot help, because of the array, the options or the client ID. */
+  private static boolean isFinalRefusalToShare(IOException e) {
+    return e instanceof CommandException
+        || String.valueOf(e.getMessage()).contains(ExclusiveClientAttachLock.PERMANENT_REFUSAL)
+        || Stream.concat(Stream.of(e), Stream.of(e.getSuppressed()))
+            .allMatch(one ->
+                one instanceof DeviceException refusal
+                    && refusal.failure() == IoFailure.NOT_SUPPORTED);
   }
 
   private static IOException withAdvice(IOException e) {

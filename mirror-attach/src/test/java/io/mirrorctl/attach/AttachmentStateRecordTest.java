@@ -70,6 +70,7 @@ class AttachmentStateRecordTest {
             AttachmentStateRecord.NO_PROCESS,
             Optional.empty(),
             BlockDeviceBackend.FUSE,
+            false,
             Optional.empty(),
             "",
             "n1",

@@ -22,6 +22,7 @@ import java.lang.foreign.MemorySegment;
 import java.nio.ByteBuffer;
 import java.nio.file.Path;
 import java.util.List;
+import java.util.Optional;
 import java.util.UUID;
 import java.util.concurrent.CopyOnWriteArrayList;
 
@@ -54,6 +55,7 @@ final class SocketDevice implements AttachWorkerSupervisor.Device, AutoCloseable
             List.of(NbdUri.parse(server.uri(name))),
             NbdClientTls.DEFAULT,
             new ExclusiveClientAttachLock.Client(new UUID(1, name.hashCode()), "h1"),
+            Optional.empty(),
             "",
             new AttachedDeviceGeometry(BYTES, SECTOR, true),
             false,

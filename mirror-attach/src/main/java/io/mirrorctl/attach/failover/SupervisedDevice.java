@@ -79,7 +79,8 @@ final class SupervisedDevice implements HeldDevice {
                 "",
                 false,
                 Optional.of(client.id()),
-                AttachmentOwner.FAILOVER),
+                AttachmentOwner.FAILOVER,
+                Optional.empty()),
             this::note);
   }
 

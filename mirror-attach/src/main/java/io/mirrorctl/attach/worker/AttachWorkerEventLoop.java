@@ -73,6 +73,10 @@ final class AttachWorkerEventLoop implements AutoCloseable {
       SupervisorWorkerChannel supervisor,
       Env env)
       throws IOException {
+    if (!config.sharing().equals(log.sharing())) {
+      throw new IOException(
+          "the attach service does not support shared attachments; reinstall the release that was running when the array was attached, and run systemctl kill mirrorctl-attachments");
+    }
     this.requests = requests;
     KernelBlockRequestChannel kernel =
         config.fuse()
@@ -92,7 +96,9 @@ final class AttachWorkerEventLoop implements AutoCloseable {
   void run(int preferredNode) throws IOException {
     if (log.isRevoked()) {
       revoke(
-          "this host has lost its claim to the array; "
+          (log.isShared()
+                  ? "the shared attachment has been revoked; "
+                  : "this host has lost its claim to the array; ")
               + ExclusiveClientAttachLock.PERMANENT_REFUSAL);
     } else {
       startSearch(preferredNode);
@@ -118,6 +124,9 @@ final class AttachWorkerEventLoop implements AutoCloseable {
         tick();
         waitMillis = forwarder.isIdle() ? IDLE_TICK_MILLIS : TICK_MILLIS;
       }
+    } catch (IoDeadline.ExpiredException e) {
+      onExpired(e);
+      waitMillis = 0;
     } catch (IOException e) {
       onConnectionLost(e);
     }
@@ -131,7 +140,7 @@ final class AttachWorkerEventLoop implements AutoCloseable {
     poller.await(
         stopped || forwarder.lastReceiveResult() == KernelBlockRequestChannel.ReceiveResult.REQUEST
             ? 0
-            : waitMillis);
+            : (int) Math.min(waitMillis, forwarder.maxSleepMillis()));
     waiting = false;
   }
 
@@ -231,6 +240,17 @@ final class AttachWorkerEventLoop implements AutoCloseable {
     startSearch(node + 1);
   }
 
+  /** Resets the connection, which also discards the writes that the socket has not yet sent. */
+  private void onExpired(IoDeadline.ExpiredException cause) {
+    if (connection != null) {
+      disconnect(cause);
+    }
+    if (search != null) {
+      search.interrupt();
+    }
+    revoke(String.valueOf(cause.getMessage()));
+  }
+
   private void startSearch(int first) {
     long bytes = log.deviceBytes();
     var started = new NodeSearch();
@@ -247,6 +267,10 @@ final class AttachWorkerEventLoop implements AutoCloseable {
 
   private void onSearchEnded(NodeSearch completed) {
     search = null;
+    if (log.isRevoked()) {
+      completed.cancel();
+      return;
+    }
     try {
       onConnected(completed.result());
     } catch (IOException e) {
@@ -282,6 +306,9 @@ final class AttachWorkerEventLoop implements AutoCloseable {
   }
 
   private void report(SupervisorWorkerChannel.Type type, String text) {
+    if (log.isRevoked() && type != SupervisorWorkerChannel.Type.REVOKED) {
+      return; // A search that was interrupted may still report its attempts.
+    }
     if (lastReport == null || lastReport.type() != type || !lastReport.text().equals(text)) {
       lastReport = new SupervisorWorkerChannel.Message(type, text);
       supervisor.send(type, text);

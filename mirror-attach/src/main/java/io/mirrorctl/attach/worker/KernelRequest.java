@@ -59,6 +59,9 @@ final class KernelRequest {
   int page;
   int errno;
 
+  /** On a shared attachment, the earliest time at which the kernel may have queued the request. */
+  long queuedMillis;
+
   // The remaining fields are not stored, and are lost when the worker exits.
   Progress progress = Progress.QUEUED;
   long completedBytes;
@@ -76,7 +79,7 @@ final class KernelRequest {
   /** Whether a flush is expected to follow this write, and the write has not been sent yet. */
   boolean flushExpected;
 
-  /** Whether the current attempt to execute this write uses FUA. */
+  /** Whether the current attempt to execute this change uses FUA. */
   boolean durable;
 
   long firstRefusalMillis = NEVER;

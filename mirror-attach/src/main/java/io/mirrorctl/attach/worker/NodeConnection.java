@@ -25,9 +25,13 @@ interface NodeConnection {
       long offset,
       int length,
       boolean keepAllocated,
+      boolean durable,
       NonBlockingNbdConnection.Completion completion);
 
   void flush(NonBlockingNbdConnection.Completion completion);
+
+  /** Sends a request that the node answers without using the disks. */
+  void ping(NonBlockingNbdConnection.Completion completion);
 
   /** A connection over NBD. */
   record OverNbd(NonBlockingNbdConnection connection) implements NodeConnection {
@@ -60,13 +64,19 @@ interface NodeConnection {
         long offset,
         int length,
         boolean keepAllocated,
+        boolean durable,
         NonBlockingNbdConnection.Completion completion) {
-      connection.writeZeroes(offset, length, keepAllocated, completion);
+      connection.writeZeroes(offset, length, keepAllocated, durable, completion);
     }
 
     @Override
     public void flush(NonBlockingNbdConnection.Completion completion) {
       connection.flush(completion);
+    }
+
+    @Override
+    public void ping(NonBlockingNbdConnection.Completion completion) {
+      connection.ping(completion);
     }
   }
 }

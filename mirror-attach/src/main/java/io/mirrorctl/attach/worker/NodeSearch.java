@@ -51,14 +51,17 @@ final class NodeSearch {
     return Await.join(result);
   }
 
+  /** Makes the search end soon. This method does not block. */
+  synchronized void interrupt() {
+    cancelled = true;
+    if (thread != null) {
+      thread.interrupt();
+    }
+  }
+
   /** Interrupts the search, waits for its end, and closes any connection that it has found. */
   void cancel() {
-    synchronized (this) {
-      cancelled = true;
-      if (thread != null) {
-        thread.interrupt();
-      }
-    }
+    interrupt();
     try {
       result.join().connection().close();
     } catch (CompletionException e) {

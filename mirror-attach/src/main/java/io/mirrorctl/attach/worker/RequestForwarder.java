@@ -30,6 +30,12 @@ import org.jspecify.annotations.Nullable;
  * no requests in flight. Second, the array must not have been written by another client since this
  * client was last connected.
  *
+ * <p>On a shared attachment, other hosts do write to the array. Every change is therefore sent with
+ * FUA, and leaves the log before the kernel gets its reply. Nothing that was acknowledged is then
+ * replayed or copied into a read, and a flush has nothing to do. Unanswered changes are sent again,
+ * because their application still holds its lock on those blocks, but only until the {@link
+ * IoDeadline}.
+ *
  * <p>A request fails if a node answers it with an error, or if a node has refused this client
  * permanently. A node reports a transient fault by ending the connection instead; see {@link
  * StallPolicy}.
@@ -67,6 +73,10 @@ final class RequestForwarder {
   private final RequestLogResizer resizer;
   private final SyncedWritePredictor predictor = new SyncedWritePredictor();
   private final FlushCoordinator flushes;
+
+  /** The deadline of a shared attachment, or null for an exclusive one. */
+  private final @Nullable IoDeadline deadline;
+
   private final Queue<KernelRequest> queued = new ArrayDeque<>();
   private final Set<KernelRequest> inFlight = new LinkedHashSet<>();
   private final List<KernelRequest> delayed = new ArrayList<>();
@@ -97,6 +107,7 @@ final class RequestForwarder {
     List<KernelRequest> recovered = log.recover();
     this.resizer = new RequestLogResizer(log, env);
     this.flushes = new FlushCoordinator(changes, resizer, predictor, nodes, env);
+    this.deadline = log.isShared() ? new IoDeadline(log, env) : null;
     this.arrayBytes = log.deviceBytes();
     recovered.forEach(this::recover);
   }
@@ -129,13 +140,15 @@ final class RequestForwarder {
    *
    * @param readable whether the kernel may have new requests
    * @throws DeviceException if the caller must close the connection and call {@link
-   *     #onDisconnected}
+   *     #onDisconnected}; an {@link IoDeadline.ExpiredException} can also occur without one
    */
   void advance(boolean readable) throws DeviceException {
     replies.send();
     resizeLog();
     if (lastReceiveResult != KernelBlockRequestChannel.ReceiveResult.CLOSED
-        && (readable || lastReceiveResult != KernelBlockRequestChannel.ReceiveResult.NOTHING)) {
+        && (readable
+            || lastReceiveResult != KernelBlockRequestChannel.ReceiveResult.NOTHING
+            || (deadline != null && deadline.isKernelCheckDue()))) {
       receiveBatch();
     }
     if (log.isRevoked()) {
@@ -144,6 +157,12 @@ final class RequestForwarder {
         fail(queued.remove());
       }
       return;
+    }
+    if (deadline != null) {
+      deadline.check(changes.oldest());
+      if (node != null) {
+        deadline.keepInContact(node);
+      }
     }
     if (!delayed.isEmpty() && env.millis() >= retryAtMillis) {
       queued.addAll(delayed);
@@ -178,6 +197,7 @@ final class RequestForwarder {
 
   private void receiveBatch() {
     int bytes = 0;
+    long startMillis = deadline == null ? 0 : env.millis();
     while (bytes < BATCH_BYTES) {
       if (incoming == null) {
         incoming = log.allocate();
@@ -188,7 +208,15 @@ final class RequestForwarder {
       }
       lastReceiveResult = kernel.receive(incoming);
       if (lastReceiveResult != KernelBlockRequestChannel.ReceiveResult.REQUEST) {
+        if (deadline != null
+            && lastReceiveResult == KernelBlockRequestChannel.ReceiveResult.NOTHING
+            && !kernel.isReceiveStarted(incoming)) {
+          deadline.onKernelEmpty(startMillis);
+        }
         return;
+      }
+      if (deadline != null) {
+        deadline.onFetched(incoming, startMillis);
       }
       bytes += incoming.dataBytes();
       log.commit(incoming);
@@ -234,9 +262,11 @@ final class RequestForwarder {
     }
     request.progress = KernelRequest.Progress.IN_FLIGHT;
     request.durable =
-        request.flushExpected
-            && requireNonNull(node).supportsDurableWrites()
-            && changes.allowsDurableWrite(request);
+        log.isShared()
+            ? request.modifiesData()
+            : request.flushExpected
+                && requireNonNull(node).supportsDurableWrites()
+                && changes.allowsDurableWrite(request);
     request.flushExpected = false;
     request.completedBytes = 0;
     request.generation = changes.generation();
@@ -259,6 +289,9 @@ final class RequestForwarder {
     int length = (int) Math.min(end - offset, requireNonNull(node).maxRequestBytes());
     NonBlockingNbdConnection.Completion completion =
         error -> {
+          if (deadline != null) {
+            deadline.onAnswered(now);
+          }
           if (error == null) {
             confirmedUntilMillis = Math.max(confirmedUntilMillis, now + CONFIRMATION_MILLIS);
             request.completedBytes += length;
@@ -273,8 +306,12 @@ final class RequestForwarder {
       case WRITE ->
           node.write(offset, log.data(request, offset, length), request.durable, completion);
       default ->
-          node.writeZeroes(offset, length, request.kind == KernelRequest.Kind.ZERO, completion);
+          node.writeZeroes(offset, length, keepsAllocated(request), request.durable, completion);
     }
+  }
+
+  private static boolean keepsAllocated(KernelRequest request) {
+    return request.kind == KernelRequest.Kind.ZERO;
   }
 
   /**
@@ -331,7 +368,7 @@ final class RequestForwarder {
     if (error.failure() == IoFailure.NO_SPACE && request.end() <= arrayBytes) {
       awaitingSpace.add(request);
       retryLater(request);
-    } else if (request.durable) {
+    } else if (request.durable && !log.isShared()) {
       // Perhaps only the sync has failed. A failed flush is retried on every node.
       queued.add(request);
     } else if (request.isAcknowledged()) {
@@ -393,6 +430,9 @@ final class RequestForwarder {
    */
   void onDisconnected(IOException cause) {
     node = null;
+    if (deadline != null) {
+      deadline.onDisconnected();
+    }
     boolean timedOut = DeviceException.kindOf(cause) == IoFailure.TIMEOUT;
     List<KernelRequest> hopeless = StallPolicy.onConnectionLost(inFlight, timedOut, env.millis());
     for (KernelRequest request : List.copyOf(inFlight)) {
@@ -455,6 +495,11 @@ final class RequestForwarder {
         && flushes.isIdle()
         && replies.isEmpty()
         && lastReceiveResult != KernelBlockRequestChannel.ReceiveResult.NO_ROOM;
+  }
+
+  /** Returns the longest time that may pass until {@link #advance} is called again. */
+  long maxSleepMillis() {
+    return deadline == null ? Long.MAX_VALUE : deadline.maxSleepMillis();
   }
 
   boolean hasUnsentReplies() {

@@ -1,5 +1,6 @@
 package io.mirrorctl.attach.worker;
 
+import io.mirrorctl.nbd.SharedAccess;
 import java.io.Closeable;
 import java.io.IOException;
 import java.lang.foreign.MemorySegment;
@@ -10,10 +11,12 @@ import java.nio.channels.FileChannel;
 import java.nio.file.NoSuchFileException;
 import java.nio.file.Path;
 import java.nio.file.StandardOpenOption;
+import java.time.Duration;
 import java.util.ArrayList;
 import java.util.BitSet;
 import java.util.Comparator;
 import java.util.List;
+import java.util.Optional;
 import org.jspecify.annotations.Nullable;
 
 /**
@@ -38,6 +41,9 @@ public final class RequestLog implements Closeable {
   private static final int DEVICE_BYTES = 8;
   private static final int REVOKED = 16;
   private static final int CAPACITY = 20;
+  private static final int IO_TIMEOUT = 24;
+  private static final int CONTACT = 32;
+  private static final int QUEUED_SINCE = 40;
 
   // Offsets in a slot.
   private static final int STATE = 0;
@@ -48,6 +54,7 @@ public final class RequestLog implements Closeable {
   private static final int OFFSET = 24;
   private static final int LENGTH = 32;
   private static final int MESSAGE = 40;
+  private static final int QUEUED = 152;
 
   private final RequestLogLayout layout;
   private final RequestLogMemory mapping;
@@ -73,13 +80,29 @@ public final class RequestLog implements Closeable {
     return create(deviceBytes, RequestLogLayout.ELASTIC);
   }
 
+  /** Creates an empty log for a shared attachment; see {@link #create(long)}. */
+  static NativeFileDescriptor createShared(long deviceBytes, SharedAccess access)
+      throws IOException {
+    return create(
+        RequestLogLayout.SHARED,
+        header(deviceBytes)
+            .putLong(IO_TIMEOUT, access.ioTimeout().toMillis())
+            .putLong(CONTACT, KernelRequest.NEVER));
+  }
+
   static NativeFileDescriptor create(long deviceBytes, RequestLogLayout layout) throws IOException {
+    return create(layout, header(deviceBytes));
+  }
+
+  private static ByteBuffer header(long deviceBytes) {
+    return LibcFunction.struct(PAGE_BYTES).putLong(DEVICE_BYTES, deviceBytes);
+  }
+
+  private static NativeFileDescriptor create(RequestLogLayout layout, ByteBuffer header)
+      throws IOException {
     NativeFileDescriptor log = NativeFileDescriptor.inMemory("mirrorctl-requests");
     try (FileChannel file = FileChannel.open(log.path(), StandardOpenOption.WRITE)) {
-      file.write(
-          LibcFunction.struct(PAGE_BYTES)
-              .putLong(0, layout.magic)
-              .putLong(DEVICE_BYTES, deviceBytes));
+      file.write(header.putLong(0, layout.magic));
       file.write(ByteBuffer.allocate(1), layout.bytes() - 1);
       return log;
     } catch (IOException e) {
@@ -149,6 +172,7 @@ public final class RequestLog implements Closeable {
     request.sequence = memory.getLong(at + SEQUENCE);
     request.offset = memory.getLong(at + OFFSET);
     request.length = memory.getLong(at + LENGTH);
+    request.queuedMillis = memory.getLong(at + QUEUED);
     return request;
   }
 
@@ -195,6 +219,7 @@ public final class RequestLog implements Closeable {
     request.sequence = ++lastSequence;
     memory.putInt(at + KIND, request.kind.ordinal()).putLong(at + SEQUENCE, request.sequence);
     memory.putLong(at + OFFSET, request.offset).putLong(at + LENGTH, request.length);
+    memory.putLong(at + QUEUED, request.queuedMillis);
     usedPages.set(request.page, request.page + request.pages());
     transition(request, KernelRequest.State.PENDING);
   }
@@ -284,7 +309,7 @@ public final class RequestLog implements Closeable {
   }
 
   /**
-   * Returns the offset of the message area in the request's slot. The area is 120 bytes long and is
+   * Returns the offset of the message area in the request's slot. The area is 112 bytes long and is
    * reserved for the {@link KernelBlockRequestChannel}.
    */
   int messageStart(KernelRequest request) {
@@ -308,9 +333,48 @@ public final class RequestLog implements Closeable {
     memory.putLong(DEVICE_BYTES, Math.max(bytes, deviceBytes()));
   }
 
+  /** Returns whether other hosts may write to the array at the same time. */
+  boolean isShared() {
+    return layout == RequestLogLayout.SHARED;
+  }
+
+  /** Returns the settings of a shared attachment, or empty for an exclusive one. */
+  Optional<SharedAccess> sharing() {
+    return isShared()
+        ? Optional.of(new SharedAccess(Duration.ofMillis(memory.getLong(IO_TIMEOUT))))
+        : Optional.empty();
+  }
+
+  /** Sets the times of a shared log, unless an earlier worker has done so. */
+  void startClocks(long millis) {
+    if (contactMillis() == KernelRequest.NEVER) {
+      setQueuedSince(millis);
+      VarHandle.releaseFence();
+      setContact(millis);
+    }
+  }
+
+  /** Returns the time at which the most recent request that a node has answered was sent. */
+  long contactMillis() {
+    return memory.getLong(CONTACT);
+  }
+
+  void setContact(long millis) {
+    memory.putLong(CONTACT, millis);
+  }
+
+  /** Returns the earliest time at which a request that is still in the kernel may have arrived. */
+  long queuedSinceMillis() {
+    return memory.getLong(QUEUED_SINCE);
+  }
+
+  void setQueuedSince(long millis) {
+    memory.putLong(QUEUED_SINCE, millis);
+  }
+
   /**
-   * Returns whether a node has refused this client permanently. The request log remembers a
-   * permanent refusal, because the nodes themselves might forget it.
+   * Returns whether a node has refused this client permanently, or its {@link IoDeadline} has
+   * passed. The request log remembers this, because the nodes themselves might forget it.
    */
   boolean isRevoked() {
     return memory.getInt(REVOKED) != 0;

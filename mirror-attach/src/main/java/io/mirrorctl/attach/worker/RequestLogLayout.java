@@ -19,7 +19,13 @@ enum RequestLogLayout {
   FIXED(0x31676f6c6c74636dL, 8192, 8192, 1024),
 
   /** The layout "mctllog2", whose header contains the current capacity. */
-  ELASTIC(0x32676f6c6c74636dL, 512, 32768, 512);
+  ELASTIC(0x32676f6c6c74636dL, 512, 32768, 512),
+  /**
+   * The layout "mctllog3" of shared attachments, which adds the times of the {@link IoDeadline} to
+   * the header and the slots. A worker of an earlier release refuses it, and thus cannot replay
+   * acknowledged writes over those of other hosts.
+   */
+  SHARED(0x33676f6c6c74636dL, 512, 32768, 512);
 
   static final int SLOT_BYTES = 160;
 

@@ -3,8 +3,10 @@ package io.mirrorctl.attach.worker;
 import java.util.ArrayList;
 import java.util.LinkedHashSet;
 import java.util.List;
+import java.util.SequencedSet;
 import java.util.Set;
 import java.util.function.Consumer;
+import org.jspecify.annotations.Nullable;
 
 /**
  * The changes to an attached device that are not durable yet. A change is a write, a discard or a
@@ -29,7 +31,7 @@ final class UnflushedWriteQueue {
   private final RequestLog log;
   private final KernelReplyQueue replies;
   private final Consumer<KernelRequest> enqueue;
-  private final Set<KernelRequest> all = new LinkedHashSet<>();
+  private final SequencedSet<KernelRequest> all = new LinkedHashSet<>();
   private final OverlappingRequestIndex index = new OverlappingRequestIndex();
 
   /** Acknowledged writes that are being sent again. */
@@ -99,7 +101,7 @@ final class UnflushedWriteQueue {
     return !others.isEmpty() && others.getFirst().sequence < write.sequence;
   }
 
-  /** Records that the node has executed a write with FUA. */
+  /** Records that the node has executed a change with FUA. */
   void onDurable(KernelRequest write) {
     remove(write, true);
     releaseWaiters(write);
@@ -233,6 +235,10 @@ final class UnflushedWriteQueue {
    */
   long generation() {
     return generation;
+  }
+
+  @Nullable KernelRequest oldest() {
+    return all.isEmpty() ? null : all.getFirst();
   }
 
   boolean isEmpty() {

@@ -10,9 +10,9 @@ import io.mirrorctl.nbd.ExclusiveClientAttachLock;
 import io.mirrorctl.nbd.NbdClientTls;
 import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.nbd.client.NbdClientConfig;
-import io.mirrorctl.nbd.client.NbdDevice;
 import io.mirrorctl.nbd.client.NbdExportInfoQuery;
 import io.mirrorctl.nbd.client.NonBlockingNbdConnection;
+import io.mirrorctl.node.answer.CommandException;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.time.Duration;
@@ -34,6 +34,16 @@ public final class UsableNodeFinder {
 
   /** A connection and the index of its node. */
   public record Found<T>(int node, T connection) {}
+
+  /** Opens the first connection of an attachment to one node. */
+  public interface Connector<T> {
+    /**
+     * Connects to a node.
+     *
+     * @throws CommandException if no other node should be tried
+     */
+    T connect(NbdUri node, NbdClientConfig client) throws IOException;
+  }
 
   private final WorkerConfig config;
   private final NbdClientConfig client;
@@ -59,8 +69,8 @@ public final class UsableNodeFinder {
    *
    * @throws IOException if no node admits the client; the exception reports the first node's error
    */
-  public static Found<NbdDevice> attach(
-      List<NbdUri> nodes, NbdClientTls tls, ExclusiveClientAttachLock.Client self, Env env)
+  public static <T> Found<T> attach(
+      List<NbdUri> nodes, NbdClientTls tls, Connector<T> connector, Env env)
       throws IOException, InterruptedException {
     NbdClientConfig client = clientConfig(tls);
     var probes =
@@ -81,8 +91,9 @@ public final class UsableNodeFinder {
           probe.check();
         } // If the probe failed for any other reason, try to attach anyway, because that gives a
         // more precise error.
-        return new Found<>(
-            probe.node(), NbdDevice.attach(nodes.get(probe.node()), client, self, false, env));
+        return new Found<>(probe.node(), connector.connect(nodes.get(probe.node()), client));
+      } catch (CommandException e) {
+        throw e;
       } catch (IOException e) {
         errors.put(probe.node(), e);
       }
@@ -141,7 +152,8 @@ public final class UsableNodeFinder {
     NbdUri uri = config.nodes().get(node);
     List<NbdUri> others = config.nodes().stream().filter(other -> !other.equals(uri)).toList();
     NonBlockingNbdConnection connection =
-        NonBlockingNbdConnection.reattach(uri, others, client, config.client(), env);
+        NonBlockingNbdConnection.reattach(
+            uri, others, client, config.client(), config.sharing(), env);
     try {
       uuidVerifier.check(connection.description());
     } catch (DeviceException e) {
@@ -153,6 +165,9 @@ public final class UsableNodeFinder {
         throw new IOException(
             "the size of the array is now %d bytes instead of %d; detach it and attach it again"
                 .formatted(connection.sizeBytes(), deviceBytes));
+      }
+      if (config.sharing().isPresent() && !connection.supportsDurableWrites()) {
+        throw new IOException("the node does not accept FUA, which a shared attachment needs");
       }
       // Test the node with a read, because a node that cannot reach the disks then closes the
       // connection. The sector is random, because a particular sector may be slow.

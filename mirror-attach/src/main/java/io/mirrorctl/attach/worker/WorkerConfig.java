@@ -3,10 +3,12 @@ package io.mirrorctl.attach.worker;
 import io.mirrorctl.nbd.ExclusiveClientAttachLock;
 import io.mirrorctl.nbd.NbdClientTls;
 import io.mirrorctl.nbd.NbdUri;
+import io.mirrorctl.nbd.SharedAccess;
 import java.io.IOException;
 import java.io.StringReader;
 import java.io.StringWriter;
 import java.nio.file.Path;
+import java.time.Duration;
 import java.util.List;
 import java.util.Optional;
 import java.util.Properties;
@@ -18,6 +20,7 @@ import java.util.stream.Collectors;
 /**
  * The settings that all workers of one attachment share.
  *
+ * @param sharing the settings of a shared attachment, or empty for an exclusive one
  * @param description the array's export description, which contains its UUID
  * @param fuse whether the kernel speaks FUSE rather than NBD
  * @param log the path of the {@link RequestLog}; a worker that receives the log's descriptor
@@ -27,10 +30,18 @@ public record WorkerConfig(
     List<NbdUri> nodes,
     NbdClientTls tls,
     ExclusiveClientAttachLock.Client client,
+    Optional<SharedAccess> sharing,
     String description,
     AttachedDeviceGeometry geometry,
     boolean fuse,
     Path log) {
+
+  /** Creates the log of a new attachment, which exists as long as the returned file is open. */
+  public NativeFileDescriptor createLog() throws IOException {
+    return sharing.isPresent()
+        ? RequestLog.createShared(geometry.bytes(), sharing.get())
+        : RequestLog.create(geometry.bytes());
+  }
 
   /** Returns the settings in the format of {@link Properties}. */
   public String encode() throws IOException {
@@ -43,6 +54,7 @@ public record WorkerConfig(
     values.setProperty("tls-verify-hostname", Boolean.toString(tls.verifyHostname()));
     values.setProperty("client", client.id().toString());
     values.setProperty("host", client.name());
+    sharing.ifPresent(access -> values.setProperty("io-timeout", access.ioTimeout().toString()));
     values.setProperty("description", description);
     values.setProperty("bytes", Long.toString(geometry.bytes()));
     values.setProperty("sector-bytes", Integer.toString(geometry.sectorBytes()));
@@ -70,6 +82,8 @@ public record WorkerConfig(
             flag.test("tls-verify-hostname")),
         new ExclusiveClientAttachLock.Client(
             UUID.fromString(values.getProperty("client")), values.getProperty("host")),
+        Optional.ofNullable(values.getProperty("io-timeout"))
+            .map(timeout -> new SharedAccess(Duration.parse(timeout))),
         values.getProperty("description"),
         new AttachedDeviceGeometry(
             Long.parseLong(values.getProperty("bytes")),

@@ -11,6 +11,7 @@
  *       FusePipes} keeps a FUSE message safe from a kill while it is copied.
  *   <li>{@code RequestForwarder} decides what is sent and retried, using {@code
  *       UnflushedWriteQueue}, {@code FlushCoordinator} and {@code KernelReplyQueue}.
+ *   <li>{@code IoDeadline} revokes a shared attachment whose writes have become too old to send.
  *   <li>{@code UsableNodeFinder} finds the next node.
  * </ul>
  *

@@ -117,6 +117,7 @@ class AttachWorkerEventLoopTest {
               NbdUri.parse(local.uri("vol"))),
           NbdClientTls.DEFAULT,
           new ExclusiveClientAttachLock.Client(new UUID(1, 1), "h1"),
+          Optional.empty(),
           "",
           new AttachedDeviceGeometry(BYTES, 512, true),
           false,

@@ -4,6 +4,7 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
+import io.mirrorctl.nbd.SharedAccess;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
@@ -12,6 +13,7 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.nio.file.StandardOpenOption;
 import java.nio.file.attribute.PosixFilePermissions;
+import java.time.Duration;
 import java.util.List;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
@@ -72,6 +74,27 @@ class RequestLogTest {
     assertThat(List.of(KernelRequest.State.values()))
         .hasToString("[FREE, RECEIVING, PENDING, ACKNOWLEDGING, ACKNOWLEDGED, REPLYING]");
     log.close();
+  }
+
+  /** A worker that does not know this magic number refuses the log instead of replaying writes. */
+  @Test
+  void sharedLogsHaveTheThirdLayout() throws IOException {
+    var access = new SharedAccess(Duration.ofSeconds(90));
+    try (NativeFileDescriptor created = RequestLog.createShared(1 << 20, access);
+        var file =
+            FileChannel.open(created.path(), StandardOpenOption.READ, StandardOpenOption.WRITE)) {
+      ByteBuffer memory =
+          file.map(FileChannel.MapMode.READ_WRITE, 0, file.size()).order(ByteOrder.nativeOrder());
+      assertThat(UTF_8.decode(memory.slice(0, 8)).toString()).isEqualTo("mctllog3");
+      assertThat(memory.getLong(24)).isEqualTo(90_000);
+      memory.putLong(32, 11).putLong(40, 12).putInt(4096, 2).putLong(4096 + 152, 13);
+
+      try (var log = RequestLog.open(created.path())) {
+        assertThat(log.sharing()).contains(access);
+        assertThat(log.recover().getFirst().queuedMillis).isEqualTo(13);
+        assertThat(List.of(log.contactMillis(), log.queuedSinceMillis())).containsExactly(11L, 12L);
+      }
+    }
   }
 
   /** Earlier releases refuse any other magic number or size than those of the first layout. */

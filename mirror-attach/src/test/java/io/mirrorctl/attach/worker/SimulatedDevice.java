@@ -3,7 +3,9 @@ package io.mirrorctl.attach.worker;
 import static com.google.common.base.Preconditions.checkState;
 import static org.assertj.core.api.Assertions.assertThat;
 
+import io.mirrorctl.core.env.Await;
 import io.mirrorctl.nbd.NbdProtocolConstants;
+import io.mirrorctl.nbd.SharedAccess;
 import java.nio.ByteBuffer;
 import java.util.ArrayDeque;
 import java.util.ArrayList;
@@ -46,6 +48,23 @@ final class SimulatedDevice implements AutoCloseable {
 
   SimulatedDevice(
       VolatileCacheNodes nodes, long seed, RequestLogLayout layout, RequestLogBudget budget) {
+    this(nodes, seed, () -> RequestLog.create(nodes.durable().length, layout), budget);
+  }
+
+  /** Creates the device of a shared attachment. */
+  SimulatedDevice(VolatileCacheNodes nodes, long seed, SharedAccess access) {
+    this(
+        nodes,
+        seed,
+        () -> RequestLog.createShared(nodes.durable().length, access),
+        new RequestLogBudget(0));
+  }
+
+  private SimulatedDevice(
+      VolatileCacheNodes nodes,
+      long seed,
+      Await.Task<NativeFileDescriptor> newLog,
+      RequestLogBudget budget) {
     ByteBuffer pair = LibcFunction.struct(8);
     assertThat(
             LibcFunction.SOCKETPAIR.call(
@@ -53,7 +72,7 @@ final class SimulatedDevice implements AutoCloseable {
         .isZero();
     client = new NativeFileDescriptor(pair.getInt(0));
     server = new NativeFileDescriptor(pair.getInt(4));
-    worker = new SimulatedWorker(nodes, log -> new NbdChannel(server, log), seed, layout, budget);
+    worker = new SimulatedWorker(nodes, log -> new NbdChannel(server, log), seed, newLog, budget);
   }
 
   /** Makes requests and replies cross the socket in pieces. */

@@ -3,6 +3,7 @@ package io.mirrorctl.attach.worker;
 import com.google.common.base.Ticker;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.nbd.client.NonBlockingNbdConnection;
 import java.io.IOException;
@@ -60,6 +61,10 @@ final class SimulatedWorker implements AutoCloseable {
   /** Whether the worker is often killed just before or after it resizes the memory of the log. */
   boolean killWhileResizing;
 
+  /** Whether the channel reports a lack of room instead of an empty queue. */
+  boolean kernelNeverEmpty;
+
+  int pings;
   int kills;
   int killsWhileResizing;
 
@@ -76,6 +81,15 @@ final class SimulatedWorker implements AutoCloseable {
       long seed,
       RequestLogLayout layout,
       RequestLogBudget budget) {
+    this(nodes, channels, seed, () -> RequestLog.create(nodes.durable().length, layout), budget);
+  }
+
+  SimulatedWorker(
+      VolatileCacheNodes nodes,
+      Function<RequestLog, KernelBlockRequestChannel> channels,
+      long seed,
+      Await.Task<NativeFileDescriptor> newLog,
+      RequestLogBudget budget) {
     this.budget = budget;
     this.nodes = nodes;
     this.channels = channels;
@@ -90,7 +104,7 @@ final class SimulatedWorker implements AutoCloseable {
         };
     this.env = new Env(ticker, real.wallClock(), random, backgroundTasks::add, real.timer());
     try {
-      file = RequestLog.create(nodes.durable().length, layout);
+      file = newLog.run();
     } catch (IOException e) {
       throw new UncheckedIOException(e);
     }
@@ -117,6 +131,12 @@ final class SimulatedWorker implements AutoCloseable {
     disconnect();
   }
 
+  /** Ends the connection, as the death of the node does. */
+  void loseConnection() {
+    disconnect();
+    forwarder.onDisconnected(new DeviceException(IoFailure.GONE, "the node has died"));
+  }
+
   private void disconnect() {
     connected = false;
     network.clear();
@@ -140,6 +160,10 @@ final class SimulatedWorker implements AutoCloseable {
       killsWhileResizing++;
       throw new Killed();
     }
+  }
+
+  long millis() {
+    return env.millis();
   }
 
   /** Lets time pass without running the worker. */
@@ -217,7 +241,7 @@ final class SimulatedWorker implements AutoCloseable {
     public ReceiveResult receive(KernelRequest request) {
       ReceiveResult result = real.receive(request);
       maybeKill();
-      return result;
+      return kernelNeverEmpty && result == ReceiveResult.NOTHING ? ReceiveResult.NO_ROOM : result;
     }
 
     @Override
@@ -276,13 +300,19 @@ final class SimulatedWorker implements AutoCloseable {
         long offset,
         int length,
         boolean keepAllocated,
+        boolean durable,
         NonBlockingNbdConnection.Completion completion) {
-      write(offset, ByteBuffer.allocate(length), false, completion);
+      write(offset, ByteBuffer.allocate(length), durable, completion);
     }
 
     @Override
     public void flush(NonBlockingNbdConnection.Completion completion) {
       submit(() -> nodes.flush(forwarder.timeout()), completion, network);
+    }
+
+    @Override
+    public void ping(NonBlockingNbdConnection.Completion completion) {
+      submit(() -> pings++, completion, network);
     }
 
     private void submit(

@@ -19,6 +19,7 @@ import java.nio.file.Path;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.Optional;
 import java.util.UUID;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.stream.Stream;
@@ -47,6 +48,7 @@ class UsableNodeFinderTest {
             Stream.of(exports).map(server::uri).map(NbdUri::parse).toList(),
             NbdClientTls.DEFAULT,
             new ExclusiveClientAttachLock.Client(new UUID(1, 1), "h1"),
+            Optional.empty(),
             "",
             new AttachedDeviceGeometry(BYTES, 512, true),
             true,

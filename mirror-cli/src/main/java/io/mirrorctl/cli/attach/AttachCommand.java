@@ -6,13 +6,16 @@ import io.mirrorctl.attach.BlockDeviceAttachment;
 import io.mirrorctl.attach.BlockDeviceBackend;
 import io.mirrorctl.attach.BlockDeviceBackendSelector;
 import io.mirrorctl.attach.ExternalProgramRunner;
+import io.mirrorctl.attach.SharedAttachOptions;
 import io.mirrorctl.cli.command.base.DiskSubcommand;
+import io.mirrorctl.cli.command.base.DurationOptionParser;
 import io.mirrorctl.cli.command.config.NodeConfigFile;
 import io.mirrorctl.cli.host.HostSystem;
 import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.nbd.NbdClientTls;
+import io.mirrorctl.nbd.SharedAccess;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.control.ControlSocketFile;
@@ -20,6 +23,7 @@ import io.mirrorctl.node.daemon.control.NodeClient;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
@@ -38,8 +42,8 @@ import picocli.CommandLine.Parameters;
     description = {
       "Attach an array as a block device, and mount it.",
       "If the node fails, requests wait and then continue through the next node, or"
-          + " through the same node when it returns. Only one host at a time can attach an"
-          + " array. This command requires root. Do not put swap space on an array: it can"
+          + " through the same node when it returns. Without --shared, only one host at a time can"
+          + " attach an array. This command requires root. Do not put swap space on an array: it can"
           + " deadlock the host.",
       "Under systemd, the service mirrorctl-attachments holds the array, and journalctl -u"
           + " mirrorctl-attachments shows the log. Otherwise, the log is written to"
@@ -63,7 +67,7 @@ public final class AttachCommand extends DiskSubcommand {
       description =
           "The NBD address of a node that serves the array: host:port, unix:PATH, or a URL"
               + " such as nbds://host. Repeat this option to list several nodes. Default: the node"
-              + " at --socket and, for a shared array, the other nodes of its cluster.")
+              + " at --socket and, for a clustered array, the other nodes of its cluster.")
   private List<String> nbd = new ArrayList<>();
 
   @Option(
@@ -124,6 +128,23 @@ public final class AttachCommand extends DiskSubcommand {
       description = "The node's control socket. Default: $MIRRORCTL_SOCKET, or the standard path.")
   private Optional<Path> socket;
 
+  @Option(
+      names = "--shared",
+      description =
+          "Let other hosts attach this clustered array with --shared at the same time, for a"
+              + " cluster file system or the live migration of virtual machines. Every write is"
+              + " durable when it completes. --at accepts only OCFS2 and GFS2.")
+  private boolean shared;
+
+  @Option(
+      names = "--io-timeout",
+      paramLabel = "TIME",
+      description =
+          "With --shared, revoke the attachment when no node has responded, or a write has waited,"
+              + " for this long. All requests then fail until the array is attached again. Default:"
+              + " 60s, or more if the cluster has a long session timeout.")
+  private Optional<String> ioTimeout;
+
   @Mixin private FailoverOptions failover;
 
   @Override
@@ -137,6 +158,7 @@ public final class AttachCommand extends DiskSubcommand {
     if (foreground && (mkfs.isPresent() || atBoot)) {
       throw usage("--foreground cannot be combined with --mkfs or --at-boot");
     }
+    var _ = sharing();
     Optional<BlankDeviceFormatter> fileSystem =
         parseArgument(() -> mkfs.map(BlankDeviceFormatter::new));
     Optional<Path> directory =
@@ -169,6 +191,33 @@ public final class AttachCommand extends DiskSubcommand {
     return printAttached(array, directory, console);
   }
 
+  /** Returns the options of a shared attachment, after checking them against the other options. */
+  private Optional<SharedAttachOptions> sharing() {
+    boolean withFailover = parseArgument(failover::isGiven);
+    if (!shared) {
+      if (ioTimeout.isPresent()) {
+        throw usage("--io-timeout requires --shared");
+      }
+      if (failover.isForced() && !withFailover) {
+        throw usage("--force requires --failover or --shared");
+      }
+      return Optional.empty();
+    }
+    if (withFailover) {
+      throw usage(
+          "--shared cannot be combined with --failover, which mounts an array on one host at a time");
+    }
+    if (mkfs.isPresent()) {
+      throw usage(
+          "--shared cannot be combined with --mkfs, because another host may be using the array; attach it without --at, and run mkfs.ocfs2 or mkfs.gfs2 on one host");
+    }
+    Optional<Duration> timeout =
+        parseArgument(() ->
+            ioTimeout.map(text ->
+                new SharedAccess(DurationOptionParser.parse("--io-timeout", text)).ioTimeout()));
+    return Optional.of(new SharedAttachOptions(timeout, failover.isForced()));
+  }
+
   /**
    * Attaches the array, and formats and mounts it as requested.
    *
@@ -183,7 +232,7 @@ public final class AttachCommand extends DiskSubcommand {
       Console console)
       throws IOException, InterruptedException {
     Consumer<String> notes = text -> console.note("%s: %s", array, text);
-    BlockDeviceAttachment.checkNotAttached(array, directory);
+    BlockDeviceAttachment.checkNotAttached(array, directory, shared);
     if (directory.isPresent()) {
       checkMountPoint(directory.get());
     }
@@ -202,7 +251,8 @@ public final class AttachCommand extends DiskSubcommand {
             mountOptions.orElse(""),
             waitForNode,
             Optional.empty(),
-            AttachmentStarter.owner(foreground));
+            AttachmentStarter.owner(foreground),
+            sharing());
     var starter = new AttachmentStarter(node(), notes, Env.system());
     if (foreground) {
       starter.startInForeground(request, console);
@@ -242,6 +292,10 @@ public final class AttachCommand extends DiskSubcommand {
       throws IOException, InterruptedException {
     if (directory.isEmpty() || foreground) {
       throw usage("--failover requires --at DIR, and cannot be combined with --foreground");
+    }
+    if (AttachmentStateRecord.find(array).filter(AttachmentStateRecord::shared).isPresent()) {
+      // Failover replaces only an exclusive attachment, because the other hosts would refuse it.
+      BlockDeviceAttachment.checkNotAttached(array, directory, false);
     }
     var command =
         parseArgument(() ->
@@ -303,17 +357,7 @@ public final class AttachCommand extends DiskSubcommand {
 
   private AttachNodeList nodes(String array, Console console)
       throws IOException, InterruptedException {
-    NbdClientTls tls = diskTls();
-    if (nbd.isEmpty()) {
-      AttachNodeList found = AttachNodeList.discover(this::node, array, waitForNode, console);
-      return tls.equals(NbdClientTls.DEFAULT) ? found : new AttachNodeList(found.nodes(), tls);
-    }
-    try {
-      return new AttachNodeList(
-          nbd.stream().map(address -> AttachNodeList.uri(address, array)).toList(), tls);
-    } catch (IllegalArgumentException e) {
-      throw usage("--nbd: %s", e.getMessage());
-    }
+    return AttachNodeList.of(nbd, diskTls(), this::node, array, waitForNode, console);
   }
 
   /**
@@ -329,6 +373,9 @@ public final class AttachCommand extends DiskSubcommand {
             values.forEach(one -> options.add("--" + key + "=" + one));
           }
         });
+    if (failover.isForced()) {
+      options.add("--force");
+    }
     return options;
   }
 
@@ -353,6 +400,7 @@ public final class AttachCommand extends DiskSubcommand {
         .field("name", "Name", attached.name())
         .field("device", "Device", device, device == null ? "-" : device)
         .field("mounts", "Mounted at", mounts, mounts.isEmpty() ? "-" : String.join(", ", mounts))
+        .field("shared", "Shared", attached.shared(), attached.shared() ? "yes" : "no")
         .field("node", "Node", attached.node())
         .field("state", "State", state);
   }

@@ -32,6 +32,32 @@ record AttachNodeList(List<NbdUri> nodes, NbdClientTls tls) {
   private static final Duration RETRY_INTERVAL = Duration.ofSeconds(1);
 
   /**
+   * Returns the nodes that the user has listed with {@code --nbd}, or else those that the local
+   * node reports; see {@link #discover}.
+   *
+   * @param tls the certificates on the command line, which replace those of the local node
+   */
+  static AttachNodeList of(
+      List<String> addresses,
+      NbdClientTls tls,
+      Supplier<NodeClient> local,
+      String array,
+      boolean wait,
+      Console console)
+      throws IOException, InterruptedException {
+    if (addresses.isEmpty()) {
+      AttachNodeList found = discover(local, array, wait, console);
+      return tls.equals(NbdClientTls.DEFAULT) ? found : new AttachNodeList(found.nodes(), tls);
+    }
+    try {
+      return new AttachNodeList(
+          addresses.stream().map(address -> uri(address, array)).toList(), tls);
+    } catch (IllegalArgumentException e) {
+      throw new CommandException(ExitCode.USAGE, "--nbd: " + e.getMessage(), e);
+    }
+  }
+
+  /**
    * Queries the local node.
    *
    * @param wait whether to retry until the node is running and has joined its cluster

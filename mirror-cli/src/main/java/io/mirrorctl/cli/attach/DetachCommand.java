@@ -1,14 +1,23 @@
 package io.mirrorctl.cli.attach;
 
 import io.mirrorctl.attach.AttachmentStateRecord;
-import io.mirrorctl.cli.command.base.Subcommand;
+import io.mirrorctl.cli.command.base.DiskSubcommand;
+import io.mirrorctl.cli.command.base.DurationOptionParser;
 import io.mirrorctl.cli.host.HostSystem;
 import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.nbd.NbdClientTls;
+import io.mirrorctl.nbd.SharedAccess;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.daemon.control.ControlSocketFile;
+import io.mirrorctl.node.daemon.control.NodeClient;
 import java.io.IOException;
+import java.nio.file.Path;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.List;
 import java.util.Optional;
 import java.util.function.Consumer;
 import picocli.CommandLine.Command;
@@ -16,8 +25,14 @@ import picocli.CommandLine.Option;
 import picocli.CommandLine.Parameters;
 
 /** The {@code detach} command, which unmounts an attached array and removes its block device. */
-@Command(name = "detach", description = "Unmount an attached array, and remove its block device.")
-public final class DetachCommand extends Subcommand {
+@Command(
+    name = "detach",
+    description = {
+      "Unmount an attached array, and remove its block device.",
+      "With --host and --force, revoke the shared attachment of any host instead. The command"
+          + " succeeds only when that host can no longer write, so it can serve as a fence."
+    })
+public final class DetachCommand extends DiskSubcommand {
   @Parameters(paramLabel = "NAME", description = "The array.")
   private String name;
 
@@ -34,8 +49,81 @@ public final class DetachCommand extends Subcommand {
           "Also reverse attach --at-boot or --failover, so that the array stays detached.")
   private boolean forget;
 
+  @Option(
+      names = "--host",
+      paramLabel = "HOST",
+      description =
+          "Revoke the shared attachment of this host, as mirrorctl status names it. Its device"
+              + " fails every request from then on. This option requires --force.")
+  private Optional<String> host;
+
+  @Option(
+      names = "--nbd",
+      paramLabel = "ADDR",
+      description =
+          "With --host, the NBD address of a node that serves the array. Repeat this option to"
+              + " list several nodes. Default: the node at --socket, and the other nodes of its"
+              + " cluster.")
+  private List<String> nbd = new ArrayList<>();
+
+  @Option(
+      names = "--socket",
+      paramLabel = "PATH",
+      description =
+          "With --host, the node's control socket. Default: $MIRRORCTL_SOCKET, or the standard"
+              + " path.")
+  private Optional<Path> socket;
+
+  @Option(
+      names = "--timeout",
+      paramLabel = "TIME",
+      description = "With --host, fail if the host's writes have not ended by then. Default: 2m.")
+  private Optional<String> timeout;
+
+  @Override
+  protected NodeClient node() {
+    return new NodeClient(socket.orElseGet(ControlSocketFile::defaultClientPath).toAbsolutePath());
+  }
+
+  private ExitCode revoke(String victim, Console console) throws IOException, InterruptedException {
+    String array = array(name);
+    if (victim.isBlank() || victim.length() > SharedAccess.MAX_HOST_LENGTH) {
+      throw usage("--host requires the name of a host, as mirrorctl status shows it");
+    }
+    if (forget) {
+      throw usage("--host cannot be combined with --forget; run detach --forget on that host");
+    }
+    if (!force) {
+      throw usage(
+          "--host requires --force, because all I/O of that host fails, and the data that it has not written is lost; to detach it cleanly, run mirrorctl detach %s on that host",
+          array);
+    }
+    Duration limit =
+        parseArgument(() -> DurationOptionParser.parse("--timeout", timeout.orElse("2m")));
+    AttachNodeList nodes = AttachNodeList.of(nbd, diskTls(), this::node, array, false, console);
+    new HostRevoker(array, nodes, text -> console.note("%s: %s", array, text), Env.system())
+        .revoke(victim, limit);
+    console.print(
+        CommandOutputReport.builder()
+            .data("name", array)
+            .data("host", victim)
+            .data("detached", true)
+            .line("%s: %s can no longer write".formatted(array, victim))
+            .build());
+    return ExitCode.DONE;
+  }
+
   @Override
   protected ExitCode run(Console console) throws IOException, InterruptedException {
+    if (host.isPresent()) {
+      return revoke(host.get(), console);
+    }
+    if (!nbd.isEmpty()
+        || socket.isPresent()
+        || timeout.isPresent()
+        || !diskTls().equals(NbdClientTls.DEFAULT)) {
+      throw usage("--nbd, --socket, --timeout and the TLS options require --host");
+    }
     AttachmentStateRecord.requireRoot();
     Consumer<String> notes = text -> console.note("%s: %s", name, text);
     var boot = new SystemdMountConfig(HostSystem.local(), array(name));

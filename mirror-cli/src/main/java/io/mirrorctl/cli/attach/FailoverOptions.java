@@ -42,8 +42,8 @@ final class FailoverOptions {
   @Option(
       names = "--force",
       description =
-          "With --failover, accept a cluster without fencing, where the safety of a takeover"
-              + " depends on the hosts' clocks.")
+          "With --failover or --shared, accept a cluster without fencing, where the safety of a"
+              + " takeover depends on the hosts' clocks.")
   private boolean force;
 
   /**
@@ -53,8 +53,8 @@ final class FailoverOptions {
    */
   boolean isGiven() {
     checkArgument(
-        given || (units.isEmpty() && address.isEmpty() && !force),
-        "--start, --address and --force require --failover");
+        given || (units.isEmpty() && address.isEmpty()),
+        "--start and --address require --failover");
     return given;
   }
 

@@ -1,6 +1,7 @@
 package io.mirrorctl.cli.attach;
 
 import com.google.common.collect.Iterables;
+import io.mirrorctl.attach.FileSystemMounter;
 import io.mirrorctl.cli.host.HostSystem;
 import io.mirrorctl.cli.host.SystemdUnitEscaper;
 import io.mirrorctl.core.block.SizeLimitedFileIo;
@@ -49,6 +50,8 @@ record SystemdMountConfig(HostSystem host, String array) {
 
   /** Returns the systemd configuration files that attach an array with the given options. */
   Plan plan(List<String> options, Optional<Path> directory, String mountOptions) {
+    // The type keeps a file system that someone creates later from being mounted on all hosts.
+    boolean shared = options.contains("--shared=true");
     Map<String, String> files = new LinkedHashMap<>();
     files.put(optionsFile(), header() + SystemdUnitEscaper.arguments("OPTIONS", options));
     directory.ifPresent(path ->
@@ -59,11 +62,11 @@ record SystemdMountConfig(HostSystem host, String array) {
                 [Unit]
                 Description=File system on the mirrorctl array %1$s
                 Requires=%2$s
-                After=%2$s
+                After=%2$s%5$s
 
                 [Mount]
                 What=/run/mirrorctl/attach/%1$s/device
-                Where=%3$s
+                Where=%3$s%6$s
                 Options=%4$s
                 # Unmounting writes back all cached data, and may have to wait for other hosts to reboot.
                 TimeoutSec=10min
@@ -76,8 +79,9 @@ record SystemdMountConfig(HostSystem host, String array) {
                         service(),
                         SystemdUnitEscaper.value(path.toString()),
                         SystemdUnitEscaper.value(
-                            "_netdev,nofail"
-                                + (mountOptions.isEmpty() ? "" : "," + mountOptions)))));
+                            "_netdev,nofail" + (mountOptions.isEmpty() ? "" : "," + mountOptions)),
+                        shared ? " o2cb.service dlm.service" : "",
+                        shared ? "\nType=" + FileSystemMounter.CLUSTER_TYPES : "")));
     return new Plan(files, directory);
   }
 

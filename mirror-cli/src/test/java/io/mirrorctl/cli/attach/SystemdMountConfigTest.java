@@ -15,6 +15,17 @@ class SystemdMountConfigTest {
   @TempDir Path directory;
 
   @Test
+  void aSharedArrayIsMountedAtBootOnlyAsAClusterFileSystem() throws IOException {
+    var boot = new SystemdMountConfig(new FakeSystemd(directory).host, "vol");
+    Optional<Path> data = Optional.of(Path.of("/data"));
+    String unit = "/etc/systemd/system/data.mount";
+
+    assertThat(boot.plan(List.of("--shared=true"), data, "").files().get(unit))
+        .contains("\nType=ocfs2,gfs2\n", " o2cb.service");
+    assertThat(boot.plan(List.of(), data, "").files().get(unit)).doesNotContain("Type=", "o2cb");
+  }
+
+  @Test
   void unitsAreInstalledOnceAndRemovedCompletely() throws IOException {
     var system = new FakeSystemd(directory);
     var boot = new SystemdMountConfig(system.host, "vol");
