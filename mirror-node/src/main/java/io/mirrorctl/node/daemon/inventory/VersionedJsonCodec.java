@@ -33,14 +33,13 @@ public final class VersionedJsonCodec {
     return decode(text, type, 1);
   }
 
-  /** Returns whether a text is a record of the given version. */
-  static boolean hasVersion(String text, int version) {
+  /** Returns whether a text is a record of the given version that has the given key. */
+  static boolean matches(String text, int version, String key) {
     try {
-      JsonNode stored =
-          ControlSocketJsonSettings.MAPPER
-              .readTree(SizeLimitedFileIo.stripLine(text))
-              .path(VERSION);
-      return stored.isInt() && stored.intValue() == version;
+      JsonNode tree = ControlSocketJsonSettings.MAPPER.readTree(SizeLimitedFileIo.stripLine(text));
+      return tree.path(VERSION).isInt()
+          && tree.path(VERSION).intValue() == version
+          && tree.has(key);
     } catch (JacksonException damaged) {
       return false;
     }

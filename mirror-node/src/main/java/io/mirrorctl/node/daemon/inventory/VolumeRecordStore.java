@@ -69,7 +69,7 @@ public final class VolumeRecordStore implements VolumeStore {
 
   /** Returns whether a stored text is the record of a volume. */
   static boolean isVolume(String text) {
-    return VersionedJsonCodec.hasVersion(text, VERSION);
+    return VersionedJsonCodec.matches(text, VERSION, "state");
   }
 
   static String encode(VolumeRecord record) {
