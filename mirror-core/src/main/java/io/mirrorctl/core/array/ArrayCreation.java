@@ -240,6 +240,9 @@ public final class ArrayCreation {
   /** Whether the disks looked blank, so that the array receives the never-written mark. */
   private final boolean neverWritten;
 
+  /** The smallest sector size to record in the superblock extension, or 0. */
+  private final int minSectorBytes;
+
   private final Env env;
 
   private ArrayCreation(
@@ -248,7 +251,9 @@ public final class ArrayCreation {
       ImmutableList<BlockDevice> disks,
       ImmutableList<MemberLayout> layouts,
       boolean neverWritten,
+      int minSectorBytes,
       Env env) {
+    this.minSectorBytes = minSectorBytes;
     this.request = request;
     this.setUuid = setUuid;
     this.disks = disks;
@@ -259,11 +264,7 @@ public final class ArrayCreation {
 
   /** Validates that the array can be created and computes its layout, without writing anything. */
   public static ArrayCreation plan(Request request, Env env) throws IOException {
-    if (request.members().isEmpty() || request.raidDisks() > MemberSet.MAX_MEMBERS) {
-      throw ArrayException.failed("an array has 1 to %d members".formatted(MemberSet.MAX_MEMBERS));
-    }
-    checkName("array name", request.setName(), MAX_SET_NAME_BYTES);
-    checkName("cluster name", request.clusterName(), MAX_CLUSTER_NAME_BYTES);
+    checkRequest(request);
     ImmutableList<BlockDevice> disks =
         ImmutableList.<BlockDevice>builder()
             .addAll(request.members())
@@ -287,11 +288,35 @@ public final class ArrayCreation {
     if (layout.size() % unit != 0) {
       layout = layout(request, smallest, layout.size() / unit * unit, smallestDisk);
     }
+    return new ArrayCreation(
+        request, env.randomUuid(), disks, layoutsOf(disks, layout), neverWritten, 0, env);
+  }
+
+  /** Plans an array with the given layout on members that are known to contain only zeroes. */
+  static ArrayCreation onZeroes(
+      Request request, UUID uuid, MemberLayout layout, int minSectorBytes, Env env)
+      throws ArrayException {
+    checkRequest(request);
+    ImmutableList<BlockDevice> disks = ImmutableList.copyOf(request.members());
+    return new ArrayCreation(
+        request, uuid, disks, layoutsOf(disks, layout), true, minSectorBytes, env);
+  }
+
+  private static void checkRequest(Request request) throws ArrayException {
+    if (request.members().isEmpty() || request.raidDisks() > MemberSet.MAX_MEMBERS) {
+      throw ArrayException.failed("an array has 1 to %d members".formatted(MemberSet.MAX_MEMBERS));
+    }
+    checkName("array name", request.setName(), MAX_SET_NAME_BYTES);
+    checkName("cluster name", request.clusterName(), MAX_CLUSTER_NAME_BYTES);
+  }
+
+  private static ImmutableList<MemberLayout> layoutsOf(List<BlockDevice> disks, MemberLayout layout)
+      throws ArrayException {
     ImmutableList.Builder<MemberLayout> layouts = ImmutableList.builder();
     for (BlockDevice disk : disks) {
       layouts.add(requireFit(layout.forDeviceSize(sectors(disk)), disk));
     }
-    return new ArrayCreation(request, env.randomUuid(), disks, layouts.build(), neverWritten, env);
+    return layouts.build();
   }
 
   /**
@@ -491,7 +516,8 @@ public final class ArrayCreation {
 
   private Superblock superblock(int index, Instant now) {
     int memberBytes = Math.toIntExact(unitSectors(disks) * SectorRange.SECTOR_BYTES);
-    SectorSize sectorSize = SectorSize.of(request.logicalBlockSize(), memberBytes);
+    SectorSize sectorSize =
+        SectorSize.of(request.logicalBlockSize(), Math.max(minSectorBytes, memberBytes));
     MemberLayout layout = layouts.get(index);
     BlockDevice disk = disks.get(index);
     Superblock.Builder builder =

@@ -680,6 +680,26 @@ public final class Members {
     commandLock.run(() -> resizer.resize(sectors, force, assumeClean));
   }
 
+  /**
+   * Enlarges the array like {@link #growSize}, and makes the added space read as zeroes. Does
+   * nothing if the array already has at least this size, so an interrupted call can be repeated.
+   * I/O is paused while the space is zeroed, so the members should be sparse files.
+   */
+  public void growZeroed(long sectors) throws IOException {
+    commandLock.run(() -> resizer.growZeroed(sectors));
+  }
+
+  /**
+   * Checks whether the array should grow to this size, before its members are enlarged for {@link
+   * #growZeroed}.
+   *
+   * @throws ArrayException if a member is missing, or if the array could not have this size even on
+   *     larger members
+   */
+  public void checkGrowZeroed(long sectors) throws IOException {
+    resizer.checkGrowZeroed(sectors);
+  }
+
   ArrayResizer resizer() {
     return resizer;
   }

@@ -106,6 +106,14 @@ public record MemberLayout(
     return buildLayout(deviceSectors, dataOffset, sizeSectors, kind, chunk, slots);
   }
 
+  /** Returns the layout of a member with a bitmap, for values that are known to fit. */
+  static MemberLayout withDataOffset(
+      long deviceSectors, long dataOffset, long size, long chunkBytes, int slots) {
+    BitmapKind kind = slots > 1 ? BitmapKind.CLUSTERED : BitmapKind.INTERNAL;
+    return ((Outcome.Fits) buildLayout(deviceSectors, dataOffset, size, kind, chunkBytes, slots))
+        .layout();
+  }
+
   private static Outcome buildLayout(
       long deviceSectors,
       long dataOffset,

@@ -85,6 +85,9 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
   /** Whether the checksum label must be read again because another node has proposed a change. */
   private volatile boolean labelMayChange;
 
+  /** Whether the assembly found that an interrupted grow has zeroed the checksum label. */
+  private boolean wasLabelErased;
+
   ArrayChecksumManager(
       ArrayContext context,
       MembershipLayer membership,
@@ -190,6 +193,10 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
           "other nodes maintain checksums for the array, but no disk has a readable"
               + " checksum label; stop it on all nodes, and assemble it again");
     }
+    if (wereMaintained && label.isEmpty() && kind != BitmapKind.NONE && !access.isReadOnly()) {
+      label = ChecksumStorage.recreateErasedLabel(uuid, slots(), members.current());
+      wasLabelErased = label.isPresent();
+    }
     Optional<Label> validLabel = label.filter(_ -> wereMaintained);
     cluster.keepsChecksums(validLabel.isPresent());
     superblocks.setChecksumArea(validLabel.map(Label::area));
@@ -209,8 +216,14 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
     boolean isAlone = cluster.otherSlots().isEmpty();
     if (label.isPresent() && wereMaintained) {
       verify = verifyOf(label.get());
-      load(createSubsystem(label.get().area()), isAlone);
-      return List.of();
+      ChecksumSubsystem active = createSubsystem(label.get().area());
+      if (wasLabelErased) {
+        active.table().markUnknown(SectorRange.coveringBytes(0, arrayBytes()));
+      }
+      load(active, isAlone);
+      return wasLabelErased
+          ? List.of("checksums are being recomputed, because a grow was interrupted")
+          : List.of();
     }
     if (access.isReadOnly() || !isAlone || (label.isEmpty() && !expected)) {
       return List.of();
@@ -428,11 +441,18 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
   /**
    * Grows the array, and moves the checksum area if the array has one. The caller must hold the
    * resync permit, so that no other node copies data.
+   *
+   * @param zeroes whether the added space must read as zeroes
    */
-  public void growArray(long sectors, IoTask grow) throws IOException {
+  public void growArray(long sectors, boolean zeroes, IoTask grow) throws IOException {
     ChecksumSubsystem active = subsystem.orElse(null);
     if (active == null) {
-      grow.run();
+      try {
+        superblocks.resizeListener(resizeListener(Optional.empty(), zeroes));
+        grow.run();
+      } finally {
+        superblocks.resizeListener(Optional.empty());
+      }
       return;
     }
     ChecksumArea before = active.area();
@@ -456,9 +476,9 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
             cluster.slot(),
             new Label(next, verifiesAll()));
     active.writer().setFrozen(true);
-    try {
+    try (Closeable _ = () -> restoreErasedArea(active, before)) {
       move.copyPages();
-      superblocks.resizeListener(Optional.of(move));
+      superblocks.resizeListener(resizeListener(Optional.of(move), zeroes));
       cluster.changeChecksums(needed, grow::run);
     } finally {
       superblocks.resizeListener(Optional.empty());
@@ -467,6 +487,24 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
       }
       active.writer().setFrozen(false);
       updater.wake();
+    }
+  }
+
+  private Optional<SuperblockWriter.ResizeListener> resizeListener(
+      Optional<ChecksumAreaRelocator> move, boolean zeroes) {
+    return zeroes
+        ? Optional.of(new AddedSpaceEraser(members, move, env.io()))
+        : move.map(SuperblockWriter.ResizeListener.class::cast);
+  }
+
+  /** Writes the checksum area again if a grow has zeroed it and has then failed. */
+  private void restoreErasedArea(ChecksumSubsystem active, ChecksumArea before) throws IOException {
+    if (active.storage().resumeWrites() && active.area().equals(before)) {
+      discardChecksums(SectorRange.coveringBytes(0, arrayBytes()));
+      cluster.exclusively(() -> {
+        active.writer().clearAdoptedMarks(List.of());
+        recoverFromMove(active);
+      });
     }
   }
 
@@ -621,7 +659,8 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
    * ChecksumAreaRelocator} was moving the area. The move might have overwritten checksum pages. It
    * might also have overwritten the lists of outdated pages that are stored in unused slots. This
    * method transfers any entries in those lists to this node's slot, and then recounts the blocks
-   * that have checksums.
+   * that have checksums. It also writes the label, which an {@link AddedSpaceEraser} might have
+   * zeroed.
    */
   private void recoverFromMove(ChecksumSubsystem active) throws IOException {
     Set<Integer> inUse = cluster.otherSlots();
@@ -631,6 +670,7 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
         active.writer().clearAdoptedMarks(List.of(unused));
       }
     }
+    active.storage().writeLabel(Optional.of(new Label(active.area(), verifiesAll())));
     active.coverage().rescan();
   }
 

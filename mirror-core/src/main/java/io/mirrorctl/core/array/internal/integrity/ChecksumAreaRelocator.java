@@ -116,6 +116,19 @@ final class ChecksumAreaRelocator implements SuperblockWriter.ResizeListener {
     }
   }
 
+  /**
+   * Stops all writes to the old area, which is about to be zeroed. An unshared array resumes its
+   * I/O between two attempts to commit the new size, although a superblock may already have it.
+   */
+  void abandonOldArea() {
+    storage.discardWritesTo(from);
+  }
+
+  @Override
+  public boolean movesChecksums() {
+    return true;
+  }
+
   @Override
   public void afterResize() {
     table.grow(to, true);

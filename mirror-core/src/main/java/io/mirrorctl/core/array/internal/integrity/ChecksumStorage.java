@@ -2,6 +2,7 @@ package io.mirrorctl.core.array.internal.integrity;
 
 import static io.mirrorctl.core.format.ChecksumArea.BLOCK_BYTES;
 import static io.mirrorctl.core.format.ChecksumArea.MARKS_PER_BLOCK;
+import static io.mirrorctl.core.format.ChecksumArea.MAX_VALUES_PER_PAGE;
 
 import io.mirrorctl.core.array.internal.io.MemberWriteDispatcher;
 import io.mirrorctl.core.array.internal.member.DiskRequest.SlowReadException;
@@ -21,6 +22,7 @@ import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapGeometry;
+import io.mirrorctl.core.format.BlankDiskScanner;
 import io.mirrorctl.core.format.ChecksumArea;
 import io.mirrorctl.core.format.ChecksumCodec;
 import io.mirrorctl.core.format.ChecksumCodec.Label;
@@ -39,6 +41,7 @@ import java.util.UUID;
 import java.util.function.Function;
 import java.util.function.Predicate;
 import java.util.function.Supplier;
+import org.jspecify.annotations.Nullable;
 
 /**
  * The component that reads and writes the {@link ChecksumArea} on the members. The area is read
@@ -61,6 +64,9 @@ final class ChecksumStorage {
   private final UUID uuid;
   private final Supplier<ChecksumArea> area;
   private volatile boolean closed;
+
+  /** The area that a grow is turning into client data, or null. */
+  private volatile @Nullable ChecksumArea abandoned;
 
   /**
    * Creates the storage for an array's checksums.
@@ -106,6 +112,18 @@ final class ChecksumStorage {
     closed = true;
   }
 
+  /** Discards writes to an area until {@link #resumeWrites}. The caller must have paused I/O. */
+  void discardWritesTo(ChecksumArea former) {
+    abandoned = former;
+  }
+
+  /** Ends the effect of {@link #discardWritesTo}, and returns whether it had been called. */
+  boolean resumeWrites() {
+    boolean wasDiscarding = abandoned != null;
+    abandoned = null;
+    return wasDiscarding;
+  }
+
   /**
    * Returns the checksum label of each in-sync member that has one. The reads bypass the {@link
    * MemberIoQuiesceGate}.
@@ -114,21 +132,58 @@ final class ChecksumStorage {
 
     long bytes = set.sizeSectors() * SectorRange.SECTOR_BYTES;
     long at = ChecksumArea.labelOffset(bytes);
-    ByteBuffer block = ByteBuffer.allocate(BLOCK_BYTES);
     return set.inSync().stream()
         .filter(leg ->
             leg.member().superblock().dataSize() * SectorRange.SECTOR_BYTES > at + BLOCK_BYTES)
-        .filter(leg ->
-            ParallelMemberIo.attempt(leg, _ -> leg.member().read(at, block.duplicate())).isEmpty())
-        .flatMap(_ -> ChecksumCodec.decodeLabel(block, uuid, bytes, slots).stream())
+        .flatMap(leg -> readLabelBlock(leg, bytes).stream())
+        .flatMap(block -> ChecksumCodec.decodeLabel(block, uuid, bytes, slots).stream())
         .toList();
+  }
+
+  /**
+   * Returns the label that an interrupted grow has zeroed, or empty if no in-sync member has zeroes
+   * in the place of its label. The settings come from the label that the grow had written for the
+   * new size, if the members have exactly that size. The reads bypass the {@link
+   * MemberIoQuiesceGate}.
+   */
+  static Optional<Label> recreateErasedLabel(UUID uuid, int slots, MemberSet set) {
+    long bytes = set.sizeSectors() * SectorRange.SECTOR_BYTES;
+    if (!ChecksumArea.isValid(bytes, slots, MAX_VALUES_PER_PAGE)) {
+      return Optional.empty();
+    }
+    var area = new ChecksumArea(bytes, slots, MAX_VALUES_PER_PAGE);
+    for (MirrorLeg leg : set.inSync()) {
+      long room =
+          leg.member().device().sizeBytes()
+              - leg.member().superblock().dataOffset() * SectorRange.SECTOR_BYTES;
+      if (room >= area.end()
+          && readLabelBlock(leg, bytes).filter(BlankDiskScanner::isZero).isPresent()) {
+        long grown = ChecksumArea.maxArrayBytes(room, slots, MAX_VALUES_PER_PAGE);
+        boolean verifiesAll =
+            readLabelBlock(leg, grown)
+                .flatMap(block -> ChecksumCodec.decodeLabel(block, uuid, grown, slots))
+                .filter(Label::verifiesAll)
+                .isPresent();
+        return Optional.of(new Label(area, verifiesAll));
+      }
+    }
+    return Optional.empty();
+  }
+
+  private static Optional<ByteBuffer> readLabelBlock(MirrorLeg leg, long arrayBytes) {
+    ByteBuffer block = ByteBuffer.allocate(BLOCK_BYTES);
+    long at = ChecksumArea.labelOffset(arrayBytes);
+    return ParallelMemberIo.attempt(leg, _ -> leg.member().read(at, block.duplicate())).isEmpty()
+        ? Optional.of(block)
+        : Optional.empty();
   }
 
   /** Durably writes the label, or overwrites it with zeroes if {@code label} is empty. */
   void writeLabel(Optional<Label> label) throws IOException {
+    ChecksumArea into = label.map(Label::area).orElse(area());
     write(
-        area(),
-        ChecksumArea.labelOffset(area().arrayBytes()),
+        into,
+        ChecksumArea.labelOffset(into.arrayBytes()),
         1,
         (block, _) ->
             label.ifPresentOrElse(
@@ -397,7 +452,7 @@ final class ChecksumStorage {
         // This is checked inside the I/O gate, because a former checksum area may now hold client
         // data.
         boolean isCurrent = !closed && into.equals(area());
-        if (isCurrent && to.test(leg)) {
+        if (isCurrent && !into.equals(abandoned) && to.test(leg)) {
           identityMonitor.check(leg);
           leg.member()
               .overwrite(

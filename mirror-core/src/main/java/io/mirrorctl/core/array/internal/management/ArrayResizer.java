@@ -119,11 +119,42 @@ public final class ArrayResizer {
       MemberSet set = members.current();
       BitmapGeometry next = checkSize(set, sectors, force);
       if (sectors > set.sizeSectors()) {
-        checksums.growArray(sectors, () -> grow(set, next, assumeClean));
+        checksums.growArray(sectors, false, () -> grow(set, next, assumeClean));
       } else if (sectors < set.sizeSectors()) {
         shrink(set, next);
       }
     });
+  }
+
+  /** Implements {@link Members#growZeroed}. */
+  public void growZeroed(long sectors) throws IOException {
+    access.checkWritable();
+    resyncCoordinator.runWhileNotCopying(() -> {
+      // Acquiring the lock completes any grow that a dead node had begun.
+      cluster.exclusively(() -> {});
+      MemberSet set = members.current();
+      if (sectors > set.sizeSectors()) {
+        BitmapGeometry next = checkSize(set, sectors, false);
+        checksums.growArray(sectors, true, () -> grow(set, next, true));
+      }
+    });
+  }
+
+  /** Implements {@link Members#checkGrowZeroed}. */
+  public void checkGrowZeroed(long sectors) throws IOException {
+    access.checkWritable();
+    MemberSet set = members.current();
+    if (sectors <= set.sizeSectors()) {
+      return;
+    }
+    if (set.writable().size() < set.raidDisks()) {
+      throw ArrayException.failed(
+          "%s cannot grow while a member is missing, because that member could not be re-added automatically afterwards; try again when it has been re-added or replaced"
+              .formatted(access.name()));
+    }
+    redo.checkNotReserved();
+    checkBitmapFits(set, new BitmapGeometry(sectors, bitmap.geometry().chunkBytes()));
+    cluster.checkSize(sectors);
   }
 
   /**
@@ -275,7 +306,10 @@ public final class ArrayResizer {
             "another node changed the size of the array during the operation; try again");
       }
       if (checksums.isEnabled()
-          && superblocks.resizeListener(current, current.withSize(sectors)).isEmpty()) {
+          && superblocks
+              .resizeListener(current, current.withSize(sectors))
+              .filter(SuperblockWriter.ResizeListener::movesChecksums)
+              .isEmpty()) {
         throw ArrayException.failed(
             "another node changed the checksum settings during the operation; try again");
       }

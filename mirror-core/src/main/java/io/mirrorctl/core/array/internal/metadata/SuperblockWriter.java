@@ -49,6 +49,9 @@ public final class SuperblockWriter {
 
     /** Called when this node has switched to the new array size. */
     void afterResize();
+
+    /** Returns whether this listener moves the checksum area. */
+    boolean movesChecksums();
   }
 
   private final Env env;

@@ -1,0 +1,78 @@
+package io.mirrorctl.core.array.internal.integrity;
+
+import io.mirrorctl.core.array.internal.member.Member;
+import io.mirrorctl.core.array.internal.member.ParallelMemberIo;
+import io.mirrorctl.core.array.internal.membership.MemberSet;
+import io.mirrorctl.core.array.internal.membership.MemberSetManager;
+import io.mirrorctl.core.array.internal.metadata.SuperblockWriter;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.block.WriteOption;
+import java.io.IOException;
+import java.util.List;
+import java.util.Optional;
+import java.util.concurrent.Executor;
+
+/**
+ * The step of a grow that makes the added space read as zeroes. That space holds the old checksum
+ * area, and possibly the pages that an interrupted grow has copied.
+ *
+ * <p>The space is zeroed durably while I/O is paused on all nodes, after the checksums have been
+ * moved and before any superblock has the new size. It is never zeroed later, because clients may
+ * then have written to it. An interruption can therefore leave an array of the old size without its
+ * checksum label, which {@link ArrayChecksumManager} restores.
+ */
+final class AddedSpaceEraser implements SuperblockWriter.ResizeListener {
+  private final MemberSetManager members;
+  private final Optional<ChecksumAreaRelocator> move;
+  private final Executor io;
+
+  /**
+   * Creates the step.
+   *
+   * @param move the move of the checksum area; empty if the array has no checksums
+   */
+  AddedSpaceEraser(MemberSetManager members, Optional<ChecksumAreaRelocator> move, Executor io) {
+    this.members = members;
+    this.move = move;
+    this.io = io;
+  }
+
+  @Override
+  public boolean movesChecksums() {
+    return move.isPresent();
+  }
+
+  @Override
+  public List<ParallelMemberIo.Failure> beforeResize(MemberSet next) {
+    List<ParallelMemberIo.Failure> failures =
+        move.map(one -> one.beforeResize(next)).orElse(List.of());
+    if (!failures.isEmpty()) {
+      return failures;
+    }
+    move.ifPresent(ChecksumAreaRelocator::abandonOldArea);
+    var added = new SectorRange(members.current().sizeSectors(), next.sizeSectors());
+    return ParallelMemberIo.run(next.writable(), leg -> erase(leg.member(), added), io);
+  }
+
+  /**
+   * Zeroes only what is not a hole, because clients wait and a disk server zeroes in small steps.
+   */
+  private static void erase(Member member, SectorRange added) throws IOException {
+    long end = added.startBytes() + added.lengthBytes();
+    for (long at = added.startBytes(); at < end; ) {
+      for (BlockDevice.Extent extent : member.extents(at, end - at)) {
+        if (!extent.zero()) {
+          member.writeZeroes(at, extent.length(), WriteOption.NONE);
+        }
+        at += extent.length();
+      }
+    }
+    member.flush();
+  }
+
+  @Override
+  public void afterResize() {
+    move.ifPresent(ChecksumAreaRelocator::afterResize);
+  }
+}
