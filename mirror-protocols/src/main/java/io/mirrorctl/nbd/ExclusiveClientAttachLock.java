@@ -31,6 +31,25 @@ public interface ExclusiveClientAttachLock {
     /** Bits 32 to 63 of the ID of every failover client. */
     private static final long FAILOVER_MARK = 0x6661_696cL;
 
+    /** Bits 32 to 63 of the ID of every group of sharing hosts. */
+    private static final long GROUP_MARK = 0x7368_6172L;
+
+    /**
+     * Returns a new identity under which sharing hosts hold the claim together. Its ID has no
+     * host's prefix, which would let that host skip the grace period. Nodes of earlier releases
+     * print its name.
+     */
+    public static Client newGroup(RandomGenerator random) {
+      return new Client(
+          new UUID(random.nextLong(), GROUP_MARK << 32 | Integer.toUnsignedLong(random.nextInt())),
+          "a group of hosts (attach --shared)");
+    }
+
+    /** Returns whether this is a {@link #newGroup}. */
+    public boolean standsForGroup() {
+      return id.getLeastSignificantBits() >>> 32 == GROUP_MARK;
+    }
+
     /** Returns a new ID for a client that may attach an array only while it holds its lease. */
     public static UUID failoverId(long host, RandomGenerator random) {
       return new UUID(host, FAILOVER_MARK << 32 | Integer.toUnsignedLong(random.nextInt()));

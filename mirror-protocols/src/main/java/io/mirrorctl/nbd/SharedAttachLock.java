@@ -102,4 +102,7 @@ public interface SharedAttachLock {
    * Connection#probe} them in the background.
    */
   List<String> probeConnectedHosts();
+
+  /** Ends all background work, because this node no longer exports the array. */
+  default void close() {}
 }

@@ -25,6 +25,11 @@ public interface FenceableDevice extends BlockDevice {
     NOT_POSSIBLE
   }
 
+  /** Returns whether {@link #fence} can have any other result than {@code NOT_POSSIBLE}. */
+  default boolean supportsFencing() {
+    return true;
+  }
+
   /**
    * Fences nodes of the cluster for which this device was opened. The storage applies the fence
    * before it executes any request that is submitted after this call. Once the fence is in effect,

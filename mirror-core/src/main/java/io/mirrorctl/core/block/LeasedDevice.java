@@ -190,6 +190,11 @@ public final class LeasedDevice extends DelegatingBlockDevice implements Fenceab
   }
 
   @Override
+  public boolean supportsFencing() {
+    return device instanceof FenceableDevice fencing && fencing.supportsFencing();
+  }
+
+  @Override
   public void fenceBeforeNextRequest(Map<Integer, Long> victims) {
     if (device instanceof FenceableDevice fencing) {
       fencing.fenceBeforeNextRequest(victims);

@@ -75,6 +75,8 @@ public final class ClusterArray implements Mirror {
       SoleWriterPolicy soleWriterPolicy,
       ArrayMessageHandler messageHandler,
       NewDiskFencingGuard newDiskGuard,
+      DiskServerNodeFencer fencer,
+      Lockspace.Node context,
       DiskFailureRecordStore failures,
       Optional<ClusterRangeLockManager> ranges) {}
 
@@ -128,6 +130,19 @@ public final class ClusterArray implements Mirror {
         haltReason.isPresent() || components.diagnoser().isAbandoned()
             ? released
             : CompletableFuture.completedFuture(found));
+  }
+
+  /** Returns the services of the node's incarnation that runs the array. */
+  public Lockspace.Node lockspaceContext() {
+    return components.context();
+  }
+
+  /** Returns a member whose storage cannot reject the requests of a dead node, if there is one. */
+  public Optional<String> memberWithoutFencing() {
+    return components.array().status().members().stream()
+        .map(ArrayStatus.MemberStatus::disk)
+        .filter(disk -> !components.fencer().canFenceAt(disk))
+        .findFirst();
   }
 
   /** Returns the name of the array on this node. */

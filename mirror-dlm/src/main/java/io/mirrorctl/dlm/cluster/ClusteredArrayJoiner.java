@@ -430,6 +430,8 @@ final class ClusteredArrayJoiner {
                   soleWriterPolicy,
                   messageHandler,
                   newDiskGuard,
+                  fencer,
+                  node.lockspaceContext(),
                   new ClusterDiskFailureStore(node.lockspaceContext(), uuid),
                   rangeBytes.map(bytes ->
                       new ClusterRangeLockManager(

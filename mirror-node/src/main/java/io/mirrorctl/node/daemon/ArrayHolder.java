@@ -1,6 +1,8 @@
 package io.mirrorctl.node.daemon;
 
 import com.fasterxml.jackson.annotation.JsonIgnoreProperties;
+import com.fasterxml.jackson.annotation.JsonSetter;
+import com.fasterxml.jackson.annotation.Nulls;
 import io.mirrorctl.nbd.failover.FailoverRecord;
 import io.mirrorctl.nbd.failover.FailoverView;
 import java.time.Instant;
@@ -14,10 +16,16 @@ import java.util.Optional;
  * @param host the host that attached the array last and has not detached it, even if it is not
  *     connected now; with failover, the host that has the lease
  * @param failover empty unless a host has attached the array with {@code --failover}
+ * @param sharedBy the hosts that have the array attached with {@code --shared}; {@code host} names
+ *     none of them
  */
 @JsonIgnoreProperties(ignoreUnknown = true)
-public record ArrayHolder(Optional<String> host, Optional<Failover> failover) {
-  public static final ArrayHolder NONE = new ArrayHolder(Optional.empty(), Optional.empty());
+public record ArrayHolder(
+    Optional<String> host,
+    Optional<Failover> failover,
+    @JsonSetter(nulls = Nulls.AS_EMPTY) List<String> sharedBy) {
+  public static final ArrayHolder NONE =
+      new ArrayHolder(Optional.empty(), Optional.empty(), List.of());
 
   private static final String RUNNING = "running";
 
@@ -57,7 +65,7 @@ public record ArrayHolder(Optional<String> host, Optional<Failover> failover) {
    */
   public static ArrayHolder of(Optional<String> attachedBy, Optional<FailoverView> view) {
     if (view.filter(known -> known.record().inUse()).isEmpty()) {
-      return new ArrayHolder(attachedBy, Optional.empty());
+      return new ArrayHolder(attachedBy, Optional.empty(), List.of());
     }
     FailoverRecord record = view.get().record();
     Optional<FailoverRecord.Holder> holder =
@@ -85,7 +93,18 @@ public record ArrayHolder(Optional<String> host, Optional<Failover> failover) {
                 record.paused(),
                 standbys,
                 unavailable,
-                record.lastMove().map(ArrayHolder::move))));
+                record.lastMove().map(ArrayHolder::move))),
+        List.of());
+  }
+
+  /** Returns a copy for an array that the given hosts share. */
+  public ArrayHolder withSharers(List<String> hosts) {
+    return hosts.isEmpty() ? this : new ArrayHolder(Optional.empty(), failover, hosts);
+  }
+
+  /** Returns all hosts that have the array attached, in any mode. */
+  public List<String> allHosts() {
+    return host.map(List::of).orElse(sharedBy);
   }
 
   private static String state(FailoverRecord record, FailoverRecord.Holder holder) {

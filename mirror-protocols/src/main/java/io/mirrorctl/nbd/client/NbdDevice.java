@@ -293,7 +293,7 @@ public final class NbdDevice
     link.acknowledgeLoss();
   }
 
-  /** Returns whether the server can fence dead nodes. */
+  @Override
   public boolean supportsFencing() {
     return export.storageId().isPresent();
   }

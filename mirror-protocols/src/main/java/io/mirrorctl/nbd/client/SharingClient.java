@@ -1,8 +1,8 @@
 package io.mirrorctl.nbd.client;
 
-import static io.mirrorctl.nbd.client.HandshakeOptionChannel.printable;
 import static java.nio.charset.StandardCharsets.UTF_8;
 
+import com.google.common.base.CharMatcher;
 import com.google.common.primitives.Bytes;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
@@ -78,7 +78,7 @@ public final class SharingClient {
     }
     return new Revoked(
         Revocation.values()[outcome],
-        UTF_8.decode(reply).toString().lines().map(HandshakeOptionChannel::printable).toList());
+        UTF_8.decode(reply).toString().lines().map(SharingClient::printable).toList());
   }
 
   /** Sends an option, and returns the data of its reply, which starts with a 32-bit number. */
@@ -103,6 +103,10 @@ public final class SharingClient {
     } catch (IOException e) {
       throw NbdExportInfoQuery.connectFailure(uri, e);
     }
+  }
+
+  private static String printable(String text) {
+    return CharMatcher.javaIsoControl().replaceFrom(text, '?');
   }
 
   private static DeviceException refusal(Reply reply) {

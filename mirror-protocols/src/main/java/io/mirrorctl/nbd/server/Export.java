@@ -400,7 +400,11 @@ final class Export {
     } finally {
       lock.unlock();
     }
-    closeSessions(all, drainTimeout);
+    try {
+      closeSessions(all, drainTimeout);
+    } finally {
+      sharing.ifPresent(SharedAttachLock::close);
+    }
   }
 
   /**

@@ -19,7 +19,7 @@ import java.util.concurrent.TimeUnit;
  *
  * <p>Threading: thread-safe.
  */
-final class ReattachGracePeriod {
+public final class ReattachGracePeriod {
   private static final long GRACE_NANOS = TimeUnit.SECONDS.toNanos(60);
   private static final long TICK_NANOS = TimeUnit.SECONDS.toNanos(1);
 
@@ -51,7 +51,8 @@ final class ReattachGracePeriod {
    *
    * @param claim a claim that is still held although its holder is disconnected
    */
-  synchronized Optional<String> refusalReason(ExclusiveClientAttachLock.Claim claim, Env env) {
+  public synchronized Optional<String> refusalReason(
+      ExclusiveClientAttachLock.Claim claim, Env env) {
     if (!claim.equals(observedClaim)) {
       observedClaim = claim;
       remainingNanos = GRACE_NANOS;

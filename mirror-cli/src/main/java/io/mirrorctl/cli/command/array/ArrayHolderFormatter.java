@@ -12,7 +12,9 @@ final class ArrayHolderFormatter {
 
   /** Returns the text for the end of the array's line in {@code status}. */
   static String suffix(ArrayHolder holder) {
-    return holder.host().map("  attached on "::concat).orElse("");
+    return holder.sharedBy().isEmpty()
+        ? holder.host().map("  attached on "::concat).orElse("")
+        : "  shared by " + String.join(", ", holder.sharedBy());
   }
 
   /** Returns the lines that {@code status} prints below the array's line. */
@@ -48,6 +50,7 @@ final class ArrayHolderFormatter {
   static CommandOutputReport data(ArrayHolder holder) {
     return CommandOutputReport.builder()
         .data("attachedOn", holder.host())
+        .data("sharedBy", holder.sharedBy())
         .group("failover", holder.failover().map(ArrayHolderFormatter::data))
         .build();
   }

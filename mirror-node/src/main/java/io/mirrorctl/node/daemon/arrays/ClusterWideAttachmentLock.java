@@ -2,9 +2,9 @@ package io.mirrorctl.node.daemon.arrays;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
+import com.google.common.util.concurrent.Uninterruptibles;
 import com.google.errorprone.annotations.concurrent.GuardedBy;
 import io.mirrorctl.core.env.Await;
-import io.mirrorctl.core.env.BackgroundTasks;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.lock.Grant;
 import io.mirrorctl.dlm.lock.Lock;
@@ -15,6 +15,7 @@ import io.mirrorctl.dlm.lock.Lockspace;
 import io.mirrorctl.dlm.lock.ValueBlock;
 import io.mirrorctl.dlm.store.Bytes;
 import io.mirrorctl.nbd.ExclusiveClientAttachLock;
+import io.mirrorctl.nbd.SharedAttachLock;
 import io.mirrorctl.nbd.failover.FailoverAdmission;
 import java.io.IOException;
 import java.nio.ByteBuffer;
@@ -23,9 +24,7 @@ import java.util.Arrays;
 import java.util.Optional;
 import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
-import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.ExecutionException;
-import java.util.concurrent.Future;
 import java.util.concurrent.TimeoutException;
 import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.Function;
@@ -43,10 +42,18 @@ import java.util.function.Function;
  *
  * <p>While it holds EX, the node also confirms the failover record. A failover client is therefore
  * never admitted after its successor, however long it was delayed (docs/protocols/failover.md).
+ *
+ * <p>A node that serves shared attachments holds the lock in concurrent read (CR) mode, which
+ * blocks EX mode. It converts to PW mode to write the claim of the sharers' group
+ * (docs/protocols/shared.md).
  */
 public final class ClusterWideAttachmentLock implements ExclusiveClientAttachLock {
+  /** The refusal of a node that can no longer use the array's locks. */
+  public static final String LEAVING = "the node is about to leave the array";
+
   private static final int NAME_BYTES = ValueBlock.BYTES - 3 * Long.BYTES;
-  private static final String LEAVING = "the node is about to leave the array";
+  private static final Duration SHARER_WAIT = Duration.ofMillis(250);
+  private static final Duration RETRY_DELAY = Duration.ofMillis(50);
 
   private final Lockspace array;
   private final Lock lock;
@@ -57,6 +64,10 @@ public final class ClusterWideAttachmentLock implements ExclusiveClientAttachLoc
   /** The callback that notifies the attached client when another node requests the lock. */
   @GuardedBy("state")
   private Optional<Runnable> contentionCallback = Optional.empty();
+
+  /** The number of sharing hosts that this node serves. */
+  @GuardedBy("state")
+  private int sharers;
 
   /** Identifies the client that holds the lock, or held it last. */
   @GuardedBy("state")
@@ -85,26 +96,69 @@ public final class ClusterWideAttachmentLock implements ExclusiveClientAttachLoc
       Function<Claim, Optional<String>> standing,
       Runnable onContention)
       throws InterruptedException {
-    state.lock();
-    try {
-      boolean acquired = false;
+    long deadline = env.ticker().read() + timeout.toNanos();
+    Duration left = timeout;
+    while (true) {
+      state.lock();
       try {
-        Optional<String> refusal = acquire(client, reconnecting, timeout, standing);
-        acquired = refusal.isEmpty();
-        return refusal;
-      } catch (ExecutionException e) {
-        return Optional.of("cannot query the cluster: " + e.getCause().getMessage());
-      } catch (TimeoutException e) {
-        return Optional.of("ZooKeeper does not answer");
-      } finally {
-        if (acquired) {
-          contentionCallback = Optional.of(onContention);
-        } else {
-          release(false);
+        if (sharers == 0 && !isSharedElsewhere()) {
+          return acquireOrRelease(client, reconnecting, left, standing, onContention);
         }
+      } finally {
+        state.unlock();
       }
+      if (env.ticker().read() - deadline >= 0) {
+        return Optional.of(
+            "it is attached with --shared; add that option, or first detach it on the hosts that"
+                + " mirrorctl status lists");
+      }
+      env.sleep(RETRY_DELAY.multipliedBy(4));
+      left = Duration.ofNanos(Math.max(0, deadline - env.ticker().read()));
+    }
+  }
+
+  /**
+   * Returns whether other nodes serve sharing hosts. An exclusive client does not queue for the
+   * lock then, because this node could admit no sharer while the request waits.
+   */
+  @GuardedBy("state")
+  private boolean isSharedElsewhere() throws InterruptedException {
+    try {
+      Claim claim = readClaim().get();
+      if (!claim.hasActiveHolder() || !claim.holder().standsForGroup()) {
+        return false;
+      }
+      lastRequest =
+          lastRequest.thenCompose(_ -> lock.convert(LockRequest.to(LockMode.EX).orBusy()));
+      return Uninterruptibles.getUninterruptibly(lastRequest) instanceof LockOutcome.Busy;
+    } catch (ExecutionException e) {
+      return false; // The request for the lock reports the failure.
+    }
+  }
+
+  @GuardedBy("state")
+  private Optional<String> acquireOrRelease(
+      Client client,
+      boolean reconnecting,
+      Duration timeout,
+      Function<Claim, Optional<String>> standing,
+      Runnable onContention)
+      throws InterruptedException {
+    boolean acquired = false;
+    try {
+      Optional<String> refusal = acquire(client, reconnecting, timeout, standing);
+      acquired = refusal.isEmpty();
+      return refusal;
+    } catch (ExecutionException e) {
+      return Optional.of("cannot query the cluster: " + e.getCause().getMessage());
+    } catch (TimeoutException e) {
+      return Optional.of("ZooKeeper does not answer");
     } finally {
-      state.unlock();
+      if (acquired) {
+        contentionCallback = Optional.of(onContention);
+      } else {
+        release(false);
+      }
     }
   }
 
@@ -115,9 +169,9 @@ public final class ClusterWideAttachmentLock implements ExclusiveClientAttachLoc
       Duration timeout,
       Function<Claim, Optional<String>> standing)
       throws InterruptedException, ExecutionException, TimeoutException {
-    var _ = within(lastRequest, timeout);
+    var _ = TimedLockWait.within(lastRequest, timeout, env);
     lastRequest = lock.convert(LockMode.EX);
-    LockOutcome outcome = await(lastRequest, timeout);
+    LockOutcome outcome = TimedLockWait.outcome(lock, lastRequest, timeout, env);
     if (!(outcome instanceof LockOutcome.Granted(Grant grant))) {
       return Optional.of(
           outcome instanceof LockOutcome.Cancelled
@@ -159,34 +213,129 @@ public final class ClusterWideAttachmentLock implements ExclusiveClientAttachLoc
     }
   }
 
-  /** Waits like {@link Future#get}, but takes the time from {@link Env}. */
-  private <T> T within(CompletableFuture<T> future, Duration timeout)
-      throws InterruptedException, ExecutionException, TimeoutException {
-    var over = new CountDownLatch(1);
-    BackgroundTasks.onCompletion(future, (_, _) -> over.countDown());
-    Future<?> timer = env.after(timeout, over::countDown);
-    try {
-      over.await();
-    } finally {
-      timer.cancel(false);
-    }
-    if (!future.isDone()) {
-      throw new TimeoutException();
-    }
-    return future.get();
+  /** Returns why the array's failover record keeps hosts from starting to share it, if it does. */
+  public Optional<String> failoverRefusalOfSharing(Client client) throws IOException {
+    return FailoverAdmission.refusal(
+        Await.uninterruptibly(failover.confirm(), "cannot query the cluster"), client);
   }
 
-  private LockOutcome await(CompletableFuture<LockOutcome> request, Duration timeout)
-      throws InterruptedException, ExecutionException {
+  /** A decision about the claim, which no other node can change in the meantime. */
+  @FunctionalInterface
+  public interface ClaimChange {
+    /**
+     * Returns the next claim.
+     *
+     * @throws IOException to leave the claim as it is
+     */
+    Claim apply(Claim current) throws IOException;
+  }
+
+  /**
+   * Changes the claim for a sharing host, and then keeps the lock in CR mode until {@link
+   * #removeSharer} is called.
+   *
+   * @param timeout how long to wait for an exclusive client to leave
+   */
+  public void addSharer(Duration timeout, ClaimChange change)
+      throws IOException, InterruptedException {
+    changeClaim(1, timeout, change);
+  }
+
+  /** Changes the claim like {@link #addSharer}, but admits no host. */
+  public void changeSharedClaim(Duration timeout, ClaimChange change)
+      throws IOException, InterruptedException {
+    changeClaim(0, timeout, change);
+  }
+
+  /** Reverses {@link #addSharer}, once the host has no more requests in flight on this node. */
+  public void removeSharer() {
+    state.lock();
     try {
-      return within(request, timeout);
-    } catch (TimeoutException e) {
-      lock.cancel();
-      return request.get();
-    } catch (InterruptedException e) {
-      lock.cancel();
-      throw e;
+      sharers--;
+      convertForSharers(Optional.empty());
+    } finally {
+      state.unlock();
     }
+  }
+
+  private void changeClaim(int newSharers, Duration timeout, ClaimChange change)
+      throws IOException, InterruptedException {
+    long deadline = env.ticker().read() + timeout.toNanos();
+    state.lock();
+    try {
+      contentionCallback.ifPresent(env::ioWhenPossible);
+    } finally {
+      state.unlock();
+    }
+    try {
+      while (!tryChangeClaim(newSharers, change)) {
+        if (env.ticker().read() - deadline >= 0) {
+          Claim claim = readClaim().get();
+          throw new SharedAttachLock.RefusedException(
+              claim.hasActiveHolder() && !claim.holder().standsForGroup()
+                  ? claim.holder().name() + " has it attached exclusively; detach it there first"
+                  : "another client is currently being admitted");
+        }
+        env.sleep(RETRY_DELAY);
+      }
+    } catch (ExecutionException e) {
+      throw new IOException("cannot query the cluster: " + e.getCause().getMessage(), e);
+    }
+  }
+
+  /**
+   * Makes one attempt to change the claim in PW mode. The request waits only briefly, because it
+   * could otherwise stay queued behind an exclusive client that waits for the other sharers. A new
+   * conversion overtakes that client.
+   */
+  private boolean tryChangeClaim(int newSharers, ClaimChange change)
+      throws IOException, InterruptedException, ExecutionException {
+    state.lock();
+    try {
+      if (contentionCallback.isPresent()) {
+        return false;
+      }
+      Optional<Claim> next = Optional.empty();
+      try {
+        convertForSharers(Optional.empty()); // Only a lock that has a mode can overtake others.
+        var _ = lastRequest.get();
+        lastRequest = lock.convert(LockMode.PW);
+        switch (TimedLockWait.outcome(lock, lastRequest, SHARER_WAIT, env)) {
+          case LockOutcome.Granted(Grant grant) ->
+              next = Optional.of(change.apply(decodeClaim(grant.value().content())));
+          case LockOutcome.Cancelled _, LockOutcome.Deadlock _, LockOutcome.Busy _ -> {
+            return false;
+          }
+          case LockOutcome.Left _, LockOutcome.Halted _, LockOutcome.Released _ ->
+              throw new IOException(LEAVING);
+        }
+        sharers += newSharers;
+      } finally {
+        convertForSharers(next);
+      }
+      if (!(Uninterruptibles.getUninterruptibly(lastRequest) instanceof LockOutcome.Granted)) {
+        sharers -= newSharers;
+        throw new IOException(LEAVING);
+      }
+      return true;
+    } finally {
+      state.unlock();
+    }
+  }
+
+  /** Converts the lock to CR mode if this node has sharers, and otherwise to NL mode. */
+  @GuardedBy("state")
+  private void convertForSharers(Optional<Claim> written) {
+    LockRequest plain = LockRequest.to(sharers > 0 ? LockMode.CR : LockMode.NL);
+    LockRequest request = written.map(claim -> plain.writing(encodeClaim(claim))).orElse(plain);
+    lastRequest = lastRequest.thenCompose(_ -> lock.convert(request));
+  }
+
+  /** Returns whether a claim belongs to an exclusive attachment of the named host. */
+  public static boolean isHeldExclusivelyBy(Claim claim, String host) {
+    // The claim stores only the beginning of a long name.
+    return claim.hasActiveHolder()
+        && claim.holder().name().equals(host.substring(0, Math.min(host.length(), NAME_BYTES)));
   }
 
   private String readHolderName() throws InterruptedException, ExecutionException {
@@ -267,13 +416,15 @@ public final class ClusterWideAttachmentLock implements ExclusiveClientAttachLoc
                     ? array.catchUp().thenCompose(_ -> readClaim())
                     : CompletableFuture.completedFuture(seen));
     try {
-      return Optional.of(within(current, timeout)).filter(claim -> claim.displaces(client));
+      return Optional.of(TimedLockWait.within(current, timeout, env))
+          .filter(claim -> claim.displaces(client));
     } catch (ExecutionException | TimeoutException e) {
       return Optional.empty();
     }
   }
 
-  private CompletableFuture<Claim> readClaim() {
+  /** Reads the claim without waiting for the lock. It may be slightly out of date. */
+  public CompletableFuture<Claim> readClaim() {
     return lock.read().thenApply(value -> decodeClaim(value.content()));
   }
 

@@ -9,6 +9,7 @@ import io.mirrorctl.node.daemon.arrays.RunningArrayRegistry;
 import java.io.IOException;
 import java.time.Duration;
 import java.util.HashMap;
+import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.TreeMap;
@@ -24,7 +25,11 @@ import java.util.function.Function;
 public final class ArrayHolderMonitor {
   private final RunningArrayRegistry arrays;
   private final Function<UUID, Optional<FailoverView>> failover;
-  private final AsyncProbeResultCache<Map<String, String>> attachedBy;
+  private final AsyncProbeResultCache<Map<String, Hosts>> attachedBy;
+
+  private record Hosts(Optional<String> attachedBy, List<String> sharedBy) {
+    static final Hosts NONE = new Hosts(Optional.empty(), List.of());
+  }
 
   /**
    * Creates the monitor.
@@ -43,22 +48,27 @@ public final class ArrayHolderMonitor {
             "the attached hosts", Map.of(), Duration.ZERO, () -> readHosts(arrays, exports), env);
   }
 
-  private static Map<String, String> readHosts(RunningArrayRegistry arrays, NbdExports exports)
+  private static Map<String, Hosts> readHosts(RunningArrayRegistry arrays, NbdExports exports)
       throws IOException {
-    Map<String, String> hosts = new HashMap<>();
+    Map<String, Hosts> hosts = new HashMap<>();
     for (RunningArray array : arrays.all()) {
-      exports.attachedBy(array.name()).ifPresent(host -> hosts.put(array.name(), host));
+      Optional<String> holder = exports.attachedBy(array.name());
+      if (holder.isPresent()) {
+        hosts.put(array.name(), new Hosts(holder, exports.sharedBy(array.name())));
+      }
     }
     return hosts;
   }
 
   /** Returns the holders of the running arrays, by array name. This waits briefly at most. */
   public Map<String, ArrayHolder> current() {
-    Map<String, String> hosts = attachedBy.freshOrLatest();
+    Map<String, Hosts> hosts = attachedBy.freshOrLatest();
     Map<String, ArrayHolder> holders = new TreeMap<>();
     for (RunningArray array : arrays.all()) {
-      Optional<String> host = Optional.ofNullable(hosts.get(array.name()));
-      holders.put(array.name(), ArrayHolder.of(host, failoverOf(array)));
+      Hosts known = hosts.getOrDefault(array.name(), Hosts.NONE);
+      holders.put(
+          array.name(),
+          ArrayHolder.of(known.attachedBy(), failoverOf(array)).withSharers(known.sharedBy()));
     }
     return holders;
   }

@@ -122,6 +122,11 @@ public final class MeteredDisk extends MeteredDevice
   }
 
   @Override
+  public boolean supportsFencing() {
+    return device() instanceof FenceableDevice disk && disk.supportsFencing();
+  }
+
+  @Override
   public void fenceBeforeNextRequest(Map<Integer, Long> victims) {
     if (device() instanceof FenceableDevice disk) {
       disk.fenceBeforeNextRequest(victims);

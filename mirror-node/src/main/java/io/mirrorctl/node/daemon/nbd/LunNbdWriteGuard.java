@@ -4,11 +4,11 @@ import com.google.common.collect.ImmutableMap;
 import com.google.common.collect.Maps;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.format.MdUuid;
-import io.mirrorctl.nbd.ExclusiveClientAttachLock;
 import io.mirrorctl.nbd.server.ExportWriteAccessLock;
 import io.mirrorctl.nbd.server.NbdExports;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.daemon.sharing.AttachLocks;
 import java.io.IOException;
 import java.util.HashMap;
 import java.util.HashSet;
@@ -78,7 +78,7 @@ public final class LunNbdWriteGuard {
       String name,
       BlockDevice device,
       BooleanSupplier neverWritten,
-      ExclusiveClientAttachLock attached,
+      AttachLocks attached,
       Optional<NbdIscsiExclusionLock> exclusionLock) {
     lock.lock();
     try {
@@ -90,7 +90,8 @@ public final class LunNbdWriteGuard {
           device,
           "mirrorctl array %s, UUID %s".formatted(name, MdUuid.format(array)),
           claimed.contains(array),
-          attached,
+          attached.exclusive(),
+          attached.shared(),
           exclusionLock
               .<ExportWriteAccessLock>map(all -> all)
               .orElse(ExportWriteAccessLock.ALLOW_ALL),

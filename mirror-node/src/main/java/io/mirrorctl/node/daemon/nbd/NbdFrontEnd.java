@@ -4,7 +4,6 @@ import com.google.common.base.Joiner;
 import com.google.common.io.Closer;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.cluster.ClusterArray;
-import io.mirrorctl.nbd.ExclusiveClientAttachLock;
 import io.mirrorctl.nbd.server.NbdExports;
 import io.mirrorctl.nbd.server.NbdServer;
 import io.mirrorctl.nbd.server.NbdServerConfig;
@@ -14,6 +13,7 @@ import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.arrays.ProtocolFrontEnd;
 import io.mirrorctl.node.daemon.arrays.RunningArray;
+import io.mirrorctl.node.daemon.sharing.AttachLocks;
 import java.io.IOException;
 import java.nio.file.Path;
 import java.util.List;
@@ -34,7 +34,7 @@ import java.util.function.Supplier;
 public final class NbdFrontEnd implements ProtocolFrontEnd {
   private final NodeConfig config;
   private final Optional<Path> controlSocket;
-  private final Function<RunningArray, ExclusiveClientAttachLock> attachLocks;
+  private final Function<RunningArray, AttachLocks> attachLocks;
   private final IntFunction<String> nodeNames;
   private final Consumer<List<Endpoint>> onServing;
   private final Supplier<Map<String, List<Endpoint>>> nodeAddresses;
@@ -49,7 +49,7 @@ public final class NbdFrontEnd implements ProtocolFrontEnd {
    *
    * @param controlSocket the node's control socket, next to which it opens its {@link
    *     LocalNbdSocket}
-   * @param attachLocks creates the lock that lets only one host attach an array
+   * @param attachLocks creates the locks that decide which hosts may attach an array
    * @param nodeNames returns the name of a node of the cluster
    * @param onServing receives the {@link #addresses} as soon as clients can connect
    * @param nodeAddresses reads the NBD addresses of the cluster's nodes, by node name
@@ -57,7 +57,7 @@ public final class NbdFrontEnd implements ProtocolFrontEnd {
   public NbdFrontEnd(
       NodeConfig config,
       Optional<Path> controlSocket,
-      Function<RunningArray, ExclusiveClientAttachLock> attachLocks,
+      Function<RunningArray, AttachLocks> attachLocks,
       IntFunction<String> nodeNames,
       Consumer<List<Endpoint>> onServing,
       Supplier<Map<String, List<Endpoint>>> nodeAddresses,

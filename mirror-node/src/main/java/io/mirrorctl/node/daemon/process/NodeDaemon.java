@@ -53,6 +53,7 @@ import io.mirrorctl.node.daemon.inventory.RememberedArrays;
 import io.mirrorctl.node.daemon.inventory.ShortDiskNameReader;
 import io.mirrorctl.node.daemon.iscsi.IscsiFrontEnd;
 import io.mirrorctl.node.daemon.nbd.NbdFrontEnd;
+import io.mirrorctl.node.daemon.sharing.AttachLocks;
 import io.mirrorctl.node.daemon.status.HttpEndpoint;
 import io.mirrorctl.node.daemon.status.NodeStatusPublisher;
 import io.mirrorctl.node.daemon.why.LockAndWaitReportCollector;
@@ -147,7 +148,11 @@ public final class NodeDaemon implements Closeable {
         new NbdFrontEnd(
             config,
             socket(),
-            array -> restartState.attachLock(array, uuid -> failover.orElseThrow().admission(uuid)),
+            array ->
+                AttachLocks.start(
+                    array,
+                    restartState.attachLock(array, uuid -> failover.orElseThrow().admission(uuid)),
+                    membership),
             starter::nameOf,
             addressRegistry::publish,
             addressRegistry::nbdAddresses,

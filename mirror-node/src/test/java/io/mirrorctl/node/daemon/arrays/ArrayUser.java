@@ -29,6 +29,10 @@ public final class ArrayUser implements AutoCloseable {
     member.membership().onViewChange(lockspace::nodesGone);
   }
 
+  public Lockspace.Node node() {
+    return member.node();
+  }
+
   public Lockspace lockspace() {
     return lockspace;
   }

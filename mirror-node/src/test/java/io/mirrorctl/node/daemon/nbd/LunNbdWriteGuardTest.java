@@ -14,6 +14,7 @@ import io.mirrorctl.nbd.server.NbdExports;
 import io.mirrorctl.nbd.server.NbdServer;
 import io.mirrorctl.nbd.server.NbdServerConfig;
 import io.mirrorctl.net.Endpoint;
+import io.mirrorctl.node.daemon.sharing.AttachLocks;
 import java.io.IOException;
 import java.nio.file.Path;
 import java.util.Optional;
@@ -48,7 +49,7 @@ class LunNbdWriteGuardTest {
         name,
         new SimDisk("disk", 1 << 20),
         () -> false,
-        ExclusiveClientAttachLock.processLocal(),
+        new AttachLocks(ExclusiveClientAttachLock.processLocal(), Optional.empty()),
         Optional.empty());
   }
 
