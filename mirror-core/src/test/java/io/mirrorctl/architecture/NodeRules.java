@@ -18,7 +18,7 @@ public final class NodeRules {
   static final Map<String, List<String>> SERVERS =
       ImmutableMap.of(
           "net", List.of(),
-          "nbd", List.of("net"),
+          "nbd", List.of("net", "core.pool"),
           "scsi", List.of(),
           "iscsi", List.of("net", "scsi"),
           "ha.link", List.of("net"),

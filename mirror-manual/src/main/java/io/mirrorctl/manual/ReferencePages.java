@@ -10,6 +10,7 @@ import io.mirrorctl.cli.command.Mirrorctl;
 import io.mirrorctl.cli.command.base.NodeSubcommand;
 import io.mirrorctl.cli.command.config.ArrayConfigParser;
 import io.mirrorctl.cli.command.config.NodeConfigFile;
+import io.mirrorctl.cli.command.config.PoolConfigParser;
 import io.mirrorctl.cli.command.config.TargetConfigParser;
 import io.mirrorctl.dlm.member.HaltCode;
 import io.mirrorctl.dlm.member.MembershipResultCode;
@@ -151,6 +152,15 @@ public final class ReferencePages {
         The node scans these NBD URLs and absolute paths for members. `*`, `?` and `[...]` match within one path component, as
         in a shell.
 
+        ## pools
+
+        These are the pools of the node's own host. In a cluster, the node publishes them, so that all nodes can use them.
+        """,
+        table(
+            "| key | meaning |",
+            Arrays.stream(PoolConfigParser.Key.values())
+                .map(key -> row(code(key.toString()), key.description()))),
+        """
         ## arrays
 
         The node assembles these arrays. `--assemble` on the command line replaces the entry of the same name.

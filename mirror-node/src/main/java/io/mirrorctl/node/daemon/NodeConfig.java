@@ -36,6 +36,7 @@ import java.util.function.Consumer;
  * @param settings the startup settings in the form of the configuration file; empty if a program
  *     started the node. The node only reports these settings and never acts on them
  * @param autoReAdd whether a disk that returns after a transient failure is re-added automatically
+ * @param volumes the pools of this host, and the settings for volumes
  */
 public record NodeConfig(
     String name,
@@ -51,13 +52,49 @@ public record NodeConfig(
     TargetConfig targets,
     Duration diskTimeout,
     Map<String, Object> settings,
-    boolean autoReAdd) {
+    boolean autoReAdd,
+    VolumeConfig volumes) {
 
   public NodeConfig {
     settings = Collections.unmodifiableMap(new LinkedHashMap<>(settings));
     nbd = List.copyOf(nbd);
     arrays = List.copyOf(arrays);
     allowed = List.copyOf(allowed);
+    volumes.checkPools(cluster.isPresent());
+  }
+
+  /** Creates a configuration without pools. */
+  public NodeConfig(
+      String name,
+      Optional<Path> socket,
+      List<Endpoint> nbd,
+      NbdTls tls,
+      NbdClientTls diskTls,
+      Optional<ClusterConfig> cluster,
+      List<NodeRequest.Assemble> arrays,
+      ScanConfig scan,
+      Optional<HttpAddress> http,
+      List<AddressRange> allowed,
+      TargetConfig targets,
+      Duration diskTimeout,
+      Map<String, Object> settings,
+      boolean autoReAdd) {
+    this(
+        name,
+        socket,
+        nbd,
+        tls,
+        diskTls,
+        cluster,
+        arrays,
+        scan,
+        http,
+        allowed,
+        targets,
+        diskTimeout,
+        settings,
+        autoReAdd,
+        VolumeConfig.DEFAULT);
   }
 
   /**
@@ -234,6 +271,11 @@ public record NodeConfig(
     return copyWith(draft -> draft.autoReAdd = enabled);
   }
 
+  /** Returns a copy with the given pools and settings for volumes. */
+  public NodeConfig withVolumes(VolumeConfig value) {
+    return copyWith(draft -> draft.volumes = value);
+  }
+
   private NodeConfig copyWith(Consumer<Draft> change) {
     var draft = new Draft();
     change.accept(draft);
@@ -251,7 +293,8 @@ public record NodeConfig(
         draft.targets,
         draft.diskTimeout,
         draft.settings,
-        draft.autoReAdd);
+        draft.autoReAdd,
+        draft.volumes);
   }
 
   /**
@@ -269,5 +312,6 @@ public record NodeConfig(
     Duration diskTimeout = diskTimeout();
     Map<String, Object> settings = settings();
     boolean autoReAdd = autoReAdd();
+    VolumeConfig volumes = volumes();
   }
 }

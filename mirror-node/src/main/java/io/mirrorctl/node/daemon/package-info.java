@@ -13,12 +13,13 @@
  *   <li>{@code inventory} remembers arrays, nodes and disk servers
  *   <li>{@code arrays} starts and stops arrays
  *   <li>{@code disks} decides which disks belong to an array
+ *   <li>{@code pools} finds and watches the pools
  *   <li>{@code events} and {@code meter} record events and measurements
  * </ul>
  *
  * <p>API: {@link Health}, {@link Problem}, {@link Severity}, {@link NodeConfig}, {@link
- * ScanConfig}, {@link TargetConfig}, {@link WantedArray}, {@link NodeRequest.Assemble}, {@link
- * HttpAddress}, {@link ArrayDetail}, {@link SyncState}, {@link DiskChange} and {@link NodeEvent}.
- * The rest may change in any release.
+ * ScanConfig}, {@link TargetConfig}, {@link VolumeConfig}, {@link PoolConfig}, {@link WantedArray},
+ * {@link NodeRequest.Assemble}, {@link HttpAddress}, {@link ArrayDetail}, {@link SyncState}, {@link
+ * DiskChange} and {@link NodeEvent}. The rest may change in any release.
  */
 package io.mirrorctl.node.daemon;

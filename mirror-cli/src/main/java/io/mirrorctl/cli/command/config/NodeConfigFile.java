@@ -6,6 +6,7 @@ import com.google.common.collect.ImmutableList;
 import com.google.common.collect.ImmutableSet;
 import io.mirrorctl.cli.command.base.SpellingSuggester;
 import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.daemon.PoolConfig;
 import io.mirrorctl.node.daemon.ScanConfig;
 import io.mirrorctl.node.daemon.WantedArray;
 import io.mirrorctl.node.daemon.disks.MemberDiskScanner;
@@ -25,19 +26,21 @@ import picocli.CommandLine.ParseResult;
 /**
  * The configuration file of a node. The file's keys are the options of the {@code node} command
  * without the leading dashes, so that each setting has one name and one meaning. The file also has
- * the keys {@code disks}, {@code arrays} and {@code targets}.
+ * the keys {@code disks}, {@code pools}, {@code arrays} and {@code targets}.
  *
  * @param settings the options in the file
  * @param scan the configured disks and arrays
  * @param withoutCoherentKey the locations of the array entries that have no {@code coherent} key,
  *     by array name
  * @param targets the configured iSCSI targets
+ * @param pools the pools of this host
  */
 public record NodeConfigFile(
     ImmutableList<Setting> settings,
     ScanConfig scan,
     Map<String, ConfigValue.Location> withoutCoherentKey,
-    List<WantedTarget> targets) {
+    List<WantedTarget> targets,
+    List<PoolConfig> pools) {
   private static final String DISKS = "disks";
   private static final String ARRAYS = "arrays";
   private static final String TARGETS = "targets";
@@ -79,6 +82,7 @@ public record NodeConfigFile(
     var arrays = new ArrayConfigParser();
     List<String> disks = List.of();
     List<WantedTarget> targets = List.of();
+    List<PoolConfig> pools = List.of();
     for (Map.Entry<String, ConfigValue> entry : all.values().entrySet()) {
       String key = entry.getKey();
       ConfigValue value = entry.getValue();
@@ -86,6 +90,7 @@ public record NodeConfigFile(
         case DISKS -> disks = ArrayConfigParser.disks(key, value, MemberDiskScanner::checkPattern);
         case ARRAYS -> arrays.read(value);
         case TARGETS -> targets = TargetConfigParser.read(value);
+        case PoolConfigParser.POOLS -> pools = PoolConfigParser.read(value);
         default ->
             settings.add(
                 new Setting(
@@ -96,7 +101,8 @@ public record NodeConfigFile(
         settings.build(),
         new ScanConfig(disks, arrays.all()),
         arrays.arraysWithoutCoherentKey(),
-        targets);
+        targets,
+        pools);
   }
 
   private static OptionSpec option(String key, ConfigValue value, CommandSpec node)
@@ -133,6 +139,7 @@ public record NodeConfigFile(
     keys.add(DISKS);
     keys.add(ARRAYS);
     keys.add(TARGETS);
+    keys.add(PoolConfigParser.POOLS);
     return keys;
   }
 

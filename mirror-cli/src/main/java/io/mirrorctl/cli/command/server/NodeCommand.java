@@ -17,8 +17,10 @@ import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.ArrayNameValidator;
 import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.PoolConfig;
 import io.mirrorctl.node.daemon.ScanConfig;
 import io.mirrorctl.node.daemon.TargetConfig;
+import io.mirrorctl.node.daemon.VolumeConfig;
 import io.mirrorctl.node.daemon.control.ControlSocketFile;
 import io.mirrorctl.node.daemon.iscsi.IscsiFrontEnd;
 import io.mirrorctl.node.daemon.process.NodeDaemon;
@@ -60,7 +62,7 @@ public final class NodeCommand extends DiskSubcommand {
       description = {
         "Read options from this YAML file, as KEY: VALUE, where KEY is the option name"
             + " without the leading dashes. The command line takes precedence. The file can also"
-            + " define disks, arrays and targets; see mirrorctl help config."
+            + " define disks, pools, arrays and targets; see mirrorctl help config."
       })
   private Optional<Path> config;
 
@@ -172,6 +174,15 @@ public final class NodeCommand extends DiskSubcommand {
               + " does so only if this is on for all nodes that use it.")
   private Optional<String> autoReAdd;
 
+  @Option(
+      names = "--replace-after",
+      paramLabel = "TIME|off",
+      description =
+          "Replace a member of a volume in another pool after it has been unreachable or out of"
+              + " space for this long. The default is 30m; off disables automatic replacement."
+              + " Use the same value on all nodes.")
+  private Optional<String> replaceAfter;
+
   @Mixin private ClusterOptions cluster;
 
   @Option(
@@ -184,7 +195,7 @@ public final class NodeCommand extends DiskSubcommand {
     NodeConfig config =
         this.config.isPresent()
             ? config(this.config.get(), console)
-            : config(ScanConfig.NONE, List.of());
+            : config(ScanConfig.NONE, List.of(), List.of());
     if (check) {
       IscsiFrontEnd.check(config);
       for (WantedTarget target : config.targets().wanted()) {
@@ -221,7 +232,7 @@ public final class NodeCommand extends DiskSubcommand {
     all.addAll(file.argumentsNotOverridden(typed::hasMatchedOption));
     try {
       var _ = spec().root().commandLine().parseArgs(all.toArray(String[]::new));
-      NodeConfig config = config(file.scan(), file.targets());
+      NodeConfig config = config(file.scan(), file.targets(), file.pools());
       // If --assemble is given, --coherent applies to those arrays, and no note is needed.
       if (coherent && assemble.isEmpty()) {
         file.coherentKeyWarnings(config.scan().arrays()).forEach(text -> console.note("%s", text));
@@ -232,7 +243,8 @@ public final class NodeCommand extends DiskSubcommand {
     }
   }
 
-  private NodeConfig config(ScanConfig scan, List<WantedTarget> targets) throws IOException {
+  private NodeConfig config(ScanConfig scan, List<WantedTarget> targets, List<PoolConfig> pools)
+      throws IOException {
     String nodeName =
         name.orElseThrow(() ->
             usage(
@@ -264,7 +276,12 @@ public final class NodeCommand extends DiskSubcommand {
               NbdListenOptions.parseRanges("--iscsi-allow", iscsiAllow)),
           diskTimeout.map(NodeCommand::diskTimeout).orElse(ArrayOptions.DISK_TIMEOUT),
           NodeConfigFile.toSettings(spec().commandLine().getParseResult()),
-          autoReAdd.map(NodeCommand::autoReAdd).orElse(true));
+          autoReAdd.map(NodeCommand::autoReAdd).orElse(true),
+          new VolumeConfig(
+              pools,
+              replaceAfter
+                  .map(NodeCommand::replaceAfter)
+                  .orElse(VolumeConfig.DEFAULT.replaceAfter())));
     } catch (IllegalArgumentException e) {
       throw usage("%s", e.getMessage());
     }
@@ -307,6 +324,12 @@ public final class NodeCommand extends DiskSubcommand {
       case "off", "false" -> false;
       default -> throw new IllegalArgumentException("--auto-re-add must be on or off, not " + text);
     };
+  }
+
+  private static Optional<Duration> replaceAfter(String text) {
+    return text.equalsIgnoreCase("off")
+        ? Optional.empty()
+        : Optional.of(DurationOptionParser.parse("--replace-after", text));
   }
 
   private static Duration diskTimeout(String text) {

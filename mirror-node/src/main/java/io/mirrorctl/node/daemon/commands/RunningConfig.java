@@ -7,6 +7,7 @@ import io.mirrorctl.dlm.reconcile.ArrayState;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.PoolConfig;
 import io.mirrorctl.node.daemon.WantedArray;
 import io.mirrorctl.node.daemon.arrays.RunningArray;
 import io.mirrorctl.node.daemon.arrays.RunningArrayRegistry;
@@ -56,6 +57,9 @@ record RunningConfig(
     List<Map<String, Object>> targets = iscsi.configEntries();
     if (!disks.isEmpty()) {
       keys.put("disks", disks);
+    }
+    if (!config.volumes().pools().isEmpty()) {
+      keys.put("pools", config.volumes().pools().stream().map(RunningConfig::entry).toList());
     }
     if (!entries.isEmpty()) {
       keys.put("arrays", entries);
@@ -139,6 +143,14 @@ record RunningConfig(
         .filter(disk -> !DiskSearchPatterns.isAmong(disk, covered))
         .map(PersistentDeviceNameResolver.HOST::pattern)
         .forEach(patterns::add);
+  }
+
+  private static Map<String, Object> entry(PoolConfig pool) {
+    Map<String, Object> entry = new LinkedHashMap<>();
+    entry.put("name", pool.name());
+    entry.put("uuid", pool.uuid().toString());
+    entry.put(pool.isServed() ? "url" : "path", pool.location());
+    return entry;
   }
 
   private static Map<String, Object> entry(WantedArray array) {

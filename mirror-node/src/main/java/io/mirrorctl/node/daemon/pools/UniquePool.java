@@ -1,0 +1,79 @@
+package io.mirrorctl.node.daemon.pools;
+
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.DeviceAccess;
+import io.mirrorctl.core.pool.MemberFileName;
+import io.mirrorctl.core.pool.MemberFileSize;
+import io.mirrorctl.core.pool.Pool;
+import io.mirrorctl.core.pool.PoolException;
+import io.mirrorctl.core.pool.PoolStatus;
+import java.io.IOException;
+import java.util.Map;
+import java.util.Optional;
+import java.util.UUID;
+import java.util.function.Supplier;
+
+/**
+ * A pool that refuses all changes while another pool shows its UUID. Records identify a file by the
+ * UUID of its pool, so a change could otherwise reach the wrong copy.
+ *
+ * @param twin queries the other pools with this UUID, and names one that is available
+ */
+record UniquePool(Pool pool, String label, Supplier<Optional<String>> twin) implements Pool {
+  private Pool unique() throws PoolException {
+    Optional<String> other = twin.get();
+    if (other.isPresent()) {
+      throw new PoolException(
+          PoolException.Reason.DUPLICATE,
+          ("pools %s and %s have the same UUID, because one is a copy of the other; remove the copy"
+                  + " with mirrorctl setup --remove-pool")
+              .formatted(label, other.get()));
+    }
+    return pool;
+  }
+
+  @Override
+  public UUID uuid() {
+    return pool.uuid();
+  }
+
+  @Override
+  public String location(MemberFileName file) {
+    return pool.location(file);
+  }
+
+  @Override
+  public PoolStatus status() throws PoolException {
+    return pool.status();
+  }
+
+  @Override
+  public void create(MemberFileName file, MemberFileSize size) throws PoolException {
+    unique().create(file, size);
+  }
+
+  @Override
+  public void extend(MemberFileName file, MemberFileSize size) throws PoolException {
+    unique().extend(file, size);
+  }
+
+  @Override
+  public void rename(MemberFileName from, MemberFileName to) throws PoolException {
+    unique().rename(from, to);
+  }
+
+  @Override
+  public void remove(MemberFileName file) throws PoolException {
+    unique().remove(file);
+  }
+
+  @Override
+  public BlockDevice open(MemberFileName file, DeviceAccess access) throws IOException {
+    return pool.open(file, access);
+  }
+
+  @Override
+  public void fence(Map<Integer, Long> departed) throws PoolException {
+    pool.fence(departed);
+  }
+}

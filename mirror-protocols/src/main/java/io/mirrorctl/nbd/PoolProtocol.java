@@ -1,0 +1,218 @@
+package io.mirrorctl.nbd;
+
+import com.google.common.base.Ascii;
+import com.google.common.base.CharMatcher;
+import io.mirrorctl.core.env.TextRecordReader;
+import io.mirrorctl.core.pool.MemberFileName;
+import io.mirrorctl.core.pool.MemberFileSize;
+import io.mirrorctl.core.pool.PoolException;
+import io.mirrorctl.core.pool.PoolFile;
+import io.mirrorctl.core.pool.PoolSpace;
+import io.mirrorctl.core.pool.PoolStatus;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.TreeMap;
+import java.util.UUID;
+
+/**
+ * The private NBD option that carries the operations on a pool, and its text records; see
+ * docs/reference/formats.md. The decoding methods throw an {@link IllegalArgumentException} for a
+ * malformed text.
+ */
+public final class PoolProtocol {
+  /**
+   * The option, whose data is a request. The server sends the reply in one or more {@link
+   * #REP_POOL} parts, and then an acknowledgement.
+   */
+  public static final int OPT_POOL = 0x4d52_0060;
+
+  /** A reply to {@link #OPT_POOL}: the next bytes of the reply's text in UTF-8. */
+  public static final int REP_POOL = 0x4d52_0060;
+
+  private static final String REQUEST = "mirrorctl-pool-request";
+  private static final String REPLY = "mirrorctl-pool-reply";
+  private static final int MAX_MESSAGE_CHARS = 1000;
+  private static final int MAX_NODE = 1024;
+
+  private PoolProtocol() {}
+
+  public static String encode(PoolRequest request) {
+    var text = new TextRecordReader.Writer(REQUEST, 1);
+    text.line("pool", request.pool());
+    request.node().ifPresent(n -> text.line("node", n.cluster(), n.node(), n.incarnation()));
+    switch (request.operation()) {
+      case PoolRequest.Status _ -> text.line("operation", "status");
+      case PoolRequest.Create(var file, var size) -> writeSized(text, "create", file, size);
+      case PoolRequest.Extend(var file, var size) -> writeSized(text, "extend", file, size);
+      case PoolRequest.Rename(var from, var to) -> {
+        text.line("operation", "rename");
+        text.line("file", from);
+        text.line("to", to);
+      }
+      case PoolRequest.Remove(var file) -> {
+        text.line("operation", "remove");
+        text.line("file", file);
+      }
+      case PoolRequest.Fence(var departed) -> {
+        text.line("operation", "fence");
+        new TreeMap<>(departed).forEach((node, last) -> text.line("departed", node, last));
+      }
+      case PoolRequest.Claim(var cluster) -> {
+        text.line("operation", "claim");
+        text.line("cluster", cluster);
+      }
+    }
+    return text.toString();
+  }
+
+  private static void writeSized(
+      TextRecordReader.Writer text, String operation, MemberFileName file, MemberFileSize size) {
+    text.line("operation", operation);
+    text.line("file", file);
+    text.line("size", size.bytes(), size.headBytes(), size.tailBytes());
+  }
+
+  public static PoolRequest decodeRequest(String text) {
+    return TextRecordReader.read(
+        text,
+        REQUEST,
+        1,
+        lines ->
+            new PoolRequest(
+                UUID.fromString(lines.value("pool")),
+                lines.optional(
+                    "node",
+                    3,
+                    words ->
+                        new NodeIdentity(
+                            UUID.fromString(words.get(0)),
+                            node(lines, words.get(1)),
+                            amount(lines, words.get(2)))),
+                readOperation(lines)));
+  }
+
+  private static PoolRequest.Operation readOperation(TextRecordReader lines) {
+    return switch (lines.value("operation")) {
+      case "status" -> new PoolRequest.Status();
+      case "create" -> new PoolRequest.Create(file(lines, "file"), size(lines));
+      case "extend" -> new PoolRequest.Extend(file(lines, "file"), size(lines));
+      case "rename" -> new PoolRequest.Rename(file(lines, "file"), file(lines, "to"));
+      case "remove" -> new PoolRequest.Remove(file(lines, "file"));
+      case "fence" -> {
+        Map<Integer, Long> departed = new TreeMap<>();
+        while (lines.nextKeyIs("departed")) {
+          List<String> words = lines.words("departed", 2);
+          departed.merge(node(lines, words.get(0)), amount(lines, words.get(1)), Math::max);
+        }
+        yield new PoolRequest.Fence(departed);
+      }
+      case "claim" -> new PoolRequest.Claim(lines.value("cluster"));
+      default -> throw lines.invalidLine("the operation is not known");
+    };
+  }
+
+  private static MemberFileName file(TextRecordReader lines, String key) {
+    return MemberFileName.parse(lines.value(key));
+  }
+
+  private static MemberFileSize size(TextRecordReader lines) {
+    List<String> words = lines.words("size", 3);
+    return new MemberFileSize(
+        amount(lines, words.get(0)), amount(lines, words.get(1)), amount(lines, words.get(2)));
+  }
+
+  private static int node(TextRecordReader lines, String word) {
+    return (int) lines.parseNumber(word, 1, MAX_NODE);
+  }
+
+  private static long amount(TextRecordReader lines, String word) {
+    return lines.parseNumber(word, 0, Long.MAX_VALUE);
+  }
+
+  /** Encodes the reply to a successful operation, which has a status only if one was requested. */
+  public static String encodeSuccess(Optional<PoolStatus> result) {
+    var text = new TextRecordReader.Writer(REPLY, 1);
+    result.ifPresent(status -> {
+      PoolSpace space = status.space();
+      text.line("sector", status.sectorBytes());
+      status.disks().forEach(disk -> text.line("disk", disk));
+      text.line(
+          "space",
+          space.capacityBytes(),
+          space.usedBytes(),
+          space.memberBytes(),
+          space.promisedBytes(),
+          space.overcommit());
+      status.files().forEach(f -> text.line("file", f.name(), f.sizeBytes(), f.allocatedBytes()));
+    });
+    return text.toString();
+  }
+
+  /** Encodes the reply to a failed operation. */
+  public static String encodeFailure(PoolException failure) {
+    var text = new TextRecordReader.Writer(REPLY, 1);
+    text.line("failed", failure.reason());
+    text.line("message", printable(String.valueOf(failure.getMessage())));
+    return text.toString();
+  }
+
+  /**
+   * Decodes a reply.
+   *
+   * @param server the name of the server, with which the message of a failure begins
+   * @throws PoolException if the reply reports a failure
+   */
+  public static Optional<PoolStatus> decodeReply(String text, String server) throws PoolException {
+    record Reply(Optional<PoolException> failure, Optional<PoolStatus> status) {}
+    Reply reply =
+        TextRecordReader.read(
+            text, REPLY, 1, lines -> new Reply(readFailure(lines, server), readStatus(lines)));
+    if (reply.failure().isPresent()) {
+      throw reply.failure().get();
+    }
+    return reply.status();
+  }
+
+  private static Optional<PoolException> readFailure(TextRecordReader lines, String server) {
+    return lines.optional(
+        "failed",
+        1,
+        words ->
+            new PoolException(
+                lines.parseEnum(words.getFirst(), PoolException.Reason.class),
+                server + ": " + printable(lines.value("message"))));
+  }
+
+  private static Optional<PoolStatus> readStatus(TextRecordReader lines) {
+    if (!lines.nextKeyIs("sector")) {
+      return Optional.empty();
+    }
+    int sectorBytes = (int) lines.number("sector", 512, 1 << 16);
+    List<String> disks = lines.all("disk", 1, words -> printable(words.getFirst()));
+    List<String> space = lines.words("space", 5);
+    return Optional.of(
+        new PoolStatus(
+            sectorBytes,
+            disks,
+            new PoolSpace(
+                amount(lines, space.get(0)),
+                amount(lines, space.get(1)),
+                amount(lines, space.get(2)),
+                amount(lines, space.get(3)),
+                Double.parseDouble(space.get(4))),
+            lines.all(
+                "file",
+                3,
+                words ->
+                    new PoolFile(
+                        MemberFileName.parse(words.get(0)),
+                        amount(lines, words.get(1)),
+                        amount(lines, words.get(2))))));
+  }
+
+  private static String printable(String text) {
+    return CharMatcher.javaIsoControl()
+        .replaceFrom(Ascii.truncate(text, MAX_MESSAGE_CHARS, "..."), '?');
+  }
+}

@@ -1,0 +1,48 @@
+package io.mirrorctl.nbd;
+
+import io.mirrorctl.core.pool.MemberFileName;
+import io.mirrorctl.core.pool.MemberFileSize;
+import io.mirrorctl.core.pool.Pool;
+import java.util.Map;
+import java.util.Optional;
+import java.util.UUID;
+
+/**
+ * A request to the server of a pool.
+ *
+ * @param pool the UUID of the pool that the client expects
+ * @param node the client's identity; a client without one may only query the status
+ */
+public record PoolRequest(UUID pool, Optional<NodeIdentity> node, Operation operation) {
+  /** What the server is asked to do. */
+  public sealed interface Operation {}
+
+  /** The operation {@link Pool#status}. */
+  public record Status() implements Operation {}
+
+  /** The operation {@link Pool#create}. */
+  public record Create(MemberFileName file, MemberFileSize size) implements Operation {}
+
+  /** The operation {@link Pool#extend}. */
+  public record Extend(MemberFileName file, MemberFileSize size) implements Operation {}
+
+  /** The operation {@link Pool#rename}. */
+  public record Rename(MemberFileName from, MemberFileName to) implements Operation {}
+
+  /** The operation {@link Pool#remove}. */
+  public record Remove(MemberFileName file) implements Operation {}
+
+  /** The operation {@link Pool#fence}. */
+  public record Fence(Map<Integer, Long> departed) implements Operation {
+    public Fence {
+      departed = Map.copyOf(departed);
+    }
+  }
+
+  /**
+   * Makes the UUID of the client's cluster the owner of the pool.
+   *
+   * @param cluster the name of that cluster, which must be the name in the pool's marker
+   */
+  public record Claim(String cluster) implements Operation {}
+}

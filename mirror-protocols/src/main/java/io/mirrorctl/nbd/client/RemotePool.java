@@ -1,0 +1,180 @@
+package io.mirrorctl.nbd.client;
+
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.DeviceAccess;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.pool.MemberFileName;
+import io.mirrorctl.core.pool.MemberFileSize;
+import io.mirrorctl.core.pool.Pool;
+import io.mirrorctl.core.pool.PoolException;
+import io.mirrorctl.core.pool.PoolException.Reason;
+import io.mirrorctl.core.pool.PoolStatus;
+import io.mirrorctl.nbd.NbdClientTls;
+import io.mirrorctl.nbd.NbdUri;
+import io.mirrorctl.nbd.NodeIdentity;
+import io.mirrorctl.nbd.PoolProtocol;
+import io.mirrorctl.nbd.PoolRequest;
+import io.mirrorctl.net.ProtocolViolation;
+import java.io.IOException;
+import java.util.Map;
+import java.util.Optional;
+import java.util.UUID;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * A pool that {@code serve-disk} serves. Each operation uses a connection of its own, and fails
+ * with {@link Reason#UNAVAILABLE} after the default connect timeout of {@link NbdClientConfig}.
+ *
+ * @param server the address of the server; its export name is ignored
+ * @param node the incarnation for which all operations are made; without one, the client can only
+ *     read
+ */
+public record RemotePool(
+    NbdUri server, UUID uuid, NbdClientTls tls, Optional<NodeIdentity> node, Env env)
+    implements Pool {
+  @Override
+  public String location(MemberFileName file) {
+    return uri(file.toString()).toString();
+  }
+
+  private NbdUri uri(String export) {
+    return new NbdUri(server.tls(), server.address(), export, server.tlsHostname());
+  }
+
+  @Override
+  public PoolStatus status() throws PoolException {
+    return require(call(new PoolRequest.Status()));
+  }
+
+  @Override
+  public void create(MemberFileName file, MemberFileSize size) throws PoolException {
+    var _ = call(new PoolRequest.Create(file, size));
+  }
+
+  @Override
+  public void extend(MemberFileName file, MemberFileSize size) throws PoolException {
+    var _ = call(new PoolRequest.Extend(file, size));
+  }
+
+  @Override
+  public void rename(MemberFileName from, MemberFileName to) throws PoolException {
+    var _ = call(new PoolRequest.Rename(from, to));
+  }
+
+  @Override
+  public void remove(MemberFileName file) throws PoolException {
+    var _ = call(new PoolRequest.Remove(file));
+  }
+
+  @Override
+  public void fence(Map<Integer, Long> departed) throws PoolException {
+    var _ = call(new PoolRequest.Fence(departed));
+  }
+
+  /**
+   * Makes the current UUID of this node's cluster the pool's owner. Only the node that has the pool
+   * in its configuration does so.
+   *
+   * @throws PoolException with {@link Reason#NOT_OWNER} if the pool's marker names another cluster,
+   *     or another cluster is using the pool
+   */
+  public void claim(String cluster) throws PoolException {
+    var _ = call(new PoolRequest.Claim(cluster));
+  }
+
+  @Override
+  public BlockDevice open(MemberFileName file, DeviceAccess access) throws IOException {
+    // The refusal of an export would not say whether the file or the whole pool is missing.
+    if (status().file(file).isEmpty()) {
+      throw new PoolException(
+          Reason.NO_SUCH_FILE, "the pool at %s has no file %s".formatted(uri(""), file));
+    }
+    NbdClientConfig config = NbdClientConfig.DEFAULT.withTls(tls);
+    return NbdDevice.connect(
+        uri(file.toString()),
+        access instanceof DeviceAccess.ReadOnly
+            ? config.withReadOnly(true).withUser("a reader of the pool")
+            : config.withNode(node.orElseThrow(this::notANode)),
+        env);
+  }
+
+  private PoolException notANode() {
+    return new PoolException(
+        Reason.NOT_OWNER, "only the nodes of its cluster may write to the pool at " + uri(""));
+  }
+
+  private Optional<PoolStatus> call(PoolRequest.Operation operation) throws PoolException {
+    String reply;
+    try (PoolConnection connection = PoolConnection.open(uri(""), tls, env)) {
+      reply = connection.exchange(encode(operation));
+    } catch (IOException e) {
+      throw unavailable(e);
+    }
+    return decode(reply);
+  }
+
+  private String encode(PoolRequest.Operation operation) {
+    return PoolProtocol.encode(new PoolRequest(uuid, node, operation));
+  }
+
+  private Optional<PoolStatus> decode(String reply) throws PoolException {
+    try {
+      return PoolProtocol.decodeReply(reply, uri("").toString());
+    } catch (IllegalArgumentException e) {
+      throw unavailable(new ProtocolViolation("the reply is malformed: " + e.getMessage()));
+    }
+  }
+
+  private PoolStatus require(Optional<PoolStatus> status) throws PoolException {
+    return status.orElseThrow(() -> unavailable(new ProtocolViolation("the reply has no status")));
+  }
+
+  /**
+   * Queries the status of one server's pool repeatedly over the same connection, which avoids a TLS
+   * handshake for each query.
+   *
+   * <p>Threading: one thread at a time.
+   */
+  public static final class Poller implements AutoCloseable {
+    private @Nullable PoolConnection connection;
+
+    /** Acts like {@link RemotePool#status}. */
+    public PoolStatus status(RemotePool pool) throws PoolException {
+      return pool.require(pool.decode(exchange(pool)));
+    }
+
+    private String exchange(RemotePool pool) throws PoolException {
+      boolean reused = connection != null;
+      try {
+        if (connection == null) {
+          connection = PoolConnection.open(pool.uri(""), pool.tls, pool.env);
+        }
+        return connection.exchange(pool.encode(new PoolRequest.Status()));
+      } catch (IOException e) {
+        close();
+        if (reused && DeviceException.kindOf(e) != IoFailure.TIMEOUT) {
+          return exchange(pool); // The server may have restarted.
+        }
+        throw pool.unavailable(e);
+      }
+    }
+
+    @Override
+    public void close() {
+      if (connection != null) {
+        connection.close();
+        connection = null;
+      }
+    }
+  }
+
+  private PoolException unavailable(IOException cause) {
+    return new PoolException(
+        Reason.UNAVAILABLE,
+        "the pool at %s is unavailable: %s; check its host and its server"
+            .formatted(uri(""), ServerOutageState.describe(cause)),
+        cause);
+  }
+}
