@@ -7,7 +7,7 @@ import java.util.Optional;
 import java.util.UUID;
 
 /**
- * What {@code Volumes} needs from its node, apart from the records.
+ * What {@link Volumes} needs from its node, apart from the records.
  *
  * <p>Threading: any thread. Only the methods that throw {@link IOException} may block.
  */
@@ -41,7 +41,7 @@ public interface VolumeHost {
 
   /**
    * Throws unless a volume may be added under this name: all nodes support volumes, they are at
-   * most {@code Volumes.MAX_NODES}, and no ordinary array has the name.
+   * most {@link Volumes#MAX_NODES}, and no ordinary array has the name.
    */
   void checkNewVolume(String name) throws IOException;
 

@@ -130,11 +130,13 @@ public record VolumeRecord(
     return files.stream().map(Copy::file).toList();
   }
 
-  /** Returns whether the record lists a file, in any role and under any of its names. */
-  boolean claims(VolumeFile file) {
-    return referenced(files, trash).anyMatch(file::equals)
-        || (state == State.CREATING
-            && memberFiles().stream().map(VolumeFile::asTemporary).anyMatch(file::equals));
+  /** Returns the files that the record lists, in any role and under any of their names. */
+  Stream<VolumeFile> claimedFiles() {
+    return Stream.concat(
+        referenced(files, trash),
+        state == State.CREATING
+            ? memberFiles().stream().map(VolumeFile::asTemporary)
+            : Stream.empty());
   }
 
   private static Stream<VolumeFile> referenced(List<Copy> files, List<Trash> trash) {
@@ -200,13 +202,29 @@ public record VolumeRecord(
 
   /** Moves a file to the trash, or changes the reason why it is there. */
   VolumeRecord withTrash(VolumeFile file, Reason reason) {
+    // The former name is removed first, so that a concurrent rename cannot escape both removals.
+    List<VolumeFile> names =
+        Stream.concat(copy(file).flatMap(Copy::formerFile).stream(), Stream.of(file)).toList();
+    return without(file)
+        .withEntries(
+            Stream.concat(
+                    trash.stream().filter(entry -> !names.contains(entry.file())),
+                    names.stream().map(one -> new Trash(one, reason)))
+                .toList());
+  }
+
+  /** Removes a member's entry, and every reference to it. */
+  VolumeRecord without(VolumeFile file) {
     return withFiles(
         files.stream()
             .filter(copy -> !copy.file().equals(file))
             .map(copy -> copy.withReplaces(copy.replaces().filter(old -> !old.equals(file))))
             .toList(),
-        Stream.concat(withoutTrash(file).trash.stream(), Stream.of(new Trash(file, reason)))
-            .toList());
+        trash);
+  }
+
+  private VolumeRecord withEntries(List<Trash> nextTrash) {
+    return withFiles(files, nextTrash);
   }
 
   VolumeRecord withoutTrash(VolumeFile file) {

@@ -4,7 +4,7 @@
  *
  * <p>Not API: may change in any release.
  *
- * <p>{@code Volumes} is the entry point. It reaches the cluster or the single host only through a
+ * <p>{@link Volumes} is the entry point. It reaches the cluster or the single host only through a
  * {@link VolumeStore}, a {@link VolumeHost} and the pools, so that a simulation runs the same code
  * as a node.
  */

@@ -1,0 +1,382 @@
+package io.mirrorctl.dlm.volume;
+
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.array.ArrayStatus;
+import io.mirrorctl.core.array.ArrayStatus.MemberStatus;
+import io.mirrorctl.core.array.MirrorArray;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.pool.MemberFileSize;
+import io.mirrorctl.core.pool.Pool;
+import io.mirrorctl.core.pool.PoolException;
+import io.mirrorctl.dlm.log.Slf4jLoggerBridge;
+import io.mirrorctl.dlm.volume.VolumeRecord.Copy;
+import io.mirrorctl.dlm.volume.VolumeRecord.Reason;
+import io.mirrorctl.dlm.volume.VolumeRecord.Trash;
+import io.mirrorctl.dlm.volume.VolumeReport.PoolState;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.time.Duration;
+import java.util.Comparator;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.UUID;
+import java.util.function.Supplier;
+
+/**
+ * Gives running volumes new files, at an operator's command or as {@link ReplacementRules} decides.
+ * A file is recorded before it is created, so that an interruption leaves no unclaimed file.
+ *
+ * <p>Threading: any thread. This object's monitor guards the timers, and is never held during I/O.
+ */
+final class MemberReplacer {
+  private static final System.Logger LOG = Slf4jLoggerBridge.of(MemberReplacer.class);
+  private static final int MAX_REBUILDS = 2;
+
+  /** How long a rebuild that is being started counts, so that one that hangs delays no other. */
+  private static final Duration START_TIMEOUT = Duration.ofSeconds(30);
+
+  /** How long moves yield to a lost copy that was waiting for its turn. */
+  private static final Duration PRECEDENCE_TIME = Duration.ofSeconds(3);
+
+  private final VolumeContext context;
+  private final VolumeRecords records;
+  private final Supplier<Optional<Duration>> replaceAfter;
+  private final Map<UUID, Long> startingSince = new HashMap<>();
+  private volatile Map<VolumeFile, Long> lostSince = Map.of();
+  private long movesYieldUntil = Long.MIN_VALUE;
+
+  MemberReplacer(VolumeContext context, Supplier<Optional<Duration>> replaceAfter) {
+    this.context = context;
+    this.records = context.records();
+    this.replaceAfter = replaceAfter;
+  }
+
+  /** Sets the files that are out of use. The timers of all other files end. */
+  void setLost(List<VolumeFile> files) {
+    long now = context.env().millis();
+    Map<VolumeFile, Long> next = new HashMap<>();
+    files.forEach(file -> next.put(file, lostSince.getOrDefault(file, now)));
+    lostSince = next;
+  }
+
+  ReplacementRules rules(MemberSnapshot members) {
+    long now = context.env().millis();
+    Map<VolumeFile, Long> since = lostSince;
+    return new ReplacementRules(
+        members,
+        records.drainedPools(),
+        replaceAfter.get(),
+        file -> Duration.ofMillis(now - since.getOrDefault(file, now)));
+  }
+
+  /** Chooses the pool for the replacement of a file, or throws an exception with the reasons. */
+  PoolState choosePool(
+      VolumeRecord record,
+      VolumeFile old,
+      MirrorArray array,
+      PoolListings pools,
+      VolumeRecords.Snapshot current)
+      throws ArrayException {
+    return placement(pools, current).forReplacement(record, old, needOf(array));
+  }
+
+  private Placement placement(PoolListings pools, VolumeRecords.Snapshot current) {
+    return new Placement(pools, current, context.host().cluster().isPresent());
+  }
+
+  private static Placement.Need needOf(MirrorArray array) throws ArrayException {
+    return new Placement.Need(fileSizeOf(array).bytes(), array.sectorBytes());
+  }
+
+  private static MemberFileSize fileSizeOf(MirrorArray array) throws ArrayException {
+    ArrayStatus status = array.status();
+    return VolumeSizes.ofFile(status.sizeSectors() * SectorRange.SECTOR_BYTES, status.slots());
+  }
+
+  /** Takes the next automatic step for a volume, if one is due. */
+  void reconcile(VolumeRecord seen, RunningVolume running) throws IOException {
+    ReplacementRules rules = rules(MemberSnapshot.read(running.array()));
+    boolean isOutdated = !rules.updated(seen).equals(seen);
+    if (!isOutdated) {
+      removeDiscarded(seen, running, rules.members());
+      if (nextStep(seen, running, rules).filter(step -> tryStart(seen, step, rules)).isEmpty()) {
+        return;
+      }
+    }
+    try {
+      Optional<VolumeRecords.Ownership> acquired = records.tryOwn(seen.uuid());
+      if (acquired.isPresent()) {
+        try (var ownership = acquired.get()) {
+          advance(ownership, running, !isOutdated);
+        }
+      }
+    } finally {
+      synchronized (this) {
+        startingSince.remove(seen.uuid());
+      }
+    }
+  }
+
+  /** Decides again, now that no other node can change the files. */
+  private void advance(VolumeRecords.Ownership ownership, RunningVolume running, boolean mayStart)
+      throws IOException {
+    if (ownership.existing().isEmpty()) {
+      return;
+    }
+    ReplacementRules rules = rules(MemberSnapshot.read(running.array()));
+    VolumeRecord record = ownership.change(rules::updated);
+    removeDiscarded(record, running, rules.members());
+    if (!mayStart) {
+      return;
+    }
+    records.readDrainedPools();
+    PoolListings pools = context.pools().refresh();
+    Optional<ReplacementRules.Step> step = nextStep(record, running, rules);
+    if (step.isPresent()) {
+      Copy copy =
+          switch (step.get()) {
+            case ReplacementRules.Step.Join(Copy recorded) -> recorded;
+            case ReplacementRules.Step.Replace(VolumeFile old) ->
+                recordNew(
+                    ownership,
+                    Optional.of(old),
+                    current -> choosePool(record, old, running.array(), pools, current));
+          };
+      joinAutomatically(ownership, copy, running);
+    }
+  }
+
+  /** Returns the first step for which a pool is eligible. */
+  private Optional<ReplacementRules.Step> nextStep(
+      VolumeRecord record, RunningVolume running, ReplacementRules rules) {
+    for (ReplacementRules.Step step : rules.steps(record)) {
+      try {
+        if (step instanceof ReplacementRules.Step.Replace(VolumeFile old)) {
+          var _ =
+              choosePool(record, old, running.array(), context.pools().cached(), records.cached());
+        }
+        return Optional.of(step);
+      } catch (ArrayException _) {
+        // The report explains this wait, and the next pass checks again.
+      }
+    }
+    return Optional.empty();
+  }
+
+  /** Reserves one of the rebuilds that may run at the same time. */
+  private synchronized boolean tryStart(
+      VolumeRecord record, ReplacementRules.Step step, ReplacementRules rules) {
+    long now = context.env().millis();
+    boolean isMove =
+        step instanceof ReplacementRules.Step.Replace(VolumeFile old)
+            && rules.members().isInSync(old);
+    if (isMove && now < movesYieldUntil) {
+      return false;
+    }
+    long rebuilds =
+        records.cached().all().stream()
+            .filter(other -> other.exists() && !other.uuid().equals(record.uuid()))
+            .filter(other -> isRebuilding(other, now))
+            .count();
+    if (rebuilds >= MAX_REBUILDS) {
+      movesYieldUntil = isMove ? movesYieldUntil : now + PRECEDENCE_TIME.toMillis();
+      return false;
+    }
+    startingSince.put(record.uuid(), now);
+    return true;
+  }
+
+  /** Returns whether a volume has a rebuild that can make progress. */
+  private boolean isRebuilding(VolumeRecord record, long now) {
+    Long since = startingSince.get(record.uuid());
+    return (since != null && now - since < START_TIMEOUT.toMillis())
+        || context
+            .host()
+            .running(record.uuid())
+            .map(running -> MemberSnapshot.of(running.array()))
+            .filter(members -> members.isRebuilding() && members.hasSource())
+            .isPresent();
+  }
+
+  /** Removes the discarded files from the array, so that they are closed and never re-added. */
+  private static void removeDiscarded(
+      VolumeRecord record, RunningVolume running, MemberSnapshot members) throws IOException {
+    for (Trash entry : record.trash()) {
+      Optional<String> disk = members.knownDisk(entry.file());
+      if (entry.reason() == Reason.REPLACED && disk.isPresent() && !members.isInUse(entry.file())) {
+        try {
+          running.remove(disk.get());
+        } catch (ArrayException e) {
+          // The file stays in the trash, and must not hold up the replacement of another one.
+          LOG.log(Level.DEBUG, "cannot remove a replaced member yet; will retry", e);
+        }
+      }
+    }
+  }
+
+  private Copy recordNew(
+      VolumeRecords.Ownership ownership,
+      Optional<VolumeFile> old,
+      VolumeRecords.Locked<PoolState> choice)
+      throws IOException {
+    VolumeRecord record = ownership.record();
+    return records.locked(current -> {
+      UUID pool = choice.run(current).pool().uuid();
+      Copy copy = Copy.of(context.newFile(record.name(), record.uuid(), pool)).withReplaces(old);
+      var _ = ownership.change(current, now -> now.plus(copy));
+      return copy;
+    });
+  }
+
+  private void joinAutomatically(
+      VolumeRecords.Ownership ownership, Copy copy, RunningVolume running) throws IOException {
+    VolumeFile file = copy.file();
+    try {
+      createFile(ownership, file, running);
+    } catch (PoolException e) {
+      // The next pass chooses a pool again.
+      ownership.change(now -> now.withTrash(file, Reason.REPLACED));
+      throw e;
+    }
+    if (ReplacedFileRule.wasMember(context.pools().readSuperblock(file))) {
+      // A restored record can show a former member as new, and adding it would overwrite it.
+      ownership.change(now -> now.withCopy(file, entry -> entry.withReplaces(Optional.empty())));
+      return;
+    }
+    join(ownership, copy, running);
+    PoolListings pools = context.pools().cached();
+    LOG.log(
+        Level.INFO,
+        "{0}: the copy in {1} is being replaced with a new one in {2}",
+        ownership.record().name(),
+        pools.label(copy.replaces().orElseThrow().pool()),
+        pools.label(file.pool()));
+  }
+
+  private void createFile(VolumeRecords.Ownership ownership, VolumeFile file, RunningVolume running)
+      throws IOException {
+    MemberFileSize size = fileSizeOf(running.array());
+    ownership.check();
+    context.pools().run(file.pool(), pool -> pool.create(file.fileName(), size));
+  }
+
+  private void join(VolumeRecords.Ownership ownership, Copy copy, RunningVolume running)
+      throws IOException {
+    Pool pool = context.pools().usable(copy.file().pool()).pool();
+    MemberSnapshot members = MemberSnapshot.of(running.array());
+    Optional<MemberStatus> working =
+        copy.replaces().filter(members::isInSync).flatMap(members::member);
+    ownership.check();
+    if (working.isPresent()) {
+      running.replace(working.get().disk(), pool, copy.file().fileName());
+    } else {
+      running.add(pool, copy.file().fileName());
+    }
+  }
+
+  /**
+   * Implements {@link Volumes#addMember} and {@link Volumes#replaceMember}.
+   *
+   * @param oldDisk the in-sync member to replace, or empty to add a member
+   * @param label the pool, which only a replacement may leave open
+   */
+  String addByCommand(String name, Optional<String> oldDisk, Optional<String> label, boolean dryRun)
+      throws IOException {
+    VolumeRecord seen = records.latest().ready(name);
+    RunningVolume running = context.running(seen);
+    records.readDrainedPools();
+    PoolListings pools = context.pools().refresh();
+    if (dryRun) {
+      Optional<VolumeFile> old = replacedByCommand(seen, oldDisk, running);
+      return poolByCommand(seen, old, label, running, pools, records.current()).pool().label();
+    }
+    try (var ownership = records.own(seen, VolumeRecords.COMMAND_TIMEOUT)) {
+      VolumeRecord record = ownership.record();
+      Optional<VolumeFile> old = replacedByCommand(record, oldDisk, running);
+      Copy copy =
+          recordNew(
+              ownership,
+              old,
+              current -> poolByCommand(record, old, label, running, pools, current));
+      try {
+        createFile(ownership, copy.file(), running);
+        join(ownership, copy, running);
+      } catch (IOException e) {
+        try {
+          ownership.change(now -> now.withTrash(copy.file(), Reason.REPLACED));
+        } catch (IOException discardFailure) {
+          e.addSuppressed(discardFailure);
+        }
+        throw e;
+      }
+      return context.pools().cached().location(copy.file()).orElse(pools.describe(copy.file()));
+    }
+  }
+
+  /** Returns the file whose place the new file of a command takes. */
+  private Optional<VolumeFile> replacedByCommand(
+      VolumeRecord record, Optional<String> oldDisk, RunningVolume running) throws IOException {
+    ReplacementRules rules = rules(MemberSnapshot.read(running.array()));
+    MemberSnapshot members = rules.members();
+    if (oldDisk.isEmpty()) {
+      return record.files().stream()
+          .filter(copy -> members.hasVacantRole() && rules.isReplaceable(copy))
+          .map(Copy::file)
+          .filter(file -> record.replacementOf(file).isEmpty())
+          .findFirst();
+    }
+    PoolListings pools = context.pools().cached();
+    VolumeFile old =
+        record.memberFiles().stream()
+            .filter(file ->
+                file.matches(oldDisk.get()) || pools.label(file.pool()).equals(oldDisk.get()))
+            .max(Comparator.comparing(members::isInSync))
+            .orElseThrow(() ->
+                ArrayException.failed(
+                    "%s is not a member of %s; mirrorctl status lists the members"
+                        .formatted(oldDisk.get(), record.name())));
+    if (!members.isInSync(old)) {
+      throw ArrayException.failed(
+          "%s is not in sync, and only an in-sync member can be replaced; run mirrorctl add %s HOST:POOL instead"
+              .formatted(oldDisk.get(), record.name()));
+    }
+    if (record.replacementOf(old).isPresent()) {
+      throw ArrayException.failed(
+          "%s is already being replaced; mirrorctl status shows the progress"
+              .formatted(oldDisk.get()));
+    }
+    return Optional.of(old);
+  }
+
+  private PoolState poolByCommand(
+      VolumeRecord record,
+      Optional<VolumeFile> old,
+      Optional<String> label,
+      RunningVolume running,
+      PoolListings pools,
+      VolumeRecords.Snapshot current)
+      throws ArrayException {
+    if (label.isEmpty()) {
+      try {
+        return choosePool(record, old.orElseThrow(), running.array(), pools, current);
+      } catch (ArrayException e) {
+        throw ArrayException.failed(
+            e.getMessage() + "; add a pool with mirrorctl setup --pool DISK", e);
+      }
+    }
+    PoolState pool = placement(pools, current).named(label.get(), needOf(running.array()));
+    MemberSnapshot members = MemberSnapshot.of(running.array());
+    for (VolumeFile file : record.memberFiles()) {
+      if (file.pool().equals(pool.pool().uuid())
+          && !old.equals(Optional.of(file))
+          && (members.isInUse(file) || members.isSpare(file))) {
+        throw ArrayException.failed(
+            "%s already holds a member of %s; choose another pool"
+                .formatted(label.get(), record.name()));
+      }
+    }
+    return pool;
+  }
+}

@@ -1,0 +1,221 @@
+package io.mirrorctl.dlm.volume;
+
+import io.mirrorctl.core.readd.DiskFailureCause;
+import io.mirrorctl.dlm.volume.VolumeRecord.Copy;
+import io.mirrorctl.dlm.volume.VolumeRecord.Reason;
+import io.mirrorctl.dlm.volume.VolumeRecord.Trash;
+import io.mirrorctl.dlm.volume.VolumeReport.Wait;
+import io.mirrorctl.dlm.volume.VolumeReport.WaitKind;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Optional;
+import java.util.Set;
+import java.util.UUID;
+import java.util.function.Function;
+import java.util.stream.Stream;
+
+/**
+ * Decides which copies of a running volume are replaced and which are discarded. All methods are
+ * pure functions of the record and the members.
+ *
+ * <p>A member that an operator has failed or excluded is neither replaced nor discarded, and a
+ * member whose failure has no recorded cause is not replaced.
+ *
+ * @param drainedPools the pools whose members are moved without a delay
+ * @param replaceAfter how long a member may be lost, or empty if none is replaced automatically
+ * @param lostFor the time for which a file has been out of use
+ */
+record ReplacementRules(
+    MemberSnapshot members,
+    Set<UUID> drainedPools,
+    Optional<Duration> replaceAfter,
+    Function<VolumeFile, Duration> lostFor) {
+
+  /** The next step towards full redundancy outside the drained pools. */
+  sealed interface Step {
+    /** Records a new file that replaces the given one, and adds it to the array. */
+    record Replace(VolumeFile old) implements Step {}
+
+    /** Adds a file that is recorded but has not joined the array yet. */
+    record Join(Copy copy) implements Step {}
+  }
+
+  /**
+   * Returns whether a volume has exactly the members that its record lists, all of them in sync.
+   */
+  boolean isSettled(VolumeRecord record) {
+    return record.sizeBytes() == members.sizeBytes()
+        && !members.status().degraded()
+        && record.files().size() == members.status().members().size()
+        && record.files().stream()
+            .allMatch(copy ->
+                copy.equals(Copy.of(copy.file()))
+                    && members.isInSync(copy.file())
+                    && !drainedPools.contains(copy.file().pool()));
+  }
+
+  /** Returns the record with the outcome of all finished changes of the members. */
+  VolumeRecord updated(VolumeRecord record) {
+    VolumeRecord next = record.withSize(Math.max(record.sizeBytes(), members.sizeBytes()));
+    for (Trash entry : record.trash()) {
+      if (members.isInUse(entry.file())
+          || (members.isSpare(entry.file()) && entry.reason() != Reason.REPLACED)) {
+        next = next.plus(Copy.of(entry.file()));
+      }
+    }
+    for (Copy copy : record.files()) {
+      Optional<VolumeFile> open =
+          copy.formerFile().filter(file -> members.member(file).isPresent());
+      next =
+          open.isPresent()
+              ? next.without(copy.file()).plus(Copy.of(open.get()))
+              : next.withCopy(copy.file(), entry -> entry.withExcluded(isExcluded(entry)));
+    }
+    for (Copy copy : next.files()) {
+      if (next.copy(copy.file()).flatMap(Copy::replaces).isPresent()) {
+        next = withOutcome(next, copy);
+      }
+    }
+    for (Copy copy : next.files()) {
+      if (!members.status().degraded()
+          && members.member(copy.file()).isEmpty()
+          && (copy.replaces().isEmpty() || copy.excluded())) {
+        next = next.withTrash(copy.file(), Reason.KEPT);
+      }
+    }
+    return next;
+  }
+
+  private boolean isExcluded(Copy copy) {
+    return !members.isInUse(copy.file())
+        && (copy.excluded()
+            || members
+                .cause(copy.file())
+                .filter(cause -> cause.isCommand() || cause == DiskFailureCause.EXCLUDED)
+                .isPresent());
+  }
+
+  /** Ends a replacement that has succeeded, has failed or has become needless. */
+  private VolumeRecord withOutcome(VolumeRecord record, Copy fresh) {
+    VolumeFile file = fresh.file();
+    Optional<Copy> old = fresh.replaces().flatMap(record::copy);
+    if (old.isEmpty() || members.isInSync(file)) {
+      return old.filter(copy -> !members.isInUse(copy.file()) && !copy.excluded())
+          .map(copy -> record.withTrash(copy.file(), Reason.REPLACED))
+          .orElseGet(() -> record.withCopy(file, copy -> copy.withReplaces(Optional.empty())));
+    }
+    if (members.isInUse(file)
+        || fresh.excluded()
+        || (members.isSpare(file) && members.hasVacantRole())) {
+      return record;
+    }
+    boolean isNeeded =
+        members.isInUse(old.get().file())
+            ? isUnjoined(file) && drainedPools.contains(old.get().file().pool())
+            : members.hasVacantRole() && !old.get().excluded() && !isDue(fresh);
+    return isNeeded ? record : record.withTrash(file, Reason.REPLACED);
+  }
+
+  /** Returns whether nothing shows that a file has ever been a member. */
+  private boolean isUnjoined(VolumeFile file) {
+    return members.member(file).isEmpty() && members.cause(file).isEmpty();
+  }
+
+  /** Returns whether the failure of a copy is of a kind that allows an automatic replacement. */
+  boolean isReplaceable(Copy copy) {
+    return !isExcluded(copy)
+        && !members.isInUse(copy.file())
+        && members
+            .cause(copy.file())
+            .filter(cause ->
+                cause.isTransient()
+                    || cause == DiskFailureCause.FLAPPING
+                    || cause == DiskFailureCause.DISK_ERROR)
+            .isPresent();
+  }
+
+  /** Returns the time until a lost copy is replaced, or empty if an operator must act. */
+  private Optional<Duration> remaining(Copy copy) {
+    if (!isReplaceable(copy)) {
+      return Optional.empty();
+    }
+    if (drainedPools.contains(copy.file().pool())) {
+      return Optional.of(Duration.ZERO);
+    }
+    boolean isDefective = members.cause(copy.file()).orElseThrow() == DiskFailureCause.DISK_ERROR;
+    return replaceAfter.map(delay -> {
+      Duration left = delay.minus(lostFor.apply(copy.file()));
+      return isDefective || left.isNegative() ? Duration.ZERO : left;
+    });
+  }
+
+  private boolean isDue(Copy copy) {
+    return remaining(copy).filter(Duration::isZero).isPresent();
+  }
+
+  /** Returns the copies that are to be replaced now: first the lost ones, then those that move. */
+  List<VolumeFile> due(VolumeRecord record) {
+    List<Copy> candidates =
+        record.files().stream()
+            .filter(
+                copy -> copy.replaces().isEmpty() && record.replacementOf(copy.file()).isEmpty())
+            .toList();
+    return Stream.concat(
+            candidates.stream().filter(copy -> members.hasVacantRole() && isDue(copy)),
+            candidates.stream()
+                .filter(copy ->
+                    members.isInSync(copy.file()) && drainedPools.contains(copy.file().pool())))
+        .map(Copy::file)
+        .toList();
+  }
+
+  /** Returns the possible steps for an {@linkplain #updated updated} record, the best one first. */
+  List<Step> steps(VolumeRecord record) {
+    if (members.isRebuilding() || !members.hasSource()) {
+      return List.of();
+    }
+    return record.files().stream()
+        .filter(copy -> copy.replaces().isPresent() && !copy.excluded() && isUnjoined(copy.file()))
+        .findFirst()
+        .map(copy -> List.<Step>of(new Step.Join(copy)))
+        .orElseGet(() -> due(record).stream().<Step>map(Step.Replace::new).toList());
+  }
+
+  /** Returns what the copies that are not {@linkplain #due due} are waiting for. */
+  List<Wait> waits(VolumeRecord record) {
+    List<Wait> waits = new ArrayList<>();
+    for (Copy copy : record.files()) {
+      VolumeFile file = copy.file();
+      if (members.isInSync(file) || record.replacementOf(file).isPresent()) {
+        continue;
+      }
+      if (copy.replaces().isPresent()
+          && !copy.excluded()
+          && (members.isInUse(file) || members.isSpare(file) || isUnjoined(file))) {
+        waits.add(Wait.of(WaitKind.REBUILDING, file, "a new copy is being rebuilt"));
+      } else if (members.isSpare(file)) {
+        if (drainedPools.contains(file.pool())) {
+          waits.add(Wait.of(WaitKind.OPERATOR_NEEDED, file, "a spare is not moved automatically"));
+        }
+      } else if (!members.isInUse(file) && members.hasVacantRole() && !isDue(copy)) {
+        Optional<Duration> remaining = remaining(copy);
+        waits.add(
+            new Wait(
+                remaining.isPresent() ? WaitKind.REPLACEMENT_DUE : WaitKind.OPERATOR_NEEDED,
+                Optional.of(file),
+                remaining,
+                remaining.isEmpty() && isReplaceable(copy)
+                    ? "replace-after is off"
+                    : causeOf(copy)));
+      }
+    }
+    return waits;
+  }
+
+  private String causeOf(Copy copy) {
+    DiskFailureCause cause = members.cause(copy.file()).orElse(DiskFailureCause.UNKNOWN);
+    return (copy.excluded() && !cause.isCommand() ? DiskFailureCause.EXCLUDED : cause)
+        .description();
+  }
+}

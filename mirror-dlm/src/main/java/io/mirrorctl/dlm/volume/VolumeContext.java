@@ -1,0 +1,28 @@
+package io.mirrorctl.dlm.volume;
+
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.pool.MemberFileName;
+import java.util.UUID;
+
+/** The components that all steps of the volume logic use. */
+record VolumeContext(VolumeRecords records, PoolInventory pools, VolumeHost host, Env env) {
+  /** Returns the number of bitmap slots of a new volume. */
+  int slots() {
+    return host.cluster().isPresent() ? Volumes.MAX_NODES : 1;
+  }
+
+  /** Returns a volume's array, which must be running on this node. */
+  RunningVolume running(VolumeRecord record) throws ArrayException {
+    return host.running(record.uuid())
+        .orElseThrow(() ->
+            ArrayException.failed(
+                "%s is not running on this node; mirrorctl status shows why"
+                    .formatted(record.name())));
+  }
+
+  /** Returns a new name for a file of a volume. */
+  VolumeFile newFile(String volume, UUID array, UUID pool) {
+    return VolumeFile.of(pool, MemberFileName.random(volume, array, env.random()));
+  }
+}

@@ -1,0 +1,312 @@
+package io.mirrorctl.dlm.volume;
+
+import com.google.common.io.Closer;
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.array.NewVolume;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.DeviceAccess;
+import io.mirrorctl.core.format.SuperblockArrayName;
+import io.mirrorctl.core.format.VolumeLayout;
+import io.mirrorctl.core.pool.MemberFileSize;
+import io.mirrorctl.core.pool.Pool;
+import io.mirrorctl.core.pool.PoolException;
+import io.mirrorctl.dlm.log.Slf4jLoggerBridge;
+import io.mirrorctl.dlm.volume.VolumeRecord.Copy;
+import io.mirrorctl.dlm.volume.VolumeRecord.Reason;
+import io.mirrorctl.dlm.volume.VolumeRecord.State;
+import io.mirrorctl.dlm.volume.VolumeRecord.Trash;
+import io.mirrorctl.dlm.volume.VolumeReport.PoolState;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.HashSet;
+import java.util.List;
+import java.util.Optional;
+import java.util.Set;
+import java.util.UUID;
+
+/**
+ * Creates volumes, and finishes or discards those whose creation was interrupted.
+ *
+ * <p>Only the thread that has recorded a new UUID ever formats its files, because a late superblock
+ * write would destroy data. An interrupted create discards only temporary names, because a restored
+ * store can show a volume that has been used as being created.
+ */
+final class VolumeCreator {
+  private static final System.Logger LOG = Slf4jLoggerBridge.of(VolumeCreator.class);
+  private static final int MAX_MEMBERS = 8;
+
+  /** How long a failed create waits for the removal of its files. */
+  private static final Duration CLEANUP_TIMEOUT = Duration.ofSeconds(5);
+
+  private final VolumeContext context;
+  private final VolumeRecords records;
+  private final PoolInventory pools;
+  private final VolumeDeleter deleter;
+
+  VolumeCreator(VolumeContext context, VolumeDeleter deleter) {
+    this.context = context;
+    this.records = context.records();
+    this.pools = context.pools();
+    this.deleter = deleter;
+  }
+
+  /** Implements {@link Volumes#create}. */
+  Volumes.Created create(VolumeRequest request, boolean dryRun) throws IOException {
+    long size = validate(request);
+    while (true) {
+      Optional<VolumeRecord> existing = records.latest().named(request.name());
+      Optional<Volumes.Created> created = Optional.empty();
+      if (existing.isEmpty()) {
+        created = createNew(request, size, dryRun);
+      } else if (existing.get().state() == State.READY || dryRun) {
+        created = Optional.of(repeated(request, size, existing.get()));
+      } else {
+        var _ = pools.refresh();
+        try (var ownership = records.own(existing.get(), VolumeRecords.COMMAND_TIMEOUT)) {
+          resolve(ownership);
+        }
+      }
+      if (created.isPresent()) {
+        return created.get();
+      }
+    }
+  }
+
+  private static long validate(VolumeRequest request) throws ArrayException {
+    Optional<String> badName = SuperblockArrayName.validationError(request.name());
+    if (badName.isPresent()) {
+      throw ArrayException.failed(badName.get());
+    }
+    if (request.members() < 1 || request.members() > MAX_MEMBERS) {
+      throw ArrayException.failed("a volume has 1 to %d members".formatted(MAX_MEMBERS));
+    }
+    if (!List.of(0, 512, 4096).contains(request.sectorBytes())) {
+      throw ArrayException.failed("the sector size of a volume must be 512 or 4096");
+    }
+    return VolumeSizes.checked(request.sizeBytes());
+  }
+
+  private Volumes.Created repeated(VolumeRequest request, long size, VolumeRecord record)
+      throws ArrayException {
+    List<String> labels = labelsOf(record);
+    long members = record.files().stream().filter(copy -> copy.replaces().isEmpty()).count();
+    if (record.sizeBytes() != size
+        || members != request.members()
+        || (request.sectorBytes() != 0 && request.sectorBytes() != record.sectorBytes())
+        || !labels.containsAll(request.pools())) {
+      throw ArrayException.failed(
+          "a volume named %s already exists, with a size of %s and %d-byte sectors in %s; use another name"
+              .formatted(
+                  record.name(),
+                  VolumeSizes.format(record.sizeBytes()),
+                  record.sectorBytes(),
+                  String.join(", ", labels)));
+    }
+    return new Volumes.Created(record, true, labels);
+  }
+
+  private List<String> labelsOf(VolumeRecord record) {
+    PoolListings listings = pools.cached();
+    return record.memberFiles().stream().map(file -> listings.label(file.pool())).toList();
+  }
+
+  /** Creates a volume, or returns empty if another command has taken the name in the meantime. */
+  private Optional<Volumes.Created> createNew(VolumeRequest request, long size, boolean dryRun)
+      throws IOException {
+    records.readDrainedPools();
+    PoolSurvey survey = PoolSurvey.take(context);
+    try {
+      context.host().checkNewVolume(request.name());
+    } catch (IOException e) {
+      if (records.latest().named(request.name()).isPresent()) {
+        return Optional.empty();
+      }
+      throw e;
+    }
+    UUID uuid = context.env().randomUuid();
+    try (var ownership = records.ownNew(uuid)) {
+      Optional<VolumeRecord> planned =
+          records.locked(current -> {
+            if (current.named(request.name()).isPresent()) {
+              return Optional.empty();
+            }
+            VolumeRecord record = plan(request, uuid, size, survey, current);
+            if (!dryRun) {
+              ownership.insert(current, record);
+            }
+            return Optional.of(record);
+          });
+      if (planned.isPresent() && !dryRun) {
+        planned = Optional.of(build(ownership));
+      }
+      return planned.map(record -> new Volumes.Created(record, false, labelsOf(record)));
+    } catch (IOException e) {
+      try {
+        var _ = deleter.awaitRemoval(uuid, CLEANUP_TIMEOUT);
+      } catch (IOException cleanupFailure) {
+        e.addSuppressed(cleanupFailure);
+      }
+      throw e;
+    }
+  }
+
+  private VolumeRecord plan(
+      VolumeRequest request,
+      UUID uuid,
+      long size,
+      PoolSurvey survey,
+      VolumeRecords.Snapshot current)
+      throws ArrayException {
+    String name = request.name();
+    checkLimit(name, current);
+    NamesakeRule.checkCreate(name, uuid, survey.unclaimed(current), survey.pools());
+    var need =
+        new Placement.Need(
+            VolumeSizes.ofFile(size, context.slots()).bytes(), request.sectorBytes());
+    List<PoolState> chosen =
+        new Placement(survey.pools(), current, context.host().cluster().isPresent())
+            .forNewVolume(request, need);
+    int poolSectorBytes =
+        chosen.stream()
+            .mapToInt(pool -> pool.status().orElseThrow().sectorBytes())
+            .max()
+            .orElseThrow();
+    return new VolumeRecord(
+        name,
+        uuid,
+        State.CREATING,
+        size,
+        request.sectorBytes() == 0 ? poolSectorBytes : request.sectorBytes(),
+        false,
+        request.coherent(),
+        VolumeRecord.NO_OWNER,
+        chosen.stream()
+            .map(pool -> Copy.of(context.newFile(name, uuid, pool.pool().uuid())))
+            .toList(),
+        List.of());
+  }
+
+  /** Refuses a further volume if the limit has been reached. */
+  static void checkLimit(String name, VolumeRecords.Snapshot current) throws ArrayException {
+    if (current.all().stream().filter(VolumeRecord::exists).count() >= Volumes.MAX_VOLUMES) {
+      throw ArrayException.failed(
+          "%s cannot be added, because the limit of %d volumes has been reached; delete a volume first"
+              .formatted(name, Volumes.MAX_VOLUMES));
+    }
+  }
+
+  private VolumeRecord build(VolumeRecords.Ownership ownership) throws IOException {
+    VolumeRecord record = ownership.record();
+    try {
+      MemberFileSize size = VolumeSizes.ofFile(record.sizeBytes(), context.slots());
+      for (VolumeFile file : record.memberFiles()) {
+        ownership.check();
+        pools.run(file.pool(), pool -> pool.create(file.fileName().asTemporary(), size));
+      }
+      ownership.check();
+      format(record);
+      // A volume that was deleted in the meantime must not get final names.
+      ownership.change(now -> now);
+    } catch (IOException e) {
+      try {
+        ownership.change(VolumeCreator::discarded);
+      } catch (IOException discardFailure) {
+        e.addSuppressed(discardFailure);
+      }
+      throw e;
+    }
+    // The order of the renames matters to resolve.
+    for (VolumeFile file : record.memberFiles()) {
+      ownership.check();
+      pools.run(file.pool(), pool -> pool.rename(file.fileName().asTemporary(), file.fileName()));
+    }
+    return ownership.change(now -> now.withState(State.READY).withOwner(VolumeRecord.NO_OWNER));
+  }
+
+  private void format(VolumeRecord record) throws IOException {
+    var volume =
+        new NewVolume(
+            record.name(),
+            record.uuid(),
+            new VolumeLayout(record.sizeBytes(), context.slots()),
+            record.sectorBytes(),
+            context.host().cluster());
+    boolean _ =
+        pools.limited(
+            String.join(" or ", labelsOf(record)),
+            () -> {
+              try (Closer open = Closer.create()) {
+                List<BlockDevice> devices = new ArrayList<>();
+                for (VolumeFile file : record.memberFiles()) {
+                  Pool pool = pools.usable(file.pool()).pool();
+                  devices.add(
+                      open.register(
+                          pool.open(file.fileName().asTemporary(), new DeviceAccess.Exclusive())));
+                }
+                volume.write(devices, context.env());
+              }
+              return true;
+            });
+  }
+
+  private static VolumeRecord discarded(VolumeRecord record) {
+    return record
+        .withState(State.DELETED)
+        .withOwner(VolumeRecord.NO_OWNER)
+        .withFiles(
+            List.of(),
+            record.memberFiles().stream()
+                .map(file -> new Trash(file.asTemporary(), Reason.ABANDONED))
+                .toList());
+  }
+
+  /**
+   * Finishes or discards a volume that is still being created although its creator has stopped.
+   *
+   * @throws IOException if the decision needs a pool that is unavailable
+   */
+  void resolve(VolumeRecords.Ownership ownership) throws IOException {
+    if (ownership.existing().filter(record -> record.state() == State.CREATING).isEmpty()) {
+      return;
+    }
+    VolumeRecord record = ownership.record();
+    Set<VolumeFile> present = new HashSet<>();
+    List<String> failures = new ArrayList<>();
+    for (VolumeFile file : record.memberFiles()) {
+      try {
+        pools
+            .call(file.pool(), Pool::list)
+            .forEach(listed -> present.add(VolumeFile.of(file.pool(), listed.name())));
+      } catch (PoolException e) {
+        failures.add(String.valueOf(e.getMessage()));
+      }
+    }
+    boolean noneRenamed = present.contains(record.memberFiles().getFirst().asTemporary());
+    if (record.memberFiles().stream().anyMatch(present::contains)) {
+      ownership.change(now -> finished(now, present));
+      LOG.log(Level.INFO, "{0}: the interrupted create has been finished", record.name());
+    } else if (failures.isEmpty() || noneRenamed) {
+      ownership.change(VolumeCreator::discarded);
+      LOG.log(Level.INFO, "{0}: the interrupted create has been discarded", record.name());
+    } else {
+      throw ArrayException.failed(
+          "an interrupted create of %1$s can be neither finished nor undone, because %2$s; restore that pool, or run mirrorctl delete %1$s --force"
+              .formatted(record.name(), failures.getFirst()));
+    }
+  }
+
+  /** Returns the ready record, in which {@link FileAdopter} finishes the remaining renames. */
+  private static VolumeRecord finished(VolumeRecord record, Set<VolumeFile> present) {
+    VolumeRecord next = record.withState(State.READY);
+    for (VolumeFile file : record.memberFiles()) {
+      if (!present.contains(file)) {
+        next =
+            next.withCopy(
+                file, copy -> copy.withFormerName(Optional.of(file.asTemporary().name())));
+      }
+    }
+    return next;
+  }
+}

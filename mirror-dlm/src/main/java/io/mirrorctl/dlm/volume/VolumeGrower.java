@@ -1,0 +1,85 @@
+package io.mirrorctl.dlm.volume;
+
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.array.MirrorArray;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.pool.MemberFileSize;
+import io.mirrorctl.core.pool.PoolFile;
+import java.io.IOException;
+import java.util.List;
+import java.util.Optional;
+
+/**
+ * Enlarges volumes: it extends the files, records the size, and resizes the array. Each step is
+ * idempotent, so an interrupted grow is repeated from its beginning.
+ */
+final class VolumeGrower {
+  private final VolumeContext context;
+
+  VolumeGrower(VolumeContext context) {
+    this.context = context;
+  }
+
+  /** Implements {@link Volumes#grow}. */
+  long grow(String name, long requestedBytes, boolean dryRun) throws IOException {
+    long size = VolumeSizes.checked(requestedBytes);
+    VolumeRecord record = context.records().latest().ready(name);
+    if (dryRun) {
+      var _ = check(record, size);
+    } else {
+      try (var ownership = context.records().own(record, VolumeRecords.COMMAND_TIMEOUT)) {
+        grow(ownership, size);
+      }
+    }
+    return size;
+  }
+
+  void grow(VolumeRecords.Ownership ownership, long size) throws IOException {
+    List<VolumeFile> files = check(ownership.record(), size);
+    MirrorArray array = context.running(ownership.record()).array();
+    MemberFileSize fileSize = VolumeSizes.ofFile(size, array.status().slots());
+    for (VolumeFile file : files) {
+      ownership.check();
+      context.pools().run(file.pool(), pool -> pool.extend(file.fileName(), fileSize));
+    }
+    ownership.change(now -> now.withSize(size));
+    if (!files.isEmpty()) {
+      array.members().growZeroed(size / SectorRange.SECTOR_BYTES);
+    }
+  }
+
+  /** Refuses a grow that cannot succeed, and otherwise returns the files to extend. */
+  private List<VolumeFile> check(VolumeRecord record, long size) throws IOException {
+    MirrorArray array = context.running(record).array();
+    MemberSnapshot members = MemberSnapshot.of(array);
+    if (size < members.sizeBytes()) {
+      throw ArrayException.refused(
+          "%s has a size of %s, and a volume cannot shrink; create a smaller volume and copy the data to it"
+              .formatted(record.name(), VolumeSizes.format(members.sizeBytes())));
+    }
+    if (size == members.sizeBytes()) {
+      return List.of();
+    }
+    array.members().checkGrowZeroed(size / SectorRange.SECTOR_BYTES);
+    PoolListings pools = context.pools().refresh();
+    var placement =
+        new Placement(pools, context.records().current(), context.host().cluster().isPresent());
+    long fileBytes = VolumeSizes.ofFile(size, members.status().slots()).bytes();
+    List<VolumeFile> files =
+        record.memberFiles().stream()
+            .filter(file -> members.isInUse(file) || members.isSpare(file))
+            .toList();
+    for (VolumeFile file : files) {
+      var _ = context.pools().usable(file.pool());
+      long added = fileBytes - pools.listed(file).map(PoolFile::sizeBytes).orElse(0L);
+      Optional<String> lack =
+          pools.find(file.pool()).flatMap(pool -> placement.lackOfSpace(pool, added));
+      if (lack.isPresent()) {
+        throw ArrayException.failed(
+            "%s cannot grow to %s, because %s; choose a smaller --size, or free space in that pool"
+                .formatted(record.name(), VolumeSizes.format(size), lack.get()));
+      }
+    }
+    return files;
+  }
+}

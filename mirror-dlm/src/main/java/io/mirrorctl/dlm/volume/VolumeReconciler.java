@@ -1,0 +1,347 @@
+package io.mirrorctl.dlm.volume;
+
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.pool.PoolException;
+import io.mirrorctl.dlm.log.Slf4jLoggerBridge;
+import io.mirrorctl.dlm.volume.VolumeRecord.Reason;
+import io.mirrorctl.dlm.volume.VolumeRecord.State;
+import io.mirrorctl.dlm.volume.VolumeRecord.Trash;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.HashMap;
+import java.util.HashSet;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.Set;
+import java.util.TreeMap;
+import java.util.UUID;
+import java.util.concurrent.Future;
+import java.util.concurrent.locks.ReentrantLock;
+
+/**
+ * The loop that finishes interrupted work, replaces lost copies and empties the trash. Every node
+ * runs it to keep its view current, but only the {@linkplain VolumeHost#isCoordinator coordinator}
+ * acts. A pass only compares values in memory, and leaves all I/O to {@link BackgroundSteps}.
+ *
+ * <p>Threading: one pass at a time, on {@link Env#io}.
+ */
+final class VolumeReconciler {
+  private static final System.Logger LOG = Slf4jLoggerBridge.of(VolumeReconciler.class);
+
+  /** The interval between passes while the records are changing. */
+  private static final Duration BUSY_INTERVAL = Duration.ofMillis(200);
+
+  private static final Duration BUSY_TIME = Duration.ofSeconds(3);
+  private static final Duration IDLE_INTERVAL = Duration.ofSeconds(1);
+  private static final Duration LISTING_INTERVAL = Duration.ofSeconds(5);
+
+  /** How long no host must have had a pool before it counts as removed. */
+  private static final Duration POOL_REMOVAL_TIME = Duration.ofMinutes(1);
+
+  private final VolumeContext context;
+  private final VolumeRecords records;
+  private final VolumeCreator creator;
+  private final VolumeDeleter deleter;
+  private final VolumeGrower grower;
+  private final FileAdopter adopter;
+  private final MemberReplacer replacer;
+  private final TrashCollector collector;
+  private final BackgroundSteps steps;
+  private final ReentrantLock passLock = new ReentrantLock();
+  private Map<UUID, Long> unknownSince = Map.of();
+  private boolean wasCoordinator;
+  private long seenChanges = -1;
+  private long listedMillis;
+  private volatile long changedMillis;
+  private volatile boolean started;
+  private volatile boolean closed;
+
+  VolumeReconciler(
+      VolumeContext context,
+      VolumeCreator creator,
+      VolumeDeleter deleter,
+      VolumeGrower grower,
+      FileAdopter adopter,
+      MemberReplacer replacer,
+      TrashCollector collector) {
+    this.context = context;
+    this.records = context.records();
+    this.creator = creator;
+    this.deleter = deleter;
+    this.grower = grower;
+    this.adopter = adopter;
+    this.replacer = replacer;
+    this.collector = collector;
+    this.steps = new BackgroundSteps(context.env());
+  }
+
+  void start() {
+    changedMillis = context.env().millis();
+    started = true;
+    repeat();
+  }
+
+  private void repeat() {
+    if (!closed) {
+      wake();
+      boolean isBusy = context.env().millis() - changedMillis < BUSY_TIME.toMillis();
+      Future<?> _ = context.env().after(isBusy ? BUSY_INTERVAL : IDLE_INTERVAL, this::repeat);
+    }
+  }
+
+  /** Starts a pass, unless one is running. */
+  void wake() {
+    if (started) {
+      context.env().ioWhenPossible(this::runPass);
+    }
+  }
+
+  void close() {
+    closed = true;
+  }
+
+  /** Returns why the last step for a volume failed on this node. */
+  Optional<String> failure(VolumeRecord record) {
+    return steps.failure(record.uuid().toString());
+  }
+
+  private void runPass() {
+    if (closed || !passLock.tryLock()) {
+      return;
+    }
+    try {
+      pass();
+    } catch (IOException e) {
+      LOG.log(Level.DEBUG, "cannot read the records of the volumes; will retry", e);
+    } finally {
+      passLock.unlock();
+    }
+  }
+
+  private void pass() throws IOException {
+    VolumeRecords.Snapshot current = refresh();
+    boolean isCoordinator = context.host().isCoordinator();
+    if (isCoordinator && !wasCoordinator) {
+      replacer.setLost(List.of());
+    }
+    wasCoordinator = isCoordinator;
+    PoolListings pools = context.pools().cached();
+    List<VolumeFile> lost = new ArrayList<>();
+    for (VolumeRecord record : current.all()) {
+      Optional<RunningVolume> running =
+          record.state() == State.READY ? context.host().running(record.uuid()) : Optional.empty();
+      Optional<MemberSnapshot> members = running.map(volume -> MemberSnapshot.of(volume.array()));
+      members.ifPresent(snapshot ->
+          record.memberFiles().stream().filter(file -> !snapshot.isInUse(file)).forEach(lost::add));
+      if (isCoordinator && !records.isBusy(record)) {
+        requestStep(record, current, running, members, pools);
+      } else if (record.owner() == context.host().incarnation() && !records.isBusy(record)) {
+        request(record, () -> whileOwning(record, _ -> {}));
+      } else if (isCoordinator) {
+        steps.keep(record.uuid().toString());
+      }
+    }
+    replacer.setLost(lost);
+    requestTrashSteps(current, pools, isCoordinator);
+    steps.endPass();
+  }
+
+  /** Reads the records if they have changed, and keeps the listings of the pools current. */
+  private VolumeRecords.Snapshot refresh() throws IOException {
+    long now = context.env().millis();
+    long changes = records.changeCount();
+    boolean hasChanged = changes != seenChanges;
+    boolean isDue = hasChanged || now - listedMillis >= LISTING_INTERVAL.toMillis();
+    if (hasChanged) {
+      changedMillis = now;
+    }
+    seenChanges = changes;
+    try {
+      VolumeRecords.Snapshot current = records.current();
+      if (isDue && (hasChanged || !context.host().pools().isEmpty())) {
+        records.readDrainedPools();
+      }
+      return current;
+    } finally {
+      if (isDue) {
+        listedMillis = now;
+        context.pools().poll();
+      }
+    }
+  }
+
+  private void requestStep(
+      VolumeRecord record,
+      VolumeRecords.Snapshot current,
+      Optional<RunningVolume> running,
+      Optional<MemberSnapshot> members,
+      PoolListings pools) {
+    if (record.state() == State.CREATING) {
+      request(record, () -> whileOwning(record, creator::resolve));
+    } else if (record.owner() != VolumeRecord.NO_OWNER) {
+      request(record, () -> whileOwning(record, _ -> {}));
+    } else if (record.state() == State.DELETED) {
+      if (record.equals(current.byKey().get(record.name()))) {
+        request(
+            record,
+            () -> {
+              deleter.releaseKey(record);
+              return true;
+            });
+      } else if (record.trash().isEmpty()) {
+        request(record, () -> collector.finishDelete(record));
+      }
+    } else if (members
+        .filter(snapshot -> !replacer.rules(snapshot).isSettled(record))
+        .isPresent()) {
+      request(record, () -> reconcileRunning(record, running.orElseThrow(), pools));
+    }
+  }
+
+  private void request(VolumeRecord record, BackgroundSteps.Step step) {
+    steps.request(record.uuid().toString(), record.name(), step);
+  }
+
+  /** An operation that needs the ownership of a volume. */
+  @FunctionalInterface
+  private interface Owned {
+    void run(VolumeRecords.Ownership ownership) throws IOException;
+  }
+
+  private boolean whileOwning(VolumeRecord record, Owned operation) throws IOException {
+    Optional<VolumeRecords.Ownership> acquired = records.tryOwn(record.uuid());
+    if (acquired.isPresent()) {
+      try (var ownership = acquired.get()) {
+        operation.run(ownership);
+      }
+    }
+    return true;
+  }
+
+  private boolean reconcileRunning(VolumeRecord seen, RunningVolume running, PoolListings pools)
+      throws IOException {
+    VolumeRecord record = seen;
+    if (pools.unclaimedMembers(records.cached()).stream()
+        .anyMatch(file -> file.fileName().array().equals(seen.uuid()))) {
+      record = adopter.claimUnlisted(record, PoolSurvey.take(context));
+    }
+    record = adopter.finishRenames(record);
+    if (running.array().isReadOnly() || record.state() != State.READY) {
+      return true;
+    }
+    replacer.reconcile(record, running);
+    MemberSnapshot members = MemberSnapshot.of(running.array());
+    if (record.sizeBytes() <= members.sizeBytes() || members.status().degraded()) {
+      return true;
+    }
+    return whileOwning(
+        record,
+        ownership -> {
+          long size = ownership.record().sizeBytes();
+          if (size > MemberSnapshot.of(running.array()).sizeBytes()) {
+            grower.grow(ownership, size);
+          }
+        });
+  }
+
+  private void requestTrashSteps(
+      VolumeRecords.Snapshot current, PoolListings pools, boolean isCoordinator) {
+    collector.retain(current);
+    Map<UUID, Long> unknown = new HashMap<>();
+    Map<UUID, List<Trash>> unconditional = new TreeMap<>();
+    for (VolumeRecord record : current.all()) {
+      for (Trash entry : records.isBusy(record) ? List.<Trash>of() : record.trash()) {
+        VolumeFile file = entry.file();
+        boolean isUsable = pools.usable(file.pool()).isPresent();
+        if (!isCoordinator) {
+          if (entry.reason() == Reason.REPLACED && pools.listed(file).isPresent()) {
+            steps.request(file.name(), record.name(), () -> explain(entry));
+          }
+        } else if (isRemoved(file.pool(), pools, unknown)) {
+          steps.request(
+              file.name(),
+              record.name(),
+              () -> {
+                collector.drop(entry);
+                return true;
+              });
+        } else if (isUsable && TrashCollector.isUnconditional(entry.reason())) {
+          unconditional.computeIfAbsent(file.pool(), _ -> new ArrayList<>()).add(entry);
+        } else if (isUsable && mayBeCollectable(entry, pools)) {
+          steps.request(file.name(), record.name(), () -> collector.collect(entry));
+        }
+      }
+    }
+    unconditional.forEach((pool, entries) ->
+        steps.request(pool.toString(), pools.label(pool), () -> collectAll(entries)));
+    for (UUID pool : isCoordinator ? records.drainedPools() : Set.<UUID>of()) {
+      if (isRemoved(pool, pools, unknown)) {
+        steps.request(
+            pool.toString(),
+            pool.toString(),
+            () -> {
+              records.setDrained(pool, false);
+              return true;
+            });
+      }
+    }
+    unknownSince = unknown;
+  }
+
+  private boolean mayBeCollectable(Trash entry, PoolListings pools) {
+    VolumeFile file = entry.file();
+    return pools.listed(file).isEmpty()
+        || (entry.reason() == Reason.REPLACED
+            && ReplacedFileRule.obstacle(file, context.host().running(file.fileName().array()))
+                .isEmpty());
+  }
+
+  /** Finds out whether a replaced file is kept, so that this node's report can say so too. */
+  private boolean explain(Trash entry) {
+    try {
+      boolean _ = collector.isDispensable(entry);
+    } catch (IOException e) {
+      LOG.log(Level.DEBUG, "cannot check a replaced file, which may have just been removed", e);
+    }
+    return false;
+  }
+
+  private boolean isRemoved(UUID pool, PoolListings pools, Map<UUID, Long> unknown) {
+    if (pools.find(pool).isPresent()) {
+      return false;
+    }
+    long now = context.env().millis();
+    long since = unknownSince.getOrDefault(pool, now);
+    unknown.put(pool, since);
+    return now - since >= POOL_REMOVAL_TIME.toMillis();
+  }
+
+  /** Removes files from one pool. A file that is still open is tried again in the next pass. */
+  private boolean collectAll(List<Trash> entries) throws IOException {
+    Set<UUID> open = new HashSet<>();
+    PoolException failure = null;
+    for (Trash entry : entries) {
+      UUID array = entry.file().fileName().array();
+      try {
+        // The later names of an array wait, because a rename may still move the file to them.
+        if (!open.contains(array) && !collector.collect(entry)) {
+          open.add(array);
+        }
+      } catch (PoolException e) {
+        open.add(array);
+        if (e.reason() == PoolException.Reason.FAILED) {
+          failure = e;
+        } else if (e.reason() != PoolException.Reason.IN_USE) {
+          throw e;
+        }
+      }
+    }
+    if (failure != null) {
+      throw failure;
+    }
+    return true;
+  }
+}

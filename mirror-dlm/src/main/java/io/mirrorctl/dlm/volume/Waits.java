@@ -1,0 +1,42 @@
+package io.mirrorctl.dlm.volume;
+
+import io.mirrorctl.core.env.Env;
+import java.io.InterruptedIOException;
+import java.time.Duration;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.Future;
+
+/** Waits that take their time from {@link Env}, so that a simulation can run them. */
+final class Waits {
+  private Waits() {}
+
+  /** Returns whether a future completes, normally or not, within the timeout. */
+  static boolean completes(CompletableFuture<?> future, Duration timeout, Env env)
+      throws InterruptedIOException {
+    var ended = new CountDownLatch(1);
+    var _ = future.whenComplete((_, _) -> ended.countDown());
+    Future<?> timer = env.after(timeout, ended::countDown);
+    try {
+      ended.await();
+    } catch (InterruptedException _) {
+      throw interrupted();
+    } finally {
+      timer.cancel(false);
+    }
+    return future.isDone();
+  }
+
+  static void sleep(Duration time, Env env) throws InterruptedIOException {
+    try {
+      env.sleep(time);
+    } catch (InterruptedException _) {
+      throw interrupted();
+    }
+  }
+
+  private static InterruptedIOException interrupted() {
+    Thread.currentThread().interrupt();
+    return new InterruptedIOException("interrupted while waiting for a pool or another node");
+  }
+}
