@@ -28,6 +28,8 @@ final class HostConfigFileGenerator {
 
   static final String CA = "/etc/mirrorctl/cluster-ca.pem";
   static final String IDENTITY = "/etc/mirrorctl/host.pem";
+  static final String UNIT_DIRECTORY = "/etc/systemd/system/";
+  private static final String MOUNT_OPTIONS = "noatime,nodev,nosuid,noexec";
   private static final String ZOOKEEPER_USER = "/etc/mirrorctl/zookeeper-user";
   private static final String HEADER =
       "# Written by \"mirrorctl setup\", which never overwrites your changes.\n";
@@ -46,6 +48,7 @@ final class HostConfigFileGenerator {
    */
   HostConfigFileGenerator(HostSetupSettings settings, List<String> tlsHosts) throws IOException {
     this.settings = settings;
+    settings.pools().entries().forEach(this::addMount);
     if (settings.cluster().isPresent()) {
       ClusterDefinition cluster = settings.cluster().get();
       files.put(cluster.file(), VersionedJsonCodec.encode(cluster));
@@ -57,7 +60,15 @@ final class HostConfigFileGenerator {
       if (settings.self().votes()) {
         addZooKeeper(cluster);
       }
-      settings.disks().forEach(disk -> addDiskServer(cluster, disk));
+      // This option lets the create and zero-superblock commands reuse a disk that no node has
+      // open.
+      settings.disks().forEach(disk -> addDiskServer(cluster, disk, "--allow-anonymous"));
+      for (HostPools.Entry pool : settings.pools().entries()) {
+        addDiskServer(cluster, pool.export(), "--pool-uuid=" + pool.uuid());
+        orderAfterMounts(diskUnit(pool.export()), List.of(pool));
+      }
+    } else {
+      orderAfterMounts(NODE_UNIT, settings.pools().entries());
     }
     if (!settings.witness()) {
       addNode();
@@ -106,6 +117,64 @@ final class HostConfigFileGenerator {
     files.put(file, HEADER + text);
   }
 
+  /** Adds the unit that mounts a pool's disk whenever the disk is present. */
+  private void addMount(HostPools.Entry pool) {
+    if (pool.disk().isEmpty()) {
+      return;
+    }
+    String source = pool.mountSource().orElseThrow();
+    String unit = pool.mountUnit().orElseThrow();
+    units.add(unit);
+    commands.add(
+        "mount -t xfs -o X-mount.mkdir,%s UUID=%s %s"
+            .formatted(MOUNT_OPTIONS, pool.uuid(), pool.directory()));
+    files.put(
+        UNIT_DIRECTORY + unit,
+        HEADER
+            + """
+            [Unit]
+            Description=mirrorctl pool %s
+            Documentation=man:mirrorctl-setup(1)
+            # Units stop in reverse order, so the pool is unmounted before its disk disappears.
+            After=iscsid.service open-iscsi.service iscsi.service blk-availability.service
+
+            [Mount]
+            What=%s
+            Where=%s
+            Type=xfs
+            Options=nofail,%s
+
+            # No unit requires this one, so a missing disk does not delay the boot.
+            [Install]
+            WantedBy=%s
+            """
+                .formatted(
+                    pool.name(),
+                    SystemdUnitEscaper.value(source),
+                    pool.directory(),
+                    MOUNT_OPTIONS,
+                    pool.disk().get().byUuid()
+                        ? SystemdUnitEscaper.mountUnit(Path.of(source))
+                            .replaceFirst("mount$", "device")
+                        : "multi-user.target"));
+  }
+
+  private void orderAfterMounts(String unit, List<HostPools.Entry> pools) {
+    String mounts =
+        pools.stream().flatMap(pool -> pool.mountUnit().stream()).distinct().collect(joining(" "));
+    if (!mounts.isEmpty()) {
+      files.put(
+          UNIT_DIRECTORY + unit + ".d/pools.conf",
+          HEADER
+              + """
+              # The service runs without a pool that is not mounted, and stops before a pool is unmounted.
+              [Unit]
+              After=%s
+              """
+                  .formatted(mounts));
+    }
+  }
+
   private void addZooKeeper(ClusterDefinition cluster) {
     // The directory name is derived from the CA's key, so that a later cluster of the same name
     // does not inherit this cluster's data.
@@ -150,12 +219,12 @@ final class HostConfigFileGenerator {
     addService("mirrorctl-zookeeper.service", "/etc/mirrorctl/zoo.cfg", text);
   }
 
-  private void addDiskServer(ClusterDefinition cluster, HostSetupSettings.Export disk) {
+  private void addDiskServer(
+      ClusterDefinition cluster, HostSetupSettings.Export disk, String kindOption) {
     List<String> options = new ArrayList<>();
     Collections.addAll(
         options, "--name=" + disk.name(), "--nbd=" + settings.self().endpoint(disk.port()));
-    // This option lets the create and zero-superblock commands reuse a disk that no node has open.
-    options.add("--allow-anonymous");
+    options.add(kindOption);
     cluster.hosts().forEach(host -> options.add("--allow=" + host.address()));
     if (cluster.tls()) {
       Collections.addAll(
@@ -182,12 +251,28 @@ final class HostConfigFileGenerator {
     Map<String, Object> keys = new LinkedHashMap<>();
     keys.put("name", settings.name());
     settings.cluster().ifPresent(cluster -> addClusterKeys(cluster, keys));
+    if (!settings.pools().entries().isEmpty()) {
+      keys.put("pools", settings.pools().entries().stream().map(this::poolKeys).toList());
+    }
+    settings.pools().replaceAfter().ifPresent(time -> keys.put("replace-after", time));
     var text = new StringBuilder();
     keys.forEach((key, value) ->
         text.append(
             "%s: %s\n".formatted(key, ControlSocketJsonSettings.MAPPER.writeValueAsString(value))));
     commands.add("mirrorctl node --config /etc/mirrorctl/node.yaml");
     addService(NODE_UNIT, "/etc/mirrorctl/node.yaml", text);
+  }
+
+  private Map<String, String> poolKeys(HostPools.Entry pool) {
+    Map<String, String> keys = new LinkedHashMap<>();
+    keys.put("name", pool.name());
+    keys.put("uuid", pool.uuid().toString());
+    if (settings.cluster().isPresent()) {
+      keys.put("url", settings.url(pool));
+    } else {
+      keys.put("path", pool.directory());
+    }
+    return keys;
   }
 
   private void addClusterKeys(ClusterDefinition cluster, Map<String, Object> keys) {

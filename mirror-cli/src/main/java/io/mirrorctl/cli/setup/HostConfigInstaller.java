@@ -40,13 +40,25 @@ final class HostConfigInstaller {
    * An installation step. In a dry run, the step is reported but not performed. A step with the
    * action "run" is a command that the operator must run manually.
    */
-  record Step(String action, String target) {}
+  record Step(String action, String target) {
+    /** The action for a pool that is skipped, because it is unavailable. */
+    static final String MISSING = "missing";
+
+    /** The action for a pool that stays mounted, because a program uses it. */
+    static final String BUSY = "busy";
+
+    boolean isChange() {
+      return !List.of("keep", "run", MISSING).contains(action);
+    }
+  }
 
   private final HostSystem host;
   private final Optional<SetupState> previous;
   private final Map<String, String> generated;
   private final boolean dryRun;
   private final Consumer<Step> steps;
+  private final HostPools previousPools;
+  private final PoolPreparer pools;
 
   HostConfigInstaller(
       HostSystem host, Optional<SetupState> previous, boolean dryRun, Consumer<Step> steps) {
@@ -55,6 +67,8 @@ final class HostConfigInstaller {
     this.generated = previous.map(SetupState::files).orElse(Map.of());
     this.dryRun = dryRun;
     this.steps = steps;
+    this.previousPools = previous.map(state -> state.settings().pools()).orElse(HostPools.NONE);
+    this.pools = new PoolPreparer(host, dryRun, steps);
   }
 
   /**
@@ -77,6 +91,11 @@ final class HostConfigInstaller {
         desired.unitOf(file.getKey()).ifPresent(restarts::add);
       }
     }
+    List<HostPools.Entry> added = settings.pools().notIn(previousPools);
+    for (HostPools.Entry pool : added) {
+      pools.create(pool, settings);
+    }
+    previousPools.notIn(settings.pools()).forEach(pools::retire);
     removeExcept(desired.units(), desired.files().keySet());
     for (String file : writes.keySet()) {
       if (file.endsWith(SERVER_ID_FILE)) {
@@ -89,11 +108,23 @@ final class HostConfigInstaller {
           new SetupState(settings, desired.files(), desired.units(), List.copyOf(restarts)));
     }
     writes.keySet().forEach(file -> steps.accept(new Step("write", file)));
+    if (host.runsSystemd()) {
+      if (hasUnitFile(writes.keySet())
+          || (!restarts.isEmpty() && hasUnitFile(desired.files().keySet()))) {
+        systemctl("daemon-reload");
+      }
+      for (HostPools.Entry pool : settings.pools().entries()) {
+        mount(pool, added.contains(pool));
+      }
+    }
+    for (HostPools.Entry pool : settings.pools().entries()) {
+      pools.adopt(pool, settings);
+    }
     if (!host.runsSystemd()) {
       desired.commands().forEach(command -> steps.accept(new Step("run", command)));
       return;
     }
-    for (String unit : desired.units()) {
+    for (String unit : desired.units().stream().filter(one -> !isMount(one)).toList()) {
       activate(
           unit,
           restarts.remove(unit),
@@ -105,11 +136,50 @@ final class HostConfigInstaller {
     }
   }
 
+  private static boolean isMount(String unit) {
+    return unit.endsWith(".mount");
+  }
+
+  private static boolean hasUnitFile(Set<String> files) {
+    return files.stream().anyMatch(file -> file.startsWith(HostConfigFileGenerator.UNIT_DIRECTORY));
+  }
+
+  /**
+   * Mounts the disk of a pool. The failure of an existing pool must not prevent its replacement.
+   */
+  private void mount(HostPools.Entry pool, boolean isNew) throws IOException {
+    if (pool.disk().isPresent() && (isNew || PoolPreparer.hasDisk(pool))) {
+      try {
+        activate(pool.mountUnit().orElseThrow(), false, true);
+      } catch (CommandException e) {
+        if (isNew) {
+          throw e;
+        }
+      }
+    }
+  }
+
+  private void unmount(String unit) throws IOException {
+    if (previous.orElseThrow().settings().cluster().isEmpty()) {
+      // The node opens its pools itself. It is started again with its new settings.
+      systemctl("stop", HostConfigFileGenerator.NODE_UNIT);
+    }
+    try {
+      systemctl("disable", "--now", unit);
+    } catch (IOException _) {
+      // A file system that stays mounted harms nothing, and the services must start again.
+    }
+    if (!dryRun && host.succeeds("systemctl", "is-active", unit)) {
+      steps.accept(new Step(Step.BUSY, unit));
+    }
+  }
+
   /**
    * Disables all units and deletes the installed files that have not been edited manually. The
    * disks and the services' data are kept.
    */
   void uninstall() throws IOException {
+    previousPools.entries().forEach(pools::retire);
     removeExcept(List.of(), Set.of());
     if (!dryRun && host.runsSystemd()) {
       // systemd stops this unit too once no other unit needs it, but asynchronously.
@@ -117,6 +187,7 @@ final class HostConfigInstaller {
     }
     if (!dryRun) {
       SizeLimitedFileIo.delete(host.path(HostSystem.SETUP_STATE));
+      SizeLimitedFileIo.delete(host.path(SetupState.POOLS));
     }
   }
 
@@ -256,6 +327,7 @@ final class HostConfigInstaller {
    */
   private void write(Map<String, String> files, SetupState state) throws IOException {
     Map<String, Optional<String>> replaced = new HashMap<>();
+    replaced.put(SetupState.POOLS, host.read(SetupState.POOLS));
     try {
       if (previous.isEmpty()) {
         replaced.put(HostSystem.SETUP_STATE, Optional.empty());
@@ -283,10 +355,15 @@ final class HostConfigInstaller {
     for (String unit : previous.map(SetupState::units).orElse(List.of()).reversed()) {
       if (!units.contains(unit) && host.runsSystemd()) {
         steps.accept(new Step("disable", unit));
-        systemctl("disable", "--now", unit);
+        if (isMount(unit)) {
+          unmount(unit);
+        } else {
+          systemctl("disable", "--now", unit);
+        }
       }
     }
-    for (String file : Sets.difference(generated.keySet(), files)) {
+    Set<String> obsolete = Sets.difference(generated.keySet(), files);
+    for (String file : obsolete) {
       Optional<String> current = host.read(file);
       if (current.isPresent()) {
         boolean edited = !current.get().equals(generated.get(file));
@@ -295,6 +372,9 @@ final class HostConfigInstaller {
           SizeLimitedFileIo.delete(host.path(file));
         }
       }
+    }
+    if (hasUnitFile(obsolete) && host.runsSystemd()) {
+      systemctl("daemon-reload");
     }
   }
 

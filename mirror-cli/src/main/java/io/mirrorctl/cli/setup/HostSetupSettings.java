@@ -2,6 +2,7 @@ package io.mirrorctl.cli.setup;
 
 import static java.util.Objects.requireNonNull;
 
+import com.fasterxml.jackson.annotation.JsonIgnore;
 import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.net.Endpoint;
 import java.util.Collections;
@@ -9,6 +10,8 @@ import java.util.List;
 import java.util.Optional;
 import java.util.Set;
 import java.util.TreeSet;
+import java.util.stream.Stream;
+import org.jspecify.annotations.Nullable;
 
 /**
  * The settings from which the configuration files of a host are generated.
@@ -16,20 +19,40 @@ import java.util.TreeSet;
  * @param name the name of the node
  * @param identity the host's private key and certificate, or an empty string outside a cluster
  * @param witness whether the host runs only ZooKeeper
+ * @param pools the pools, which {@link SetupState} stores separately
  */
 record HostSetupSettings(
     String name,
     Optional<ClusterDefinition> cluster,
     String identity,
     boolean witness,
-    List<Export> disks) {
+    List<Export> disks,
+    @JsonIgnore HostPools pools) {
   /** A disk that this host exports to the cluster. */
   record Export(String name, String path, int port) {}
 
-  HostSetupSettings {
-    requireNonNull(name);
-    requireNonNull(identity);
-    disks = List.copyOf(disks);
+  HostSetupSettings(
+      String name,
+      Optional<ClusterDefinition> cluster,
+      String identity,
+      boolean witness,
+      List<Export> disks,
+      @Nullable HostPools pools) {
+    this.name = requireNonNull(name);
+    this.cluster = cluster;
+    this.identity = requireNonNull(identity);
+    this.witness = witness;
+    this.disks = List.copyOf(disks);
+    this.pools = pools == null ? HostPools.NONE : pools;
+  }
+
+  HostSetupSettings(
+      String name,
+      Optional<ClusterDefinition> cluster,
+      String identity,
+      boolean witness,
+      List<Export> disks) {
+    this(name, cluster, identity, witness, disks, HostPools.NONE);
   }
 
   /** Returns this host's entry in its cluster. */
@@ -38,7 +61,24 @@ record HostSetupSettings(
   }
 
   HostSetupSettings with(ClusterDefinition changed) {
-    return new HostSetupSettings(name, Optional.of(changed), identity, witness, disks);
+    return new HostSetupSettings(name, Optional.of(changed), identity, witness, disks, pools);
+  }
+
+  HostSetupSettings with(HostPools changed) {
+    return new HostSetupSettings(name, cluster, identity, witness, disks, changed);
+  }
+
+  /** Returns the disks and pools for which this host runs a server. */
+  List<Export> served() {
+    return Stream.concat(
+            disks.stream(),
+            pools.entries().stream().filter(_ -> cluster.isPresent()).map(HostPools.Entry::export))
+        .toList();
+  }
+
+  /** Returns the URL below which a pool's files are exported. */
+  String url(HostPools.Entry pool) {
+    return url(new Export("", pool.directory(), pool.port()));
   }
 
   /** Returns the URL of a disk, which is also its name in the arrays, and so never changes. */
@@ -61,7 +101,7 @@ record HostSetupSettings(
     if (cluster.isPresent() && !witness) {
       ports.add(ClusterHost.NODE_PORT);
     }
-    disks.forEach(disk -> ports.add(disk.port()));
+    served().forEach(disk -> ports.add(disk.port()));
     return ports;
   }
 }

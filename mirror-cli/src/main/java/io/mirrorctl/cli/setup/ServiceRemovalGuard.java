@@ -1,11 +1,13 @@
 package io.mirrorctl.cli.setup;
 
 import io.mirrorctl.cli.host.HostSystem;
+import io.mirrorctl.core.pool.MemberFileName;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.answer.ReportedState.OfMember;
 import io.mirrorctl.node.daemon.ArrayDetail;
 import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.PoolOverview;
 import io.mirrorctl.node.daemon.control.NodeClient;
 import java.io.IOException;
 import java.nio.file.Files;
@@ -81,6 +83,53 @@ record ServiceRemovalGuard(HostSystem host, HostNetwork network, NodeClient node
               "%1$s uses %2$s; first move its data with mirrorctl replace %1$s %2$s --with DISK, or run mirrorctl stop %1$s --forget"
                   .formatted(array, member.path()));
         }
+      }
+    }
+  }
+
+  /** Checks that no volume has a member in one of the given pools. */
+  void checkPoolsUnused(HostSetupSettings settings, List<HostPools.Entry> pools)
+      throws IOException, InterruptedException {
+    if (pools.isEmpty()) {
+      return;
+    }
+    boolean nodeRuns = host.succeeds("systemctl", "is-active", HostConfigFileGenerator.NODE_UNIT);
+    PoolOverview overview = nodeRuns ? node.call(new NodeRequest.Pools()) : PoolOverview.NONE;
+    for (HostPools.Entry pool : pools) {
+      String label = settings.name() + ":" + pool.name();
+      Optional<PoolOverview.Pool> known =
+          overview.pools().stream().filter(one -> one.name().equals(label)).findFirst();
+      if (known.isEmpty()) {
+        checkUnknownPool(
+            settings,
+            pool,
+            nodeRuns
+                ? "the node on this host does not know the pool yet; check mirrorctl status"
+                : "the node on this host is not running; run systemctl start "
+                    + HostConfigFileGenerator.NODE_UNIT);
+      } else if (!known.get().duplicate() && !overview.volumesIn(known.get()).isEmpty()) {
+        throw new CommandException(
+            ExitCode.PROTECTED,
+            "the pool %1$s is used by %2$s; first move its data with mirrorctl replace --pool %1$s --wait, or run mirrorctl stop VOLUME --forget for each volume"
+                .formatted(label, PoolOverview.abbreviate(overview.volumesIn(known.get()))));
+      }
+    }
+  }
+
+  private void checkUnknownPool(HostSetupSettings settings, HostPools.Entry pool, String reason)
+      throws IOException {
+    if (settings.cluster().isPresent()) {
+      checkUnreachable(settings, List.of(pool.export()), reason);
+      return;
+    }
+    Path directory = Path.of(pool.directory());
+    try (Stream<Path> files = Files.isDirectory(directory) ? Files.list(directory) : Stream.of()) {
+      if (files.anyMatch(
+          file -> MemberFileName.tryParse(file.getFileName().toString()).isPresent())) {
+        throw new CommandException(
+            ExitCode.PROTECTED,
+            "volumes may be using the files in the pool %s. This cannot be checked, because %s"
+                .formatted(pool.name(), reason));
       }
     }
   }

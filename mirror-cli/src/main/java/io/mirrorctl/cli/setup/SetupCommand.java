@@ -32,13 +32,13 @@ import picocli.CommandLine.Option;
       "Configure and start the services of this host.",
       "Without options, a new host gets a standalone node. The command writes ordinary files to"
           + " /etc/mirrorctl/ and enables systemd units. It can be repeated, restarts only services"
-          + " whose settings have changed, and never overwrites an edited file or a disk."
+          + " whose settings have changed, and never overwrites an edited file or a disk that holds data."
     },
     footer = {
       "",
-      "Example: mirrorctl setup",
-      "         mirrorctl setup --cluster lab --hosts h1,h2,h3 --tls --disk /dev/sdb",
-      "         mirrorctl setup --join lab.cluster --disk /dev/sdb"
+      "Example: mirrorctl setup --pool /dev/sdb --pool /dev/sdc",
+      "         mirrorctl setup --cluster lab --hosts h1,h2,h3 --tls --pool /dev/sdb",
+      "         mirrorctl setup --join lab.cluster --pool /dev/sdb"
     })
 public final class SetupCommand extends Subcommand {
   @Mixin private SetupOptions options;
@@ -110,8 +110,7 @@ public final class SetupCommand extends Subcommand {
     } catch (IllegalArgumentException e) {
       throw usage("%s", e.getMessage());
     }
-    boolean changed =
-        steps.stream().anyMatch(step -> !List.of("keep", "run").contains(step.action()));
+    boolean changed = steps.stream().anyMatch(HostConfigInstaller.Step::isChange);
     var report =
         CommandOutputReport.builder()
             .data("dryRun", dryRun.isGiven())
@@ -124,6 +123,17 @@ public final class SetupCommand extends Subcommand {
       report.line("Nothing needed to be changed.");
     } else {
       summary.forEach(report::line);
+    }
+    for (HostConfigInstaller.Step step : steps) {
+      if (step.action().equals(HostConfigInstaller.Step.MISSING)) {
+        console.note(
+            "the pool in %s is unavailable, because its disk is missing or not mounted, or lacks the pool's marker; repeat mirrorctl setup when it is back",
+            step.target());
+      } else if (step.action().equals(HostConfigInstaller.Step.BUSY)) {
+        console.note(
+            "%s is still mounted, because a program uses it; stop that program, and unmount it",
+            step.target());
+      }
     }
     tlsAdvice.forEach(report::line);
     console.print(report.build());
@@ -147,11 +157,14 @@ public final class SetupCommand extends Subcommand {
     checkArgument(
         requireNonNull(spec().mixins().get("options")).options().stream()
             .noneMatch(spec().commandLine().getParseResult()::hasMatchedOption),
-        "--remove removes all services, and can be combined only with --dry-run; for one disk, use --remove-disk");
+        "--remove removes all services, and can be combined only with --dry-run; for one disk, use --remove-disk, and for one pool, --remove-pool");
     if (previous.isPresent()) {
       var guard = new ServiceRemovalGuard(host, network, node());
       guard.checkNoAttachments();
       guard.checkUnused(previous.get(), previous.get().disks());
+      if (previous.get().cluster().isPresent()) {
+        guard.checkPoolsUnused(previous.get(), previous.get().pools().entries());
+      }
       installer.uninstall();
       exports.forgetExcept(previous.get().disks(), List.of());
     }
@@ -174,7 +187,12 @@ public final class SetupCommand extends Subcommand {
     if (previous.isPresent()) {
       List<HostSetupSettings.Export> removed = new ArrayList<>(previous.get().disks());
       removed.removeAll(settings.disks());
-      new ServiceRemovalGuard(host, network, node()).checkUnused(previous.get(), removed);
+      var guard = new ServiceRemovalGuard(host, network, node());
+      guard.checkUnused(previous.get(), removed);
+      // The volumes of a standalone node do not move into a cluster with their pools.
+      boolean joins = previous.get().cluster().isEmpty() && settings.cluster().isPresent();
+      guard.checkPoolsUnused(
+          previous.get(), previous.get().pools().notIn(joins ? HostPools.NONE : settings.pools()));
     } else if (isNodeRunning()) {
       throw new CommandException(
           ExitCode.PROTECTED,
@@ -251,18 +269,28 @@ public final class SetupCommand extends Subcommand {
             lines.add(
                 "The disk %s is exported as %s:%s."
                     .formatted(disk.path(), settings.name(), disk.name())));
+    for (HostPools.Entry pool : settings.pools().entries()) {
+      lines.add(
+          "The pool %s:%s is in %s.".formatted(settings.name(), pool.name(), pool.directory()));
+    }
     Optional<ClusterDefinition> before = previous.flatMap(HostSetupSettings::cluster);
     if (options.cluster.isPresent() && before.isEmpty()) {
       lines.add(
-          "Copy the secret file %s to each other host, and run there, with --disk for each of its disks:"
+          "Copy the secret file %s to each other host, and run there, with --pool or --disk for each of its disks:"
               .formatted(settings.cluster().orElseThrow().file()));
       lines.add("  mirrorctl setup --join %s.cluster".formatted(options.cluster.get()));
     } else if (!options.hosts.isEmpty() && !before.equals(settings.cluster())) {
       lines.add("On each host that still has the old host list, one at a time, run:");
       lines.add(
           "  mirrorctl setup --hosts %s".formatted(settings.cluster().orElseThrow().hostList()));
+    } else if (!options.pools.isEmpty()) {
+      lines.add(
+          "When two %s have a pool, create a volume with:"
+              .formatted(settings.cluster().isPresent() ? "hosts" : "disks"));
+      lines.add("  mirrorctl create NAME --size 10G");
     } else if (previous.isEmpty() && !settings.witness()) {
-      lines.add("To create an array, run:");
+      lines.add("To create a volume in pools, or an array of whole disks, run one of:");
+      lines.add("  mirrorctl create NAME --size 10G");
       lines.add("  mirrorctl create NAME DISK DISK --checksums --start");
     }
     return lines;

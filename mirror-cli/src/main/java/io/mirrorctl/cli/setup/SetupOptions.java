@@ -33,10 +33,40 @@ final class SetupOptions {
   Optional<Path> join = Optional.empty();
 
   @Option(
+      names = "--pool",
+      paramLabel = "DISK|DIRECTORY",
+      description =
+          "Store volumes here. A blank disk is formatted as XFS and mounted. A directory must be"
+              + " empty, and on local XFS or ext4. An existing pool keeps its files. Other commands"
+              + " can then refer to /dev/sdb of host h1 as h1:sdb. May be repeated.")
+  List<Path> pools = new ArrayList<>();
+
+  @Option(
+      names = "--remove-pool",
+      paramLabel = "NAME",
+      description = "Stop using a pool, such as sdb, that no volume needs. Nothing is erased.")
+  List<String> removedPools = new ArrayList<>();
+
+  @Option(
+      names = "--overcommit",
+      paramLabel = "N",
+      description =
+          "Let each pool of this host promise N times its space to volumes. The default is 1.")
+  Optional<Double> overcommit = Optional.empty();
+
+  @Option(
+      names = "--replace-after",
+      paramLabel = "DURATION|off",
+      description =
+          "Rebuild a volume's unreachable copy in another pool after this time. The default is"
+              + " 30m. Use the same value on all hosts.")
+  Optional<String> replaceAfter = Optional.empty();
+
+  @Option(
       names = "--disk",
       paramLabel = "DISK",
       description =
-          "Export this block device or file to the cluster. It must be blank or an array"
+          "Export this block device or file to the cluster as a whole. It must be blank or an array"
               + " member. Other commands can then refer to /dev/sdb of host h1 as h1:sdb. May be"
               + " repeated.")
   List<Path> disks = new ArrayList<>();

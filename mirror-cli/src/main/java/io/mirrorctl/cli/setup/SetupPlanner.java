@@ -19,6 +19,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
+import java.util.stream.Stream;
 
 /**
  * The planner that validates the options of {@code setup} against the host and computes the desired
@@ -33,6 +34,16 @@ record SetupPlanner(
     HostNetwork network,
     DiskExportPreparer exports) {
   HostSetupSettings plan(String hostName) throws IOException {
+    HostSetupSettings settings = planWithoutPools(hostName);
+    return settings.with(
+        new PoolPlanner(options, settings, previousPools(), exports).plan(network));
+  }
+
+  private HostPools previousPools() {
+    return previous.map(HostSetupSettings::pools).orElse(HostPools.NONE);
+  }
+
+  private HostSetupSettings planWithoutPools(String hostName) throws IOException {
     checkArgument(
         options.cluster.isEmpty() || options.join.isEmpty(),
         "use --cluster on the first host and --join on the others, but not both");
@@ -40,7 +51,7 @@ record SetupPlanner(
     if (known.isEmpty() && options.cluster.isEmpty()) {
       checkArgument(
           options.disks.isEmpty() && options.removedDisks.isEmpty(),
-          "only a cluster exports disks; add --cluster or --join, or on a single host, pass the disks to the create command");
+          "only a cluster exports disks; add --cluster or --join, or on a single host, use --pool or pass the disks to the create command");
       checkArgument(
           options.hosts.isEmpty()
               && !options.tls
@@ -235,8 +246,12 @@ record SetupPlanner(
   private List<HostSetupSettings.Export> disks(ClusterHost self) throws IOException {
     List<HostSetupSettings.Export> disks =
         new ArrayList<>(previous.map(HostSetupSettings::disks).orElse(List.of()));
+    List<HostSetupSettings.Export> pools =
+        previousPools().entries().stream().map(HostPools.Entry::export).toList();
     int port =
-        disks.stream().mapToInt(disk -> disk.port() + 1).max().orElse(ClusterHost.FIRST_DISK_PORT);
+        Stream.concat(disks.stream(), pools.stream())
+            .mapToInt(disk -> disk.port() + 1)
+            .reduce(ClusterHost.FIRST_DISK_PORT, Math::max);
     for (String name : options.removedDisks) {
       boolean found =
           disks.removeIf(disk ->
@@ -266,7 +281,13 @@ record SetupPlanner(
       while (!network.isPortFree(self.address(), port)) {
         port++;
       }
-      disks.add(new HostSetupSettings.Export(freeName(path, disks), recorded, port++));
+      String name =
+          freeName(
+              path.getFileName().toString().replaceAll("[^\\w.-]", "_"),
+              Stream.concat(disks.stream(), pools.stream())
+                  .map(HostSetupSettings.Export::name)
+                  .toList());
+      disks.add(new HostSetupSettings.Export(name, recorded, port++));
     }
     return disks;
   }
@@ -280,9 +301,7 @@ record SetupPlanner(
     return false;
   }
 
-  private static String freeName(Path path, List<HostSetupSettings.Export> disks) {
-    String base = path.getFileName().toString().replaceAll("[^\\w.-]", "_");
-    List<String> taken = disks.stream().map(HostSetupSettings.Export::name).toList();
+  static String freeName(String base, List<String> taken) {
     String name = base;
     for (int suffix = 2; taken.contains(name); suffix++) {
       name = base + "-" + suffix;

@@ -4,6 +4,7 @@ import static java.util.Objects.requireNonNull;
 
 import com.google.common.collect.ImmutableMap;
 import io.mirrorctl.cli.host.HostSystem;
+import io.mirrorctl.core.block.SizeLimitedFileIo;
 import io.mirrorctl.node.daemon.inventory.VersionedJsonCodec;
 import java.io.IOException;
 import java.util.List;
@@ -30,24 +31,50 @@ record SetupState(
     pendingRestarts = List.copyOf(pendingRestarts);
   }
 
+  /**
+   * The file that records the pools. It is separate, because earlier releases reject unknown keys,
+   * and their {@code setup} must still work after a downgrade.
+   */
+  static final String POOLS = "/etc/mirrorctl/setup-pools.json";
+
   static Optional<SetupState> load(HostSystem host) throws IOException {
-    Optional<String> text = host.read(HostSystem.SETUP_STATE);
+    Optional<SetupState> state = read(host, HostSystem.SETUP_STATE, SetupState.class);
+    if (state.isEmpty()) {
+      return state;
+    }
+    HostPools pools = read(host, POOLS, HostPools.class).orElse(HostPools.NONE);
+    return state.map(
+        own -> new SetupState(own.settings.with(pools), own.files, own.units, own.pendingRestarts));
+  }
+
+  private static <T extends Record> Optional<T> read(HostSystem host, String file, Class<T> type)
+      throws IOException {
+    Optional<String> text = host.read(file);
     try {
       return text.isEmpty()
           ? Optional.empty()
-          : Optional.of(VersionedJsonCodec.decode(text.get(), SetupState.class));
+          : Optional.of(VersionedJsonCodec.decode(text.get(), type));
     } catch (IOException e) {
       throw new IOException(
           "cannot read %s: %s; restore it from a backup, or edit the files in /etc/mirrorctl/ manually"
-              .formatted(HostSystem.SETUP_STATE, e.getMessage()),
+              .formatted(file, e.getMessage()),
           e);
     }
   }
 
   void save(HostSystem host) throws IOException {
-    String text = VersionedJsonCodec.encode(this);
-    if (!host.read(HostSystem.SETUP_STATE).equals(Optional.of(text))) {
-      host.write(HostSystem.SETUP_STATE, text);
+    if (settings.pools().equals(HostPools.NONE)) {
+      SizeLimitedFileIo.delete(host.path(POOLS));
+    } else {
+      write(host, POOLS, settings.pools());
+    }
+    write(host, HostSystem.SETUP_STATE, this);
+  }
+
+  private static void write(HostSystem host, String file, Record value) throws IOException {
+    String text = VersionedJsonCodec.encode(value);
+    if (!host.read(file).equals(Optional.of(text))) {
+      host.write(file, text);
     }
   }
 }

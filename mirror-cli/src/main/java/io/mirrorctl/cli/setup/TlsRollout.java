@@ -130,7 +130,7 @@ final class TlsRollout {
       return; // The operator restarts the services.
     }
     List<String> diskUnits =
-        running.disks().stream()
+        running.served().stream()
             .map(HostConfigFileGenerator::diskUnit)
             .filter(unit -> host.succeeds("systemctl", "is-active", unit))
             .toList();

@@ -4,7 +4,8 @@
  *
  * <p>{@code SetupPlanner} validates the request and returns the desired {@code HostSetupSettings}.
  * {@code HostConfigFileGenerator} renders those settings as files, and {@code HostConfigInstaller}
- * applies the difference to the host.
+ * applies the difference to the host. {@code PoolPlanner} and {@code PoolPreparer} do the same for
+ * pools.
  *
  * <p>Not API: may change in any release.
  */

@@ -33,9 +33,7 @@ import picocli.CommandLine.Mixin;
 import picocli.CommandLine.Option;
 
 /** The {@code status} command, which shows a node's arrays and the problems of the cluster. */
-@Command(
-    name = "status",
-    description = "Show the node's arrays, the pools and the problems of the cluster.")
+@Command(name = "status", description = "Show the arrays, the pools and the cluster's problems.")
 public final class StatusCommand extends NodeSubcommand {
   private static final CountDownLatch NEVER = new CountDownLatch(1);
 

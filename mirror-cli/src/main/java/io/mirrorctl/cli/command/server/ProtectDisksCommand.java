@@ -108,9 +108,13 @@ public final class ProtectDisksCommand extends Subcommand {
 
   private List<UUID> exportedArray(Path file) throws IOException {
     String name = file.getFileName().toString().replaceAll("^disk-|\\.env$", "");
+    String settings = host.read("/etc/mirrorctl/" + file.getFileName()).orElse("");
+    if (settings.contains("--pool-uuid")) {
+      return List.of(); // Linux md does not look into the files of a pool.
+    }
     Optional<Path> configured =
         DISK_VARIABLE
-            .matcher(host.read("/etc/mirrorctl/" + file.getFileName()).orElse(""))
+            .matcher(settings)
             .results()
             .reduce((_, last) -> last)
             .map(match -> Path.of(match.group(1)));

@@ -1,0 +1,107 @@
+package io.mirrorctl.cli.setup;
+
+import static com.google.common.base.Preconditions.checkArgument;
+
+import io.mirrorctl.cli.host.HostSystem;
+import java.io.IOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.util.List;
+import java.util.stream.Stream;
+import tools.jackson.databind.JsonNode;
+import tools.jackson.databind.json.JsonMapper;
+
+/**
+ * The checks of the storage below a new pool. Unsuitable storage causes an {@link
+ * IllegalArgumentException}.
+ */
+record PoolStorageCheck(HostSystem host) {
+  /** The directories that the services see as read-only, because of {@code ProtectSystem=full}. */
+  private static final List<String> READ_ONLY = List.of("/usr", "/boot", "/efi", "/etc");
+
+  private record Mount(String type, String device, String target, String options) {}
+
+  /** Checks a directory, and returns the mount point of its file system. */
+  String checkDirectory(Path directory) throws IOException {
+    for (String protectedPath : READ_ONLY) {
+      checkArgument(
+          !directory.startsWith(protectedPath),
+          "%s cannot be a pool, because the services may not write below %s; choose a directory in /srv or /var",
+          directory,
+          protectedPath);
+    }
+    Mount mount = mountOf(directory);
+    checkArgument(
+        List.of("xfs", "ext4").contains(mount.type),
+        "%s is on a file system of type %s, but a pool needs local XFS or ext4; choose another directory, or a blank disk",
+        directory,
+        mount.type);
+    checkArgument(
+        !List.of(mount.options.split(",", -1)).contains("ro"),
+        "%s is on a read-only file system; mount it for writing",
+        directory);
+    checkLocal(directory, host.path("/sys/dev/block/" + mount.device));
+    return mount.target;
+  }
+
+  void checkDisk(Path disk) throws IOException {
+    String number = host.output("lsblk", "-dnro", "MAJ:MIN", disk.toString()).strip();
+    checkLocal(disk, host.path("/sys/dev/block/" + number));
+  }
+
+  private Mount mountOf(Path path) throws IOException {
+    JsonNode mounts =
+        JsonMapper.shared()
+            .readTree(
+                host.output(
+                    "findmnt", "-J", "-o", "FSTYPE,MAJ:MIN,TARGET,OPTIONS", "-T", path.toString()))
+            .path("filesystems");
+    JsonNode top = mounts.path(mounts.size() - 1); // It hides the others at its mount point.
+    return new Mount(
+        top.path("fstype").asString(),
+        top.path("maj:min").asString().strip(),
+        top.path("target").asString(),
+        top.path("options").asString());
+  }
+
+  /**
+   * Checks that no device below a pool is an attached array. The node would otherwise wait for
+   * itself when it writes to the pool.
+   *
+   * @param device the sysfs directory of a device below the pool
+   */
+  private void checkLocal(Path pool, Path device) throws IOException {
+    if (!Files.exists(device)) {
+      return;
+    }
+    Path real = device.toRealPath();
+    Path whole = Files.exists(real.resolve("partition")) ? real.resolve("..").normalize() : real;
+    boolean attached = String.valueOf(whole.getFileName()).startsWith("nbd");
+    Path loop = whole.resolve("loop/backing_file");
+    if (Files.exists(loop)) {
+      Path backing = Path.of(Files.readString(loop).strip());
+      if (backing.toString().contains("/mirrorctl/attach/")) {
+        attached = true;
+      } else if (Files.exists(backing)) {
+        Mount below = mountOf(backing);
+        attached = below.type.startsWith("fuse");
+        Path next = host.path("/sys/dev/block/" + below.device);
+        // In a container, the backing file's path can denote a file on the loop device itself.
+        if (Files.exists(next) && !next.toRealPath().startsWith(whole)) {
+          checkLocal(pool, next);
+        }
+      }
+    }
+    checkArgument(
+        !attached,
+        "%s is on an attached array or another device that a program serves, where a pool could deadlock; use a local disk",
+        pool);
+    if (Files.isDirectory(whole.resolve("slaves"))) {
+      try (Stream<Path> below = Files.list(whole.resolve("slaves"))) {
+        for (Path next : below.toList()) {
+          checkLocal(pool, next);
+        }
+      }
+    }
+  }
+}

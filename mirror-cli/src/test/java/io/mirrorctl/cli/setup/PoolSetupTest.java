@@ -1,0 +1,211 @@
+package io.mirrorctl.cli.setup;
+
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
+
+import io.mirrorctl.cli.command.Mirrorctl;
+import io.mirrorctl.cli.command.NodeRig;
+import io.mirrorctl.cli.host.FakeSystemd;
+import io.mirrorctl.cli.host.HostSystem;
+import io.mirrorctl.core.block.HostPrerequisites;
+import io.mirrorctl.core.pool.MemberFileName;
+import io.mirrorctl.core.pool.PoolMarker;
+import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.answer.ExitCode;
+import java.io.IOException;
+import java.io.PrintWriter;
+import java.io.RandomAccessFile;
+import java.io.StringWriter;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.nio.file.attribute.PosixFilePermissions;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.UUID;
+import java.util.stream.Stream;
+import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.ValueSource;
+
+/**
+ * Tests the pool options of {@code setup} on a simulated standalone host. The scenario {@code
+ * volumes} of {@code packaging/try-cluster} tests them in a cluster, with real mounts.
+ */
+class PoolSetupTest {
+  private static final String NODE = "/etc/mirrorctl/node.yaml";
+
+  @TempDir Path directory;
+  private FakeSystemd system;
+  private HostSystem host;
+  private Path pool;
+  private String fileSystem = "xfs";
+
+  @BeforeEach
+  void createHost() throws IOException {
+    system = new FakeSystemd(directory.resolve("host"));
+    host =
+        new HostSystem(
+            system.host.root(),
+            command ->
+                command.getFirst().equals("findmnt")
+                    ? """
+                    {"filesystems": [{"fstype": "%s", "maj:min": "9:9", "target": "/srv/50%% x", "options": "rw"}]}
+                    """
+                        .formatted(fileSystem)
+                    : system.host.programs().run(command));
+    pool = Files.createDirectory(directory.toRealPath().resolve("a \"$b\" %c"));
+  }
+
+  private String setup(int status, Object... arguments) {
+    var output = new StringWriter();
+    var writer = new PrintWriter(output);
+    int code =
+        Mirrorctl.commandLineFor("detach")
+            .addSubcommand(new SetupCommand(host, new HostNetwork.Sockets()))
+            .setOut(writer)
+            .setErr(writer)
+            .execute(
+                Stream.concat(Stream.of("setup"), Stream.of(arguments).map(Object::toString))
+                    .toArray(String[]::new));
+    assertThat(code).as(output.toString()).isEqualTo(status);
+    return output.toString();
+  }
+
+  private void setupWithoutChanges(int status, Object... arguments) throws IOException {
+    Map<Path, String> before = system.files();
+    Optional<PoolMarker> marker = PoolMarker.read(pool);
+    system.commands.clear();
+    setup(status, arguments);
+    assertThat(system.files()).isEqualTo(before);
+    assertThat(system.commands).isEmpty();
+    assertThat(PoolMarker.read(pool)).isEqualTo(marker);
+  }
+
+  private PoolMarker marker() throws IOException {
+    return PoolMarker.read(pool).orElseThrow();
+  }
+
+  @Test
+  void aDirectoryIsAddedRemovedAndAdopted() throws IOException {
+    setup(0);
+    setupWithoutChanges(0, "--pool", pool, "--dry-run");
+    setup(0, "--pool", pool, "--replace-after", "5m");
+    UUID uuid = marker().uuid();
+    assertThat(Files.getPosixFilePermissions(pool))
+        .isEqualTo(PosixFilePermissions.fromString("rwx------"));
+    assertThat(host.path(NODE)).content().contains(uuid.toString(), "replace-after: \"5m\"");
+    assertThat(host.path("/etc/systemd/system/mirrorctl@node.service.d/pools.conf"))
+        .content()
+        .contains("\nAfter=srv-50\\x25\\x20x.mount\n");
+    assertThat(host.path(HostSystem.SETUP_STATE))
+        .as("the state, which earlier releases read strictly")
+        .content()
+        .doesNotContain("\"pools\"");
+    setupWithoutChanges(0, "--pool", pool);
+
+    setup(0, "--overcommit", "2.5");
+    assertThat(marker().overcommit()).isEqualTo(2.5);
+    assertThat(system.commands).as("restarts").isEmpty();
+
+    Path member = Files.createFile(pool.resolve(new MemberFileName("v", uuid, 1, false) + ""));
+    system.active.clear();
+    setupWithoutChanges(4, "--remove-pool", pool);
+    setup(0, "--remove");
+    assertThat(system.files()).isEmpty();
+    assertThat(member).exists();
+    assertThat(marker().retired()).isTrue();
+
+    setup(0, "--pool", pool);
+    assertThat(marker()).isEqualTo(new PoolMarker(uuid, Optional.empty(), 2.5, false));
+  }
+
+  @Test
+  void anUnmountedPoolIsNeverMarkedAgain() throws IOException {
+    setup(0, "--pool", pool);
+    Files.delete(pool.resolve(PoolMarker.FILE_NAME));
+
+    setupWithoutChanges(0);
+    setupWithoutChanges(4, "--pool", pool);
+    assertThat(pool).isEmptyDirectory();
+  }
+
+  @Test
+  void unsuitableDirectoriesAndValuesChangeNothing() throws IOException {
+    setupWithoutChanges(2, "--pool", pool.resolve("missing"));
+    setupWithoutChanges(2, "--pool", Files.createFile(directory.resolve("file")));
+    setupWithoutChanges(2, "--pool", pool, "--overcommit", "0.5");
+    setupWithoutChanges(2, "--pool", pool, "--overcommit", "NaN");
+    setupWithoutChanges(2, "--pool", pool, "--replace-after", "soon");
+    setupWithoutChanges(2, "--remove-pool", "a");
+    setupWithoutChanges(4, "--pool", pool, "--pool", directory);
+    fileSystem = "nfs4";
+    setupWithoutChanges(2, "--pool", pool);
+  }
+
+  @Test
+  void aCopyOfAPoolIsRefused() throws IOException {
+    setup(0, "--pool", pool);
+    Path copy = Files.createDirectory(directory.resolve("copy"));
+    marker().write(copy);
+
+    setupWithoutChanges(2, "--pool", copy);
+  }
+
+  @ParameterizedTest
+  @ValueSource(strings = {"loop3", "nbd3"})
+  void aLogicalVolumeOnAnAttachedArrayIsRefused(String disk) throws IOException {
+    String partition = "/sys/block/%1$s/%1$sp1".formatted(disk);
+    host.write(partition + "/partition", "1\n");
+    if (disk.startsWith("loop")) {
+      host.write("/sys/block/loop3/loop/backing_file", "/run/mirrorctl/attach/vol/disk\n");
+    }
+    Files.createSymbolicLink(
+        Files.createDirectories(host.path("/sys/dev/block/9:9/slaves")).resolve("below"),
+        host.path(partition));
+
+    setupWithoutChanges(2, "--pool", pool);
+  }
+
+  @Test
+  void anInterruptedFormatIsRepeatedAndAFinishedOneIsNot() throws IOException {
+    HostPrerequisites.requirePrograms("mkfs.xfs", "xfs_admin");
+    Path image = directory.resolve("image");
+    try (var file = new RandomAccessFile(image.toFile(), "rw")) {
+      file.setLength(320 << 20);
+    }
+    var marker = new PoolMarker(new UUID(1, 2), Optional.empty(), 1, false);
+    var interrupted =
+        new HostSystem(
+            host.root(),
+            command -> {
+              if (command.getFirst().equals("xfs_admin")) {
+                throw new IOException("killed");
+              }
+              return run(command);
+            });
+    assertThatThrownBy(() -> new PoolDisk(interrupted, image).format(marker)).hasMessage("killed");
+    var disk = new PoolDisk(new HostSystem(host.root(), PoolSetupTest::run), image);
+    assertThat(disk.findPool()).isEmpty();
+
+    disk.format(marker);
+
+    assertThat(disk.findPool()).contains(marker.uuid());
+    assertRefused(disk, marker);
+    NodeRig.overwrite(image, 108, "theirs\0\0\0");
+    assertThat(disk.findPool()).isEmpty();
+    assertRefused(disk, marker);
+  }
+
+  private static String run(List<String> command) throws IOException {
+    return command.contains("udevadm") ? "" : HostSystem.local().programs().run(command);
+  }
+
+  private static void assertRefused(PoolDisk disk, PoolMarker marker) {
+    assertThatThrownBy(() -> disk.format(marker))
+        .isInstanceOfSatisfying(
+            CommandException.class, e -> assertThat(e.code()).isEqualTo(ExitCode.PROTECTED));
+  }
+}
