@@ -7,6 +7,7 @@ import io.mirrorctl.core.block.LostSession;
 import io.mirrorctl.core.block.PendingFenceRequests;
 import io.mirrorctl.core.block.VolatileCacheDevice;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.pool.MemberFileName;
 import io.mirrorctl.nbd.DiskClientIdentity;
 import io.mirrorctl.nbd.NbdProtocolConstants;
 import io.mirrorctl.nbd.NbdUri;
@@ -101,6 +102,11 @@ final class ClientSession {
       return route.withoutLocalSocket();
     }
 
+    /** Returns whether the export is a file of a pool, whose server has other files too. */
+    boolean isPoolFile(NegotiatedExport export) {
+      return export.endsSessions() && MemberFileName.tryParse(route.export()).isPresent();
+    }
+
     Deadline deadlineIn(Duration limit) {
       return Deadline.in(limit, env.ticker());
     }
@@ -134,7 +140,13 @@ final class ClientSession {
       DiskClientIdentity self = previous.isPresent() ? setup.self().asReconnecting() : setup.self();
       NegotiatedExport export = first.handshake().negotiate(self, id, pendingFences);
       export.checkUsable(config.readOnly());
-      Optional<String> incompatibility = previous.flatMap(b -> b.incompatibilityWith(export));
+      Optional<String> incompatibility =
+          previous
+              .map(old ->
+                  setup.isPoolFile(old) && export.sizeBytes() > old.sizeBytes()
+                      ? old.withSize(export.sizeBytes())
+                      : old)
+              .flatMap(old -> old.incompatibilityWith(export));
       if (incompatibility.isPresent()) {
         throw new IncompatibleException(incompatibility.get());
       }

@@ -48,7 +48,8 @@ import org.jspecify.annotations.Nullable;
  * The waiting requests fail with {@link IoFailure#TIMEOUT} if the server is reachable but does not
  * reply, and otherwise with {@link IoFailure#GONE}. The device keeps trying to reconnect, and
  * serves requests again once it is connected. On reconnecting, the device rejects the export if the
- * size has changed, or if the export lacks a feature that the device has advertised.
+ * size has changed (a pool's file may grow), or if the export lacks a feature that the device has
+ * advertised.
  *
  * <p>The minimum request size is one sector of 512 bytes, unless the server requires a larger
  * minimum. A partial block at the end of an export is not used.
@@ -208,6 +209,13 @@ public final class NbdDevice
   @Override
   public long sizeBytes() {
     return link.export().usableBytes();
+  }
+
+  /** Finds the current size of a file in a pool. All other exports keep their size. */
+  @Override
+  public long remeasure() throws IOException {
+    link.remeasure();
+    return sizeBytes();
   }
 
   @Override

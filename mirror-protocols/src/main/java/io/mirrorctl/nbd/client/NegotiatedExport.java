@@ -89,6 +89,19 @@ record NegotiatedExport(
     return new BlockSizes(ourMinimum, ourPreferred, ourMaximum);
   }
 
+  /** Returns a copy with another size. */
+  NegotiatedExport withSize(long bytes) {
+    return new NegotiatedExport(
+        bytes,
+        flags,
+        blockSizes,
+        structuredReplies,
+        allocationContext,
+        description,
+        storageId,
+        endsSessions);
+  }
+
   /** Returns whether the server has set the given transmission flag. */
   boolean has(int flag) {
     return (flags & flag) != 0;

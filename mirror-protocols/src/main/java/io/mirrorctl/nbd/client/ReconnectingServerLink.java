@@ -68,7 +68,7 @@ final class ReconnectingServerLink {
   private final Env env;
   private final String name;
 
-  private final NegotiatedExport export;
+  private volatile NegotiatedExport export;
 
   private final DiskIdentityCheck identityCheck;
 
@@ -169,10 +169,21 @@ final class ReconnectingServerLink {
 
   /**
    * Returns the export that the first session negotiated. Every later session is compatible with
-   * that export.
+   * that export. Only {@link #remeasure} changes its size.
    */
   NegotiatedExport export() {
     return export;
+  }
+
+  /** Asks the server of a pool for the size of the file, and uses the size if it has increased. */
+  void remeasure() throws IOException {
+    if (setup.isPoolFile(export)) {
+      growTo(NbdExportInfoQuery.sizeBytes(setup.route(), setup.config(), env));
+    }
+  }
+
+  private synchronized void growTo(long bytes) {
+    export = export.withSize(Math.max(bytes, export.sizeBytes()));
   }
 
   // ---- for the device ----------------------------------------------------------------------

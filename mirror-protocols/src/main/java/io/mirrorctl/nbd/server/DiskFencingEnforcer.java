@@ -30,6 +30,9 @@ import org.jspecify.annotations.Nullable;
  * (docs/protocols/fencing.md). Write access belongs either to the unfenced nodes of one cluster or
  * to a single client that is not a node. Other clients may only read.
  *
+ * <p>A pool has one instance for all its files. Only the nodes of the cluster that owns the pool
+ * may write, so the writers of a file never conflict with each other or with those of another file.
+ *
  * <p>When a node connects with a new incarnation, all earlier incarnations of that node are fenced.
  * The server acknowledges a fence only when the fence is durable and the disk has completed the
  * fenced node's last request.
@@ -55,9 +58,19 @@ public final class DiskFencingEnforcer {
   /** The interval between checks of whether a conflicting client has disconnected. */
   private static final long POLL_INTERVAL_NANOS = TimeUnit.MILLISECONDS.toNanos(20);
 
+  /** The clients that may write. */
+  private enum Writers {
+    /** Any client, but one that is not a node only while no node is connected. */
+    ANY,
+    /** Any client until a node has connected, and only nodes afterwards. */
+    NODES_ONCE_USED,
+    /** Only the nodes of the {@link #owner}. */
+    OWNER
+  }
+
   private final FencedNodesFile stateFile;
   private final UUID storageId;
-  private final boolean allowAnonymousWriters;
+  private final Writers writers;
   private final Ticker ticker;
   private final Duration timeout;
 
@@ -77,18 +90,25 @@ public final class DiskFencingEnforcer {
   @GuardedBy("persistLock")
   private SortedMap<Node, Long> persisted;
 
+  /** The cluster that owns the pool, if the storage is a pool and has been claimed. */
+  @GuardedBy("this")
+  private Optional<UUID> owner = Optional.empty();
+
+  /** Whether the storage has been given up, so that the state file must not be written. */
+  private volatile boolean closed;
+
   private DiskFencingEnforcer(
       FencedNodesFile stateFile,
       SortedMap<Node, Long> fenced,
       UUID storageId,
-      boolean allowAnonymousWriters,
+      Writers writers,
       Ticker ticker,
       Duration timeout) {
     this.stateFile = stateFile;
     this.fenced = new TreeMap<>(fenced);
     this.persisted = new TreeMap<>(fenced);
     this.storageId = storageId;
-    this.allowAnonymousWriters = allowAnonymousWriters;
+    this.writers = writers;
     this.ticker = ticker;
     this.timeout = timeout;
   }
@@ -107,11 +127,75 @@ public final class DiskFencingEnforcer {
   public static DiskFencingEnforcer load(
       Path file, UUID storageId, boolean allowAnonymousWriters, Ticker ticker, Duration timeout)
       throws IOException {
+    Writers writers = allowAnonymousWriters ? Writers.ANY : Writers.NODES_ONCE_USED;
+    return load(file, storageId, writers, ticker, timeout);
+  }
+
+  /** Loads the fences of a pool, which admits no writer until {@link #restrictTo} is called. */
+  static DiskFencingEnforcer loadForPool(Path file, UUID storageId, Ticker ticker, Duration timeout)
+      throws IOException {
+    return load(file, storageId, Writers.OWNER, ticker, timeout);
+  }
+
+  private static DiskFencingEnforcer load(
+      Path file, UUID storageId, Writers writers, Ticker ticker, Duration timeout)
+      throws IOException {
     var stateFile = new FencedNodesFile(file);
     SortedMap<Node, Long> fenced = stateFile.read();
     stateFile.reserve();
-    return new DiskFencingEnforcer(
-        stateFile, fenced, storageId, allowAnonymousWriters, ticker, timeout);
+    return new DiskFencingEnforcer(stateFile, fenced, storageId, writers, ticker, timeout);
+  }
+
+  /** Returns an instance for an unavailable pool, which tells all nodes to try again later. */
+  static DiskFencingEnforcer withoutStorage(Ticker ticker) {
+    var none =
+        new DiskFencingEnforcer(
+            new FencedNodesFile(Path.of("")),
+            new TreeMap<>(),
+            new UUID(0, 0),
+            Writers.OWNER,
+            ticker,
+            Duration.ZERO);
+    none.close();
+    return none;
+  }
+
+  /** Stops admitting nodes, and waits until the state file is no longer being written. */
+  void close() {
+    persistLock.lock();
+    try {
+      closed = true;
+    } finally {
+      persistLock.unlock();
+    }
+  }
+
+  private void checkOpen() throws IOException {
+    if (closed) {
+      throw new IOException("the pool is unavailable");
+    }
+  }
+
+  /**
+   * Sets the owner of a pool.
+   *
+   * @param cluster the only cluster whose nodes are admitted from now on, if any
+   * @return false if nodes of a different cluster have files open, in which case nothing changes
+   */
+  synchronized boolean restrictTo(Optional<UUID> cluster) {
+    if (cluster.isPresent()) {
+      var newcomer = new DiskClientIdentity.Member(new NodeIdentity(cluster.get(), 1, 0));
+      if (!clients.conflictingWriters(newcomer).isEmpty()) {
+        return false;
+      }
+    }
+    owner = cluster;
+    return true;
+  }
+
+  /** Returns whether an incarnation has been fenced. */
+  synchronized boolean isFenced(NodeIdentity identity) {
+    return identity.incarnation() <= fenced.getOrDefault(node(identity), -1L);
   }
 
   /**
@@ -141,7 +225,9 @@ public final class DiskFencingEnforcer {
    *     still in flight
    */
   void identify(NodeIdentity identity) throws RefusedException, IOException, InterruptedException {
+    checkOpen();
     synchronized (this) {
+      checkOwner(identity);
       checkNotFenced(identity);
       checkNodeLimit(identity);
       if (nonNodeWriter(identity).isPresent()) {
@@ -192,6 +278,7 @@ public final class DiskFencingEnforcer {
       }
     }
     synchronized (this) {
+      checkOwner(requester);
       checkNotFenced(requester);
       Optional<DiskClientRegistry.ConnectedClient<NbdTransmissionSession>> outsideWriter =
           nonNodeWriter(requester);
@@ -275,6 +362,7 @@ public final class DiskFencingEnforcer {
   private void persist() throws IOException {
     persistLock.lock();
     try {
+      checkOpen();
       SortedMap<Node, Long> snapshot;
       synchronized (this) {
         snapshot = new TreeMap<>(fenced);
@@ -300,10 +388,18 @@ public final class DiskFencingEnforcer {
 
   @GuardedBy("this")
   private void checkNotFenced(NodeIdentity identity) throws RefusedException {
-    Long last = fenced.get(node(identity));
-    if (last != null && identity.incarnation() <= last) {
+    if (isFenced(identity)) {
       throw new RefusedException(
-          "%s is fenced on this server, up to incarnation %d".formatted(identity, last));
+          "%s is fenced on this server, up to incarnation %d"
+              .formatted(identity, fenced.get(node(identity))));
+    }
+  }
+
+  @GuardedBy("this")
+  private void checkOwner(NodeIdentity identity) throws RefusedException {
+    if (writers == Writers.OWNER && !owner.equals(Optional.of(identity.cluster()))) {
+      throw new RefusedException(
+          "this node's cluster does not own the pool; mirrorctl status shows the pool's state");
     }
   }
 
@@ -362,7 +458,11 @@ public final class DiskFencingEnforcer {
    */
   @GuardedBy("this")
   private boolean isReservedForNodes() {
-    return clients.hasNode() || (!fenced.isEmpty() && !allowAnonymousWriters);
+    return switch (writers) {
+      case ANY -> clients.hasNode();
+      case NODES_ONCE_USED -> clients.hasNode() || !fenced.isEmpty();
+      case OWNER -> true;
+    };
   }
 
   /**
@@ -409,6 +509,9 @@ public final class DiskFencingEnforcer {
   @GuardedBy("this")
   private @Nullable String refusalReason(
       DiskClientIdentity client, long arrivalNanos, long maxWaitNanos) throws InterruptedException {
+    if (writers == Writers.OWNER && !(client instanceof DiskClientIdentity.Member)) {
+      return "only the nodes of the pool's cluster may write to its files";
+    }
     var _ =
         awaitConflictingWriters(
             client,
@@ -418,6 +521,7 @@ public final class DiskFencingEnforcer {
                     && other.connection().socket().wasOpenAfter(arrivalNanos));
     if (client instanceof DiskClientIdentity.Member(NodeIdentity node)) {
       try {
+        checkOwner(node);
         checkNotFenced(node);
       } catch (RefusedException e) {
         return e.getMessage();

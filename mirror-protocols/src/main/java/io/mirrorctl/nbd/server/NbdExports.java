@@ -30,6 +30,7 @@ public final class NbdExports {
   private final ConcurrentSkipListMap<String, Export> byName = new ConcurrentSkipListMap<>();
   private final Map<String, String> refusals = new ConcurrentHashMap<>();
   private volatile Optional<FailoverService> failover = Optional.empty();
+  private volatile Optional<ServedPool> pool = Optional.empty();
 
   /** Lets clients use the failover records of the cluster to which the exports belong. */
   public void offerFailover(FailoverService service) {
@@ -38,6 +39,15 @@ public final class NbdExports {
 
   Optional<FailoverService> failover() {
     return failover;
+  }
+
+  /** Makes the files of a pool the exports that clients see. */
+  void serve(ServedPool served) {
+    pool = Optional.of(served);
+  }
+
+  Optional<ServedPool> pool() {
+    return pool;
   }
 
   /**
@@ -277,11 +287,14 @@ public final class NbdExports {
 
   /** Returns all exports, sorted by name. */
   List<Export> all() {
-    return List.copyOf(byName.values());
+    return pool.map(ServedPool::all).orElseGet(() -> List.copyOf(byName.values()));
   }
 
   /** Returns the export that a client selects with the given name. */
   Optional<Export> find(String name) {
+    if (pool.isPresent()) {
+      return pool.get().find(name);
+    }
     Export named = byName.get(name);
     if (named == null && name.isEmpty()) {
       List<Export> all = all();

@@ -4,6 +4,7 @@ import com.google.common.io.ByteArrayDataOutput;
 import com.google.common.io.ByteStreams;
 import io.mirrorctl.core.block.BlockSizes;
 import io.mirrorctl.nbd.NbdProtocolConstants;
+import io.mirrorctl.nbd.PoolProtocol;
 import io.mirrorctl.nbd.SharedAttachLock;
 import java.nio.ByteBuffer;
 import java.nio.charset.StandardCharsets;
@@ -115,6 +116,11 @@ final class NbdOptionReplyWriter {
     writeHeader(NbdProtocolConstants.REP_SHARING, Integer.BYTES + length);
     out.writeInt(number);
     out.write(bytes, 0, length);
+  }
+
+  void poolPart(byte[] bytes) {
+    writeHeader(PoolProtocol.REP_POOL, bytes.length);
+    out.write(bytes);
   }
 
   void tlsOnly() {

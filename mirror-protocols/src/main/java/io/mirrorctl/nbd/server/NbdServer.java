@@ -112,6 +112,24 @@ public final class NbdServer implements Closeable {
   }
 
   /**
+   * Starts a server for a pool, with a local socket as {@link #start(NbdServerConfig, NbdExports,
+   * Optional, Optional, Env)} describes. The caller closes the pool after the server.
+   */
+  public static NbdServer start(
+      NbdServerConfig config, ServedPool pool, Optional<Path> socketDirectory, Env env)
+      throws IOException {
+    var exports = new NbdExports();
+    exports.serve(pool);
+    NbdServer server = start(config, exports, Optional.empty(), socketDirectory, env);
+    pool.onMountReleased(server::abortHandshakes);
+    return server;
+  }
+
+  private void abortHandshakes() {
+    connections.stream().filter(c -> c.session() == null).forEach(NbdServerConnection::abort);
+  }
+
+  /**
    * Starts a server like {@link #start(NbdServerConfig, NbdExports, Optional, Env)}, but lets the
    * caller set the threshold for sharing a reader thread. When enough connections are busy, one
    * thread reads from all of them.

@@ -30,6 +30,12 @@ record NbdServerContext(
     Optional<Path> localSocket,
     ShutdownAnnouncer shutdownAnnouncer) {
 
+  /** Returns the access control of a disk, or that of the directory that a pool has now. */
+  @Override
+  public Optional<DiskFencingEnforcer> fences() {
+    return exports.pool().map(ServedPool::fences).or(() -> fences);
+  }
+
   /** Returns the resources and limits of a connection to the given device. */
   ServerConnectionSettings connectionSettings(BlockDevice device) {
     return new ServerConnectionSettings(

@@ -6,6 +6,7 @@ import io.mirrorctl.nbd.DiskClientIdentity;
 import io.mirrorctl.nbd.DiskServerHealthSource;
 import io.mirrorctl.nbd.NbdProtocolConstants;
 import io.mirrorctl.nbd.NodeIdentity;
+import io.mirrorctl.nbd.PoolProtocol;
 import io.mirrorctl.nbd.SessionId;
 import io.mirrorctl.nbd.ShutdownVoteCodec;
 import io.mirrorctl.nbd.server.HandshakeResult.HeaderFormat;
@@ -251,6 +252,7 @@ final class NbdServerHandshake {
         case NbdProtocolConstants.OPT_REVOKE -> SharingOptions.handleRevoke(server, data, replies);
         case NbdProtocolConstants.OPT_OTHER_NODES -> handleOtherNodes(data, replies);
         case NbdProtocolConstants.OPT_FAILOVER -> FailoverOption.handle(server, bytes, replies);
+        case PoolProtocol.OPT_POOL -> PoolOption.handle(server, bytes, replies);
         case NbdProtocolConstants.OPT_TEST_READ -> ExportTestRead.handle(server, data, replies);
         case NbdProtocolConstants.OPT_PLAIN_CLIENTS -> tls.reportPlainClients(data, replies);
         case NbdProtocolConstants.OPT_TEST_PATH -> replies.padding().ack();

@@ -3,7 +3,7 @@
  * NbdServerHandshake}, a {@link NbdTransmissionSession} reads requests, executes them on the device
  * of an {@link Export}, and sends the replies. {@link DiskFencingEnforcer} decides which clients
  * may use the disk of a disk server, and {@link AttachedClient} decides which host may have an
- * array attached.
+ * array attached. A {@link ServedPool} supplies the exports of a pool's server.
  *
  * <p>Not API: may change in any release.
  */

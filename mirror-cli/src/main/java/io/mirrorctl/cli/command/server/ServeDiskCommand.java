@@ -6,6 +6,7 @@ import io.mirrorctl.cli.command.base.Subcommand;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.core.block.SizeLimitedFileIo;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.pool.PoolMarker;
 import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.nbd.server.NbdServerConfig;
 import io.mirrorctl.net.Endpoint;
@@ -13,6 +14,7 @@ import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.CommandFailure;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.process.DiskServer;
+import io.mirrorctl.node.daemon.process.PoolServer;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -20,28 +22,35 @@ import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
+import java.util.UUID;
 import picocli.CommandLine.Command;
 import picocli.CommandLine.Mixin;
 import picocli.CommandLine.Option;
 import picocli.CommandLine.Parameters;
 
 /**
- * The {@code serve-disk} command, which serves one raw disk to the nodes until it receives SIGTERM.
+ * The {@code serve-disk} command, which serves one raw disk or one pool to the nodes until it
+ * receives SIGTERM.
  */
 @Command(
     name = "serve-disk",
     description = {
-      "Serve one raw disk to nodes, until SIGTERM.",
+      "Serve one raw disk or one pool to nodes, until SIGTERM.",
       "The server rejects all requests from fenced nodes. When it is ready, it prints one"
           + " line: ready disk=... name=... nbd=... state=..., followed by http=... if --http is"
           + " given. On SIGTERM, it first waits for the attachments on this host to write back"
-          + " their data, and then for the nodes to stop using the disk."
+          + " their data, and then for the nodes to stop using the disk.",
+      "If DISK is a pool's directory, the server exports each member file under its name, and"
+          + " prints pool=... instead of state=.... Only the nodes of the pool's cluster can"
+          + " write. While the pool's disk is not mounted, the server reports the pool as"
+          + " unavailable."
     })
 public final class ServeDiskCommand extends Subcommand {
   @Parameters(
       paramLabel = "DISK",
       description =
-          "A file or block device. A kernel name such as /dev/sdb stands for the disk that had"
+          "A file, a block device, or the directory of a pool that setup has made."
+              + " A kernel name such as /dev/sdb stands for the disk that had"
               + " this name when it was first exported.")
   private String disk;
 
@@ -60,6 +69,14 @@ public final class ServeDiskCommand extends Subcommand {
       paramLabel = "NAME",
       description = "The export name, which URLs may omit. Default: the file name of DISK.")
   private Optional<String> name;
+
+  @Option(
+      names = "--pool-uuid",
+      paramLabel = "UUID",
+      description =
+          "Serve DISK only while it is the pool with this UUID. Default: the pool that the"
+              + " directory holds when the server starts.")
+  private Optional<UUID> poolUuid;
 
   @Option(
       names = "--state",
@@ -104,6 +121,9 @@ public final class ServeDiskCommand extends Subcommand {
       throw usage("%s is already an NBD export; serve-disk requires a file or block device", disk);
     }
     Path configured = Path.of(disk(disk));
+    if (poolUuid.isPresent() || Files.isDirectory(configured)) {
+      return servePool(configured, console);
+    }
     var tracker = new ExportedDiskTracker(configured, console);
     DiskServer.Config config = config(configured, tracker.disk());
     Duration rebuildTimeout = rebuildTimeout();
@@ -124,6 +144,61 @@ public final class ServeDiskCommand extends Subcommand {
     return ExitCode.DONE;
   }
 
+  private ExitCode servePool(Path directory, Console console)
+      throws IOException, InterruptedException {
+    PoolServer.Config config = poolConfig(directory);
+    Duration rebuildTimeout = rebuildTimeout();
+    NbdListenOptions.warnIfExposed(
+        config.nbd().addresses(), config.nbd().tls(), config.nbd().allowed(), console);
+    HttpOption.warnIfExposed(config.http(), console);
+    PoolServer server = PoolServer.start(config, Env.system());
+    ServerLifecycle.onShutdown(() ->
+        GracefulServerShutdown.stop(
+            server, () -> server.announceShutdown(rebuildTimeout), console));
+    ServerLifecycle.serve(server.readyLine(), console);
+    return ExitCode.DONE;
+  }
+
+  private PoolServer.Config poolConfig(Path directory) throws IOException {
+    if (state.isPresent() || anonymousWriters || force) {
+      throw usage(
+          "--state, --allow-anonymous and --force do not apply to a pool, which stores its own state and lets only nodes write");
+    }
+    try {
+      NbdServerConfig server = nbdConfig();
+      return new PoolServer.Config(
+          directory,
+          poolUuid.isPresent() ? poolUuid.get() : uuidInMarker(directory),
+          name.orElseGet(() -> String.valueOf(directory.getFileName())),
+          server,
+          http.address(),
+          Optional.of(socketDirectory()));
+    } catch (IllegalArgumentException e) {
+      throw usage("%s", e.getMessage());
+    }
+  }
+
+  private static UUID uuidInMarker(Path directory) throws IOException {
+    return PoolMarker.read(directory)
+        .orElseThrow(() ->
+            new CommandException(
+                ExitCode.FAILED,
+                ("%s is a directory, but not a pool; mount the pool's disk there, or make it a pool"
+                        + " with mirrorctl setup --pool")
+                    .formatted(directory)))
+        .uuid();
+  }
+
+  private NbdServerConfig nbdConfig() throws IOException {
+    List<Endpoint> addresses = NbdListenOptions.addresses(nbd);
+    if (addresses.isEmpty()) {
+      throw usage("Missing required option: '--nbd=ADDR'");
+    }
+    return NbdServerConfig.on(addresses.toArray(Endpoint[]::new))
+        .withTls(listenOptions.tls())
+        .withAllowed(listenOptions.allowed());
+  }
+
   private Duration rebuildTimeout() {
     try {
       return DurationOptionParser.parse("--rebuild-wait", rebuildWait);
@@ -136,19 +211,14 @@ public final class ServeDiskCommand extends Subcommand {
   private DiskServer.Config config(Path path, Path current) throws IOException {
     try {
       String exportName = name.orElseGet(() -> String.valueOf(path.getFileName()));
-      List<Endpoint> addresses = NbdListenOptions.addresses(nbd);
-      if (addresses.isEmpty()) {
-        throw usage("Missing required option: '--nbd=ADDR'");
-      }
+      NbdServerConfig server = nbdConfig();
       return new DiskServer.Config(
           current,
           exportName,
           state.isPresent() ? state.get().toAbsolutePath().normalize() : stateFile(path),
           anonymousWriters,
           force,
-          NbdServerConfig.on(addresses.toArray(Endpoint[]::new))
-              .withTls(listenOptions.tls())
-              .withAllowed(listenOptions.allowed()),
+          server,
           http.address(),
           Optional.of(socketDirectory()));
     } catch (IllegalArgumentException e) {

@@ -208,23 +208,26 @@ public final class DiskServer implements Closeable {
    * every acknowledged write is on the disk or in the kernel's cache.
    */
   private static UUID storageId(Path disk, Env env) throws IOException {
-    String boot;
+    String identity =
+        Files.readAttributes(disk, "unix:dev,ino,rdev").entrySet().stream()
+            .sorted(Map.Entry.comparingByKey())
+            .map(attribute -> attribute.getKey() + "=" + attribute.getValue())
+            .collect(Collectors.joining(","));
+    return UUID.nameUUIDFromBytes((bootId(env) + " " + identity).getBytes(UTF_8));
+  }
+
+  /** Returns a text that changes when the host reboots. */
+  static String bootId(Env env) {
     try {
-      boot = Files.readString(BOOT_ID_FILE);
+      return Files.readString(BOOT_ID_FILE).strip();
     } catch (IOException e) {
       LOG.log(
           Level.INFO,
           "{0} cannot be read, so each restart of this server is treated as a host reboot: {1}",
           BOOT_ID_FILE,
           e);
-      boot = env.randomUuid().toString();
+      return env.randomUuid().toString();
     }
-    String identity =
-        Files.readAttributes(disk, "unix:dev,ino,rdev").entrySet().stream()
-            .sorted(Map.Entry.comparingByKey())
-            .map(attribute -> attribute.getKey() + "=" + attribute.getValue())
-            .collect(Collectors.joining(","));
-    return UUID.nameUUIDFromBytes((boot.strip() + " " + identity).getBytes(UTF_8));
   }
 
   /** Returns whether I/O bypasses the page cache. */

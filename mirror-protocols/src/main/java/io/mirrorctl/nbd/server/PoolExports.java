@@ -1,0 +1,99 @@
+package io.mirrorctl.nbd.server;
+
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.pool.MemberFileName;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.time.Duration;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.concurrent.ConcurrentHashMap;
+
+/**
+ * The files of a served pool that are open, each with its export. A file is opened when a client
+ * asks for it, and closed after it has been unused for a while.
+ *
+ * <p>Threading: any thread may look up exports. Calls that open or close them must not overlap.
+ */
+final class PoolExports {
+  /** How long an export without sessions stays open, so that a handshake can finish. */
+  private static final Duration IDLE_TIMEOUT = Duration.ofSeconds(10);
+
+  private static final System.Logger LOG = System.getLogger(PoolExports.class.getName());
+
+  private record OpenFile(BlockDevice device, long requestedMillis) {}
+
+  private final NbdExports exports = new NbdExports();
+  private final Map<MemberFileName, OpenFile> files = new ConcurrentHashMap<>();
+  private final Env env;
+
+  PoolExports(Env env) {
+    this.env = env;
+  }
+
+  /** Returns the export of a file if the file is open, and postpones closing it. */
+  Optional<Export> find(MemberFileName file) {
+    files.computeIfPresent(file, (_, open) -> new OpenFile(open.device(), env.millis()));
+    return exports.find(file.toString());
+  }
+
+  /** Exports a file, and takes ownership of its device. */
+  void add(MemberFileName file, BlockDevice device) {
+    files.put(file, new OpenFile(device, env.millis()));
+    exports.add(file.toString(), device, "member file " + device.name());
+  }
+
+  boolean hasSessions(MemberFileName file) {
+    return !exports.clients(file.toString()).isEmpty();
+  }
+
+  boolean hasSessions() {
+    return files.keySet().stream().anyMatch(this::hasSessions);
+  }
+
+  /** Waits briefly for the sessions of clients that have already closed the file. */
+  void awaitDisconnected(MemberFileName file) {
+    exports.awaitDisconnectedSessions(file.toString());
+  }
+
+  /** Closes a file, unless it has a writer. Returns whether the file is closed. */
+  boolean closeUnlessWritten(MemberFileName file) throws InterruptedException {
+    // This step excludes new writers atomically.
+    if (!exports.allowWrites(file.toString(), false).isEmpty()) {
+      return false;
+    }
+    close(file);
+    return true;
+  }
+
+  /** Closes the files that no client has used recently. */
+  void closeIdle() throws InterruptedException {
+    for (Map.Entry<MemberFileName, OpenFile> file : files.entrySet()) {
+      if (env.millis() - file.getValue().requestedMillis() >= IDLE_TIMEOUT.toMillis()
+          && !hasSessions(file.getKey())) {
+        var _ = closeUnlessWritten(file.getKey());
+      }
+    }
+  }
+
+  /** Ends all sessions, and closes all files. */
+  void closeAll() throws InterruptedException {
+    for (MemberFileName file : List.copyOf(files.keySet())) {
+      close(file);
+    }
+  }
+
+  private void close(MemberFileName file) throws InterruptedException {
+    var _ = exports.remove(file.toString(), Duration.ZERO);
+    OpenFile open = files.remove(file);
+    if (open != null) {
+      try (BlockDevice device = open.device()) {
+        device.flush();
+      } catch (IOException e) {
+        LOG.log(Level.WARNING, "cannot flush {0}: {1}", open.device().name(), e.getMessage());
+      }
+    }
+  }
+}
