@@ -8,6 +8,7 @@ declare -A supervisors=()
 disk_loops=() cgroups=()
 # A scenario can list further Debian packages for its hosts, and further units whose logs are printed after a failure.
 extra_packages=() logged_units=()
+disk_size=512M # XFS needs 300 MiB.
 # A scenario that changes nothing in /usr can add --link, which saves time and memory.
 usr_copy_options=()
 
@@ -32,7 +33,7 @@ await() {
 # Builds the system that all hosts start from, with the package $1 installed.
 prepare_image() {
   local number
-  local packages=(systemd systemd-sysv dbus e2fsprogs procps "${extra_packages[@]}")
+  local packages=(systemd systemd-sysv dbus e2fsprogs xfsprogs procps "${extra_packages[@]}")
   if [[ -n ${BASE_IMAGE:-} ]] && dpkg-query --admindir="$BASE_IMAGE/var/lib/dpkg" --status "${packages[@]}" &>/dev/null; then
     cp -a "$BASE_IMAGE" "$work/image"
   else
@@ -70,7 +71,7 @@ create_host() {
   ip -n "$prefix-$host" link set lo up
   # All hosts share the kernel's loop devices. Disks get high numbers, for which other hosts have no device file.
   for disk in sdb sdc; do
-    truncate -s 256M "$work/$host.$disk"
+    truncate -s "$disk_size" "$work/$host.$disk"
     while [[ -e /sys/block/loop$number/loop ]]; do ((++number)); done
     [[ -e /dev/loop$number ]] || mknod "/dev/loop$number" b 7 "$number"
     losetup "/dev/loop$number" "$work/$host.$disk"

@@ -1,6 +1,7 @@
 # shellcheck shell=bash disable=SC2154  # try-cluster defines the variables.
 # add-tls [OLD.deb]: a cluster without TLS turns it on under a verifying writer, while a host outside the cluster has a
-# second array mounted. If OLD.deb follows, the hosts are set up with it and upgraded without a restart.
+# second array mounted. The first array is a volume, and the second consists of whole disks. If OLD.deb follows, the hosts
+# are set up with it and with whole disks only, and are upgraded without a restart.
 
 # Prints a value that changes when /data is unmounted, or its device is created again.
 mount_identity() {
@@ -35,9 +36,10 @@ copy_to_outsider() {
 }
 
 add_tls() {
-  local host port before
+  local host port before kind=
   for host in h1 h2 h3 h4; do create_host $host; done
-  type_block '--cluster lab' '1s/ --tls//; 1s/h1,h2,h3/&,h4/; /--disk/s|$| --disk /dev/sdc|'
+  [[ $installed == "$package" ]] || kind=$whole_disks
+  type_block '--cluster lab' '1s/ --tls//; 1s/h1,h2,h3/&,h4/; s|--pool|--disk /dev/sdc &|;'"$kind"
   on h1 'mirrorctl create out h1:sdc h2:sdc --start'
   await_both_arrays h1 h2 h3
   on h4 'mirrorctl attach out --nbd nbd://h1 --nbd nbd://h2 --at /data --mkfs ext4 --at-boot; touch /data/file; md5sum /data/file >sums'
@@ -78,12 +80,12 @@ add_tls() {
 
   step "every server refuses plain connections"
   for host in h1 h2 h3; do
-    for port in 10809/vol 10810/sdb 10811/sdc; do
+    for port in 10809/vol 10810/sdc 10811/sdb; do
       [[ $host != h3 || $port == */vol ]] || continue
       refused h3 'requires TLS' "mirrorctl examine nbd://$host:$port"
     done
   done
-  on h3 'mirrorctl examine h1:sdb >/dev/null'
+  on h3 'mirrorctl examine h1:sdc >/dev/null'
   step "the mount fails over with TLS, and remembered arrays start after a reboot"
   on h3 'systemctl stop mirrorctl@node'
   await_writes
