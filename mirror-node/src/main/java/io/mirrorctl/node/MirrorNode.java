@@ -17,6 +17,8 @@ import io.mirrorctl.node.daemon.Health;
 import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.NodeEvent;
 import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.PoolOverview;
+import io.mirrorctl.node.daemon.VolumeChange;
 import io.mirrorctl.node.daemon.disks.DiskOpener;
 import io.mirrorctl.node.daemon.process.NodeDaemon;
 import java.io.Closeable;
@@ -26,6 +28,7 @@ import java.time.Duration;
 import java.util.Arrays;
 import java.util.List;
 import java.util.Map;
+import java.util.OptionalInt;
 import java.util.OptionalLong;
 import java.util.function.Consumer;
 
@@ -190,11 +193,72 @@ public final class MirrorNode implements Closeable {
   /**
    * Returns the block device of a running array. The device remains usable if the array is stopped
    * and started again. Requests to a stopped array fail. If the array stops with unflushed writes,
-   * the next flush fails once, because those writes may have been lost. Closing the device has no
-   * effect.
+   * the next flush fails once, because those writes may have been lost. Closing the device does not
+   * affect the array, but a volume cannot be deleted until all its devices have been closed.
    */
   public BlockDevice device(String array) throws IOException {
     return node.device(array);
+  }
+
+  /**
+   * Returns the pools, the volumes in them, and the files that no volume uses. A node has the pools
+   * of its {@linkplain NodeConfig#withVolumes configuration}, and those of the other nodes of its
+   * cluster.
+   */
+  public PoolOverview pools() throws IOException {
+    return node.execute(new NodeRequest.Pools());
+  }
+
+  /**
+   * Creates a volume with two copies in the pools that have the most unpromised space; see {@link
+   * #createVolume(VolumeChange.Create)}.
+   */
+  public VolumeChange.Created createVolume(String name, long sizeBytes) throws IOException {
+    return createVolume(VolumeChange.Create.of(name, sizeBytes));
+  }
+
+  /**
+   * Creates a volume, which reads as zeroes. It is running on this node when this method returns.
+   * All nodes of the cluster start it, now and after a restart. The call succeeds if the same
+   * volume already exists, so it can be repeated after any failure.
+   *
+   * <p>A standalone node needs a {@linkplain ScanConfig#withLast state file}, next to which it
+   * records its volumes.
+   */
+  public VolumeChange.Created createVolume(VolumeChange.Create request) throws IOException {
+    return node.execute(request);
+  }
+
+  /**
+   * Returns the block device of a volume like {@link #device}, but first waits for this node to
+   * start the volume. The volume cannot be deleted until the device has been closed.
+   */
+  public BlockDevice openVolume(String name) throws IOException {
+    node.awaitVolume(name);
+    return device(name);
+  }
+
+  /**
+   * Enlarges a volume on all nodes. The added space reads as zeroes. After a failure, the nodes may
+   * still finish the change, and the call can be repeated.
+   *
+   * @throws IOException if the size is smaller than the current one, a member is missing, or a pool
+   *     has too little space
+   */
+  public ArrayDetail growVolume(String name, long sizeBytes) throws IOException {
+    node.awaitVolume(name);
+    return node.execute(
+        new NodeRequest.Grow(name, OptionalInt.empty(), OptionalLong.of(sizeBytes), false, false));
+  }
+
+  /**
+   * Deletes a volume and its data permanently.
+   *
+   * @throws IOException if the array is not a volume, or if the volume is attached, mapped as a LUN
+   *     or open on any node
+   */
+  public VolumeChange.Deleted deleteVolume(String name) throws IOException {
+    return node.execute(new VolumeChange.Delete(name));
   }
 
   /**

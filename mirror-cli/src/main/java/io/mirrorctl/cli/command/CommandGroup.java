@@ -11,9 +11,11 @@ import io.mirrorctl.cli.command.array.ArrayCommands;
 import io.mirrorctl.cli.command.array.AssembleCommand;
 import io.mirrorctl.cli.command.array.CheckCommand;
 import io.mirrorctl.cli.command.array.CreateCommand;
+import io.mirrorctl.cli.command.array.DeleteCommand;
 import io.mirrorctl.cli.command.array.GrowCommand;
 import io.mirrorctl.cli.command.array.MemberCommands;
 import io.mirrorctl.cli.command.array.RepairCommand;
+import io.mirrorctl.cli.command.array.ReplaceCommand;
 import io.mirrorctl.cli.command.array.StatusCommand;
 import io.mirrorctl.cli.command.cluster.ClusterCommands;
 import io.mirrorctl.cli.command.cluster.NodesCommand;
@@ -53,6 +55,7 @@ public enum CommandGroup {
       StatusCommand.class,
       ArrayCommands.Detail.class,
       GrowCommand.class,
+      DeleteCommand.class,
       CheckCommand.class,
       RepairCommand.class,
       ArrayCommands.Sync.class,
@@ -63,7 +66,7 @@ public enum CommandGroup {
       "Member disks",
       MemberCommands.Add.class,
       MemberCommands.ReAdd.class,
-      MemberCommands.Replace.class,
+      ReplaceCommand.class,
       MemberCommands.Fail.class,
       MemberCommands.Remove.class,
       MemberCommands.Confirm.class),

@@ -49,6 +49,9 @@ public sealed interface NodeRequest<A> {
   /** A change that supports a {@link DryRun}. */
   sealed interface Previewable<A> extends NodeRequest<A> {}
 
+  /** Admits the requests of {@link VolumeChange}, which has a file of its own, to this family. */
+  sealed interface OfVolumes<A> extends Previewable<A> permits VolumeChange {}
+
   /** Starts an array. */
   @JsonTypeName("assemble")
   record Assemble(
@@ -165,6 +168,19 @@ public sealed interface NodeRequest<A> {
   /** Reports the pools and volumes. Nodes of earlier releases reject this request. */
   @JsonTypeName("pools")
   record Pools() implements Query<PoolOverview> {}
+
+  /**
+   * Returns the path or URL of a file in a pool. Nodes of earlier releases reject this request.
+   *
+   * @param name {@code HOST:POOL/FILE}, or {@code HOST:POOL} for the array's member in that pool
+   */
+  @JsonTypeName("locate")
+  record Locate(Optional<String> array, String name) implements Query<String> {
+    public Locate {
+      array.ifPresent(ArrayNameValidator::check);
+      requireNonNull(name, "no name given");
+    }
+  }
 
   /**
    * Reports which host has each array attached, by array name. Nodes of earlier releases reject

@@ -9,12 +9,14 @@ import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.ArrayDetail;
 import io.mirrorctl.node.daemon.DiskScanResult;
 import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.VolumeChange;
 import java.io.IOException;
 import java.util.List;
 import java.util.Locale;
 import java.util.Optional;
 import picocli.CommandLine.Command;
 import picocli.CommandLine.Option;
+import picocli.CommandLine.ParameterException;
 import picocli.CommandLine.Parameters;
 
 /** The {@code assemble} command, which starts an array on a node and exports it over NBD. */
@@ -24,6 +26,8 @@ import picocli.CommandLine.Parameters;
     customSynopsis = {
       "mirrorctl assemble NAME DISK... [--run] [--readonly] [--force] [--coherent] [--socket PATH]",
       "       mirrorctl assemble NAME [DISK...] --remember [--socket PATH]",
+      "       mirrorctl assemble VOLUME [--run] [--force] [--remember [--uuid UUID]] [--socket PATH]",
+      "       mirrorctl assemble --volumes [--run] [--socket PATH]",
       "       mirrorctl assemble --scan [--socket PATH]"
     })
 public final class AssembleCommand extends NodeSubcommand {
@@ -38,7 +42,8 @@ public final class AssembleCommand extends NodeSubcommand {
       index = "1..*",
       arity = "0..*",
       paramLabel = "DISK",
-      description = "The member disks.")
+      description =
+          "The member disks. A volume needs none, because its files are found in the pools.")
   private List<String> disks = List.of();
 
   @Option(
@@ -51,6 +56,20 @@ public final class AssembleCommand extends NodeSubcommand {
             + " disk or array was skipped unexpectedly."
       })
   private boolean scan;
+
+  @Option(
+      names = "--volumes",
+      description =
+          "Try to start every volume that is not running on this node. With --run, this starts the"
+              + " volumes that wait for a missing pool. The exit status is 1 if a volume was"
+              + " refused.")
+  private boolean volumes;
+
+  @Option(
+      names = "--uuid",
+      paramLabel = "UUID",
+      description = "With --remember, choose among several unclaimed volumes of the same name.")
+  private Optional<String> uuid = Optional.empty();
 
   @Option(
       names = "--run",
@@ -84,24 +103,25 @@ public final class AssembleCommand extends NodeSubcommand {
       names = "--remember",
       description =
           "Also start the array after a reboot and, if it is shared, on all other nodes. Omit"
-              + " the disks if the array is already running. stop --forget reverses this.")
+              + " the disks if the array is already running. stop --forget reverses this. The name of"
+              + " a volume whose files are unclaimed adopts those files.")
   private boolean remember;
 
   @Override
   protected ExitCode run(Console console) throws IOException, InterruptedException {
+    if (volumes) {
+      return startVolumes(console);
+    }
+    if (uuid.isPresent() && (!remember || !disks.isEmpty())) {
+      throw usage("--uuid requires --remember, and cannot be combined with disks");
+    }
     if (scan) {
       return scan(console);
     }
-    if (name.isEmpty() || (disks.isEmpty() && !remember)) {
-      throw usage("Missing required parameters: NAME and DISK..., or --scan");
-    }
-    if (disks.isEmpty() && (run || readOnly || force || coherent)) {
-      throw usage("--run, --readonly, --force and --coherent require DISK...");
-    }
-    String array = array(name.get());
+    String array = array(name.orElseThrow(this::missingParameters));
     NodeRequest<ArrayDetail> request =
         disks.isEmpty()
-            ? new NodeRequest.Detail(array)
+            ? requestWithoutDisks(array)
             : new NodeRequest.Assemble(array, distinctDisks(disks), run, readOnly, force, coherent);
     ArrayDetail detail = send(console, request);
     if (!remember) {
@@ -121,6 +141,54 @@ public final class AssembleCommand extends NodeSubcommand {
     }
     console.print(ArrayStatusFormatter.detail(detail, others.data()));
     return ExitCode.DONE;
+  }
+
+  private ParameterException missingParameters() {
+    return usage("Missing required parameters: NAME and DISK..., or --scan");
+  }
+
+  /** Returns the request that starts or adopts a volume, or describes a running array. */
+  private NodeRequest<ArrayDetail> requestWithoutDisks(String array)
+      throws IOException, InterruptedException {
+    PoolArguments pools = PoolArguments.query(node());
+    boolean hasOptions = run || readOnly || force || coherent;
+    if (pools.isVolume(array) && uuid.isEmpty()) {
+      return remember && !hasOptions && isRunning(array)
+          ? new NodeRequest.Detail(array)
+          : new VolumeChange.Start(array, run, readOnly, force, coherent);
+    }
+    if (!remember) {
+      throw missingParameters();
+    }
+    if (hasOptions) {
+      throw usage("--run, --readonly, --force and --coherent require DISK...");
+    }
+    boolean mayBeUnclaimed = !pools.overview().pools().isEmpty() && !isRunning(array);
+    return uuid.isPresent() || mayBeUnclaimed
+        ? new VolumeChange.Adopt(array, uuid.map(text -> parseArgument(() -> MdUuid.parse(text))))
+        : new NodeRequest.Detail(array);
+  }
+
+  private boolean isRunning(String array) throws IOException, InterruptedException {
+    return node()
+        .call(new NodeRequest.Placement(array, Optional.empty(), false))
+        .uuid()
+        .isPresent();
+  }
+
+  private ExitCode startVolumes(Console console) throws IOException, InterruptedException {
+    if (name.isPresent() || scan || remember || readOnly || force || coherent || uuid.isPresent()) {
+      throw usage("--volumes can be combined only with --run");
+    }
+    DiskScanResult result = send(console, new VolumeChange.StartAll(run));
+    CommandOutputReport.Builder report =
+        CommandOutputReport.builder()
+            .items("arrays", result.arrays().stream().map(AssembleCommand::scanned).toList());
+    if (result.arrays().isEmpty()) {
+      report.line("no volume is waiting");
+    }
+    console.print(report.build());
+    return result.complete() ? ExitCode.DONE : ExitCode.FAILED;
   }
 
   private ExitCode scan(Console console) throws IOException, InterruptedException {

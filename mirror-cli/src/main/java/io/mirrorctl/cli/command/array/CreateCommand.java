@@ -23,18 +23,22 @@ import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.core.format.SuperblockArrayName;
 import io.mirrorctl.node.answer.ByteSize;
 import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.daemon.VolumeChange;
 import io.mirrorctl.node.daemon.control.NodeClient;
 import io.mirrorctl.node.daemon.disks.ConcurrentDiskAccessCheck;
 import io.mirrorctl.node.daemon.disks.OpenDiskSet;
+import io.mirrorctl.node.daemon.disks.PoolFileNames;
 import java.io.IOException;
 import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Locale;
 import java.util.Optional;
+import java.util.Set;
 import java.util.stream.IntStream;
 import org.jspecify.annotations.Nullable;
 import picocli.CommandLine.Command;
+import picocli.CommandLine.Model.OptionSpec;
 import picocli.CommandLine.Option;
 import picocli.CommandLine.Parameters;
 
@@ -42,20 +46,38 @@ import picocli.CommandLine.Parameters;
 @Command(
     name = "create",
     description = {
-      "Create a RAID1 array.",
+      "Create a volume in pools, or a RAID1 array on disks.",
+      "Without disks, the node creates a volume of --size bytes in its pools. The volume reads as"
+          + " zeroes, has checksums, and starts on all nodes, now and after a reboot. The remaining"
+          + " rules apply to arrays on disks.",
       "Disks that contain data are refused with exit status 4, unless you specify" + " --force.",
       "Only --start starts the array. Its members are synchronized when it is first"
           + " assembled, unless you specify --assume-clean."
     },
     footer = {
       "",
-      "Example: mirrorctl create vol0 /dev/sdb /dev/sdc --checksums",
+      "Example: mirrorctl create db --size 20G",
+      "         mirrorctl create vol0 /dev/sdb /dev/sdc --checksums",
       "         mirrorctl create vol0 missing /dev/sdc   (add the first disk later)",
       "         mirrorctl create vol0 /dev/sdb /dev/sdc --cluster lab --nodes 3"
     })
 public final class CreateCommand extends DiskSubcommand {
   private static final int MAX_MEMBERS = 8;
   private static final String MISSING = "missing";
+
+  /** The options of a volume, and those that only state what is true of every volume. */
+  private static final Set<String> VOLUME_OPTIONS =
+      Set.of(
+          "--size",
+          "--members",
+          "--sector-size",
+          "--coherent",
+          "--dry-run",
+          "--socket",
+          "--start",
+          "--checksums",
+          "--assume-clean");
+
   private static final long MIN_CHUNK_BYTES = 4 << 10;
   private static final long MAX_CHUNK_BYTES = 2L << 30;
 
@@ -69,13 +91,28 @@ public final class CreateCommand extends DiskSubcommand {
 
   @Parameters(
       index = "1..*",
-      arity = "1..*",
+      arity = "0..*",
       paramLabel = "DISK",
       description =
           "The members, in role order: files, block devices, NBD URLs, or HOST:DISK for a"
               + " disk that setup has exported. The word missing"
-              + " reserves a role for a disk that you add later.")
-  private List<String> disks;
+              + " reserves a role for a disk that you add later. For a volume, HOST:POOL places one member in"
+              + " that pool; by default, the pools with the most unpromised space are chosen.")
+  private List<String> disks = List.of();
+
+  @Option(
+      names = "--members",
+      paramLabel = "N",
+      description = "The number of copies of a volume, from 1 to 8. Default: 2.")
+  private @Nullable Integer copies;
+
+  @Option(
+      names = "--sector-size",
+      paramLabel = "N",
+      description =
+          "The sector size of a volume: 512 or 4096. Default: 512, unless a chosen pool is on a"
+              + " disk with 4096-byte sectors.")
+  private @Nullable Integer sectorSize;
 
   @Option(
       names = "--cluster",
@@ -112,8 +149,8 @@ public final class CreateCommand extends DiskSubcommand {
       names = "--size",
       paramLabel = "SIZE",
       description =
-          "The space to use on each member. A number without a suffix (K, M, G or T) means"
-              + " bytes, not KiB as in mdadm. Default: max.")
+          "The size of a volume, or the space to use on each disk. A number without a suffix (K, M, G or T) means"
+              + " bytes, not KiB as in mdadm. Default for disks: max.")
   private ByteSize size = ByteSize.MAX;
 
   @Option(
@@ -221,6 +258,70 @@ public final class CreateCommand extends DiskSubcommand {
 
   @Override
   protected ExitCode run(Console console) throws IOException, InterruptedException {
+    List<String> pools = pools();
+    if (pools.size() == disks.size()) {
+      return createVolume(console, pools);
+    }
+    if (!pools.isEmpty()) {
+      throw usage(
+          "%s is a pool, and an array never mixes pools with disks; name only pools, or only disks",
+          pools.getFirst());
+    }
+    if (copies != null || sectorSize != null) {
+      throw usage(
+          "--members and --sector-size apply to volumes; for an array on disks, list its members and use --logical-block-size");
+    }
+    return createOnDisks(console);
+  }
+
+  /** Returns the pools among the arguments. */
+  private List<String> pools() throws IOException, InterruptedException {
+    List<String> pools = new ArrayList<>();
+    if (disks.stream().anyMatch(disk -> !disk.equals(MISSING) && PoolArguments.mayBePool(disk))) {
+      PoolArguments known = PoolArguments.query(node());
+      for (String disk : disks) {
+        known.pool(disk).ifPresent(pools::add);
+        known.checkKnown(disk);
+      }
+    }
+    return pools;
+  }
+
+  private ExitCode createVolume(Console console, List<String> pools)
+      throws IOException, InterruptedException {
+    if (size.isMax()) {
+      throw pools.isEmpty()
+          ? usage(
+              "Missing required parameter: DISK for an array on disks, or --size with a size such as 20G for a volume")
+          : usage("a volume needs --size with a size such as 20G");
+    }
+    for (OptionSpec option : spec().commandLine().getParseResult().matchedOptions()) {
+      if (!option.inherited() && !VOLUME_OPTIONS.contains(option.longestName())) {
+        throw usage("%s applies to arrays on disks, and not to volumes", option.longestName());
+      }
+    }
+    if (sectorSize != null && sectorSize == 0) {
+      throw usage("--sector-size must be 512 or 4096");
+    }
+    VolumeChange.Create request =
+        parseArgument(() ->
+            new VolumeChange.Create(
+                name,
+                size.bytes(),
+                requireNonNullElse(copies, pools.isEmpty() ? 2 : pools.size()),
+                requireNonNullElse(sectorSize, 0),
+                pools,
+                coherent));
+    var creation = new VolumeCreation(node(), request, console);
+    if (dryRun) {
+      creation.preview();
+    } else {
+      creation.run();
+    }
+    return ExitCode.DONE;
+  }
+
+  private ExitCode createOnDisks(Console console) throws IOException, InterruptedException {
     Optional<StartAfterCreateOption> starter =
         start
             ? Optional.of(StartAfterCreateOption.prepare(node(), array(name), console))
@@ -238,6 +339,9 @@ public final class CreateCommand extends DiskSubcommand {
     List<String> allTyped = new ArrayList<>(typed);
     allTyped.addAll(spares);
     List<String> all = distinctDisks(allTyped);
+    if (all.stream().anyMatch(PoolFileNames::isPoolFile)) {
+      throw usage("a file in a pool belongs to a volume; use other disks, or create a volume");
+    }
     List<String> writeMostlyDisks = disks(writeMostly);
     for (int i = 0; i < writeMostlyDisks.size(); i++) {
       if (!members.contains(writeMostlyDisks.get(i))) {

@@ -8,10 +8,10 @@ import io.mirrorctl.node.answer.ReportedState.OfMember;
 import io.mirrorctl.node.daemon.ArrayDetail;
 import io.mirrorctl.node.daemon.DiskChange;
 import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.VolumeChange;
 import java.io.IOException;
 import java.util.List;
 import java.util.Optional;
-import java.util.Set;
 import picocli.CommandLine.Command;
 import picocli.CommandLine.Mixin;
 import picocli.CommandLine.Option;
@@ -24,8 +24,17 @@ public final class MemberCommands {
   /** The base class of commands that act on one disk of an array. */
   abstract static class MemberSubcommand extends ArraySubcommand {
 
-    @Parameters(index = "1", paramLabel = "DISK", description = "The path or NBD URL of the disk.")
+    @Parameters(
+        index = "1",
+        paramLabel = "DISK",
+        description =
+            "The path or NBD URL of the disk. For a volume, HOST:POOL names a file in that pool.")
     private String disk;
+
+    /** Returns the pool that the command line names in place of a disk. */
+    final Optional<String> pool() throws IOException, InterruptedException {
+      return poolArgument(disk);
+    }
 
     /**
      * Returns the name under which the array knows the disk, or the name that the user typed if the
@@ -42,7 +51,7 @@ public final class MemberCommands {
      */
     final List<String> diskOrFaulty(Console console) throws IOException, InterruptedException {
       String named = disk(console);
-      if (!Set.of("failed", "faulty").contains(disk)) {
+      if (!FAULTY_WORDS.contains(disk)) {
         return List.of(named);
       }
       List<ArrayDetail.Member> members = send(console, new NodeRequest.Detail(array())).members();
@@ -61,7 +70,8 @@ public final class MemberCommands {
         "Add a disk to an array as a member or a spare.",
         "The disk is rebuilt if the array is missing a member, and becomes a spare"
             + " otherwise. A former member is re-added. A new disk at the address of a faulty"
-            + " member replaces that member.",
+            + " member replaces that member. For a volume, HOST:POOL creates a new file in that"
+            + " pool.",
         "If a member has 4096-byte sectors and Linux md assembles the array, a file"
             + " system with smaller blocks cannot be mounted. Arrays that a node serves are"
             + " not affected."
@@ -79,6 +89,10 @@ public final class MemberCommands {
 
     @Override
     protected ExitCode run(Console console) throws IOException, InterruptedException {
+      Optional<String> pool = pool();
+      if (pool.isPresent()) {
+        return addFile(console, new VolumeChange.AddMember(array(), pool.get()), wait, dryRun);
+      }
       String disk = disk(console);
       var add = new NodeRequest.Add(array(), disk, force);
       return dryRun.isGiven()
@@ -115,45 +129,6 @@ public final class MemberCommands {
       return dryRun.isGiven()
           ? performDryRun(console, reAdd)
           : change(console, reAdd, wait, array -> DiskChange.given(array, disk).sentence());
-    }
-  }
-
-  @Command(
-      name = "replace",
-      description = {
-        "Replace a member without losing redundancy.",
-        "The old member stays in use while the new disk is rebuilt, and is then marked" + " faulty."
-      })
-  public static final class Replace extends ArraySubcommand {
-
-    @Parameters(index = "1", paramLabel = "OLD", description = "The member to be replaced.")
-    private String oldDisk;
-
-    @Option(
-        names = "--with",
-        paramLabel = "NEW",
-        required = true,
-        description = "The new disk, or a spare of the array.")
-    private String newDisk;
-
-    @Option(
-        names = "--force",
-        description = "Use the new disk even if it is not empty. Its existing data is lost.")
-    private boolean force;
-
-    @Option(names = "--wait", description = "Wait until the new disk has been rebuilt.")
-    private boolean wait;
-
-    @Mixin private DryRunOption dryRun;
-
-    @Override
-    protected ExitCode run(Console console) throws IOException, InterruptedException {
-      List<String> disks = resolveMemberNames(console, oldDisk, newDisk);
-      String added = disks.getLast();
-      var replace = new NodeRequest.Replace(array(), disks.getFirst(), added, force);
-      return dryRun.isGiven()
-          ? performDryRun(console, replace)
-          : change(console, replace, wait, array -> DiskChange.given(array, added).sentence());
     }
   }
 

@@ -3,6 +3,7 @@ package io.mirrorctl.cli.command.base;
 import static com.google.common.base.Preconditions.checkArgument;
 
 import com.google.common.base.Suppliers;
+import io.mirrorctl.core.pool.MemberFileName;
 import io.mirrorctl.nbd.NbdClientTls;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
@@ -18,14 +19,18 @@ import java.util.regex.Pattern;
 
 /**
  * A resolver for disk aliases of the form {@code NODE:EXPORT}, which are short names for the
- * exports of disk servers. The resolver queries the local node.
+ * exports of disk servers, and {@code HOST:POOL/FILE} for the files in pools. The resolver queries
+ * the local node.
  */
 final class DiskAliases {
   private static final Pattern ALIAS = Pattern.compile("[^/:]+:[^/:]+");
+  private static final Pattern POOL_FILE = Pattern.compile("[^/:]+:[^/:]+/[^/]+");
 
+  private final Supplier<NodeClient> node;
   private final Supplier<Optional<KnownServerAddresses>> topology;
 
   DiskAliases(Supplier<NodeClient> node) {
+    this.node = node;
     this.topology = Suppliers.memoize(() -> query(node.get()));
   }
 
@@ -34,7 +39,24 @@ final class DiskAliases {
    * is treated as a file name instead.
    */
   static boolean isAlias(String argument) {
-    return ALIAS.matcher(argument).matches() && !new File(argument).exists();
+    return (ALIAS.matcher(argument).matches() || isPoolFile(argument))
+        && !new File(argument).exists();
+  }
+
+  private static boolean isPoolFile(String argument) {
+    return POOL_FILE.matcher(argument).matches()
+        && MemberFileName.tryParse(argument.substring(argument.indexOf('/') + 1)).isPresent();
+  }
+
+  private String locate(String file) {
+    try {
+      return node.get().call(new NodeRequest.Locate(Optional.empty(), file));
+    } catch (IOException e) {
+      throw new IllegalArgumentException(e.getMessage(), e);
+    } catch (InterruptedException e) {
+      Thread.currentThread().interrupt();
+      throw new IllegalArgumentException("interrupted while looking up " + file, e);
+    }
   }
 
   /**
@@ -44,6 +66,9 @@ final class DiskAliases {
    *     name
    */
   String resolve(String argument) {
+    if (isAlias(argument) && isPoolFile(argument)) {
+      return locate(argument);
+    }
     Map<String, String> disks =
         isAlias(argument)
             ? topology.get().map(KnownServerAddresses::disks).orElse(Map.of())

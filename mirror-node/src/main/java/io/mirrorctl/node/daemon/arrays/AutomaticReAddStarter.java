@@ -13,7 +13,6 @@ import io.mirrorctl.node.daemon.disks.DiskOpener;
 import io.mirrorctl.node.daemon.disks.DiskSearchPatterns;
 import io.mirrorctl.node.daemon.disks.MemberDiskScanner;
 import io.mirrorctl.node.daemon.disks.OpenDiskSet;
-import io.mirrorctl.node.daemon.disks.PoolFileNames;
 import java.io.IOException;
 import java.io.InterruptedIOException;
 import java.nio.file.Files;
@@ -104,7 +103,7 @@ public final class AutomaticReAddStarter {
 
     Locator(RunningArray array) {
       this.array = array;
-      this.isVolume = array.request().disks().stream().allMatch(PoolFileNames::isPoolFile);
+      this.isVolume = array.isVolume();
       (isVolume ? Stream.<String>empty() : candidates())
           .filter(name -> NbdUri.hasNbdScheme(name) || !DiskSearchPatterns.hasWildcard(name))
           .filter(name -> !array.hasDisk(name) && !array.isOmitted(name))

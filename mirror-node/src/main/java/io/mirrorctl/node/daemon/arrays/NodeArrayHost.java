@@ -11,6 +11,7 @@ import io.mirrorctl.dlm.cluster.CoherenceRequiredException;
 import io.mirrorctl.dlm.cluster.DiskPathLossReason;
 import io.mirrorctl.dlm.lock.SlotState;
 import io.mirrorctl.dlm.reconcile.ArrayHost;
+import io.mirrorctl.dlm.reconcile.ArrayHost.CloseCause;
 import io.mirrorctl.dlm.reconcile.ArrayState;
 import io.mirrorctl.dlm.reconcile.DesiredArray;
 import io.mirrorctl.dlm.reconcile.StartPermission;
@@ -123,6 +124,10 @@ final class NodeArrayHost implements ArrayHost<RunningArray> {
   /** Returns whether the disks of an array are open, even if it is not running. */
   boolean isOpen(UUID array) {
     return open.stream().anyMatch(one -> one.uuid().equals(array));
+  }
+
+  List<UUID> lastKnownVolumes() {
+    return catalog.lastKnownDisks().volumes();
   }
 
   /** Removes what this node has recorded about the disks of an array that no longer exists. */

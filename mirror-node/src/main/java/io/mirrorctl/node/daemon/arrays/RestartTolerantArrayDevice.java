@@ -3,11 +3,13 @@ package io.mirrorctl.node.daemon.arrays;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.block.Batch;
 import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.BlockDevice.Extent;
 import io.mirrorctl.core.block.BlockSizes;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.DeviceFeature;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SharedRanges;
+import io.mirrorctl.core.block.SharedRanges.Visit;
 import io.mirrorctl.core.block.Transfer;
 import io.mirrorctl.core.block.WriteOption;
 import java.io.IOException;
@@ -27,9 +29,13 @@ public abstract class RestartTolerantArrayDevice implements BlockDevice {
   private final UnflushedWriteTracker<RunningArray> unflushed =
       new UnflushedWriteTracker<>(RunningArray::wasFlushedOnStop, RunningArray::losses);
 
-  /** Returns the device of the named array, for programs in this process. */
-  public static BlockDevice named(String name, RunningArrayRegistry arrays) throws ArrayException {
-    return new InProcessDevice(arrays, arrays.find(name));
+  /**
+   * Returns the device of a running array, for programs in this process.
+   *
+   * @param onClose runs whenever the device is closed
+   */
+  public static BlockDevice of(RunningArray array, RunningArrayRegistry arrays, Runnable onClose) {
+    return new InProcessDevice(arrays, array, onClose);
   }
 
   /**
@@ -207,7 +213,10 @@ public abstract class RestartTolerantArrayDevice implements BlockDevice {
     /** The running instance of the array, or the most recent instance if the array is offline. */
     private volatile RunningArray lastInstance;
 
-    InProcessDevice(RunningArrayRegistry arrays, RunningArray array) {
+    private final Runnable onClose;
+
+    InProcessDevice(RunningArrayRegistry arrays, RunningArray array, Runnable onClose) {
+      this.onClose = onClose;
       this.arrays = arrays;
       this.lastInstance = array;
     }
@@ -224,6 +233,11 @@ public abstract class RestartTolerantArrayDevice implements BlockDevice {
         lastInstance = current;
       }
       return current;
+    }
+
+    @Override
+    public void close() {
+      onClose.run();
     }
 
     @Override

@@ -23,6 +23,7 @@ import io.mirrorctl.node.daemon.ArraySummary;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.disks.DiskSearchPatterns;
 import io.mirrorctl.node.daemon.disks.MemberDiskScanner;
+import io.mirrorctl.node.daemon.disks.PoolFileNames;
 import io.mirrorctl.node.daemon.meter.MeteredDevice;
 import java.io.IOException;
 import java.time.Duration;
@@ -137,6 +138,11 @@ public final class RunningArray implements StartedArray {
   boolean wasAssemblyCandidate(String disk, MemberDiskScanner scanner) {
     return DiskSearchPatterns.isAmong(disk, request.disks())
         || (foundByUuid && scanner.covers(disk));
+  }
+
+  /** Returns whether the array runs from files in pools. */
+  public boolean isVolume() {
+    return initialDisks.stream().allMatch(PoolFileNames::isPoolFile);
   }
 
   /** Returns whether an operator listed the array's disks, and the list lacks this disk. */

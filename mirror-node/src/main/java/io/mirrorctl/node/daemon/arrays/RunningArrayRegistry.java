@@ -91,6 +91,11 @@ public final class RunningArrayRegistry implements ClusterMembership.MembershipL
         || host.isOpen(array);
   }
 
+  /** Returns the UUIDs of the volumes that have run on this node, even before it restarted. */
+  public List<UUID> lastKnownVolumes() {
+    return host.lastKnownVolumes();
+  }
+
   /** Removes what this node has recorded about the disks of an array that no longer exists. */
   public void erase(UUID array) throws IOException {
     host.erase(array);

@@ -18,6 +18,7 @@ import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.NodeRequest.Outcome;
 import io.mirrorctl.node.daemon.SyncState;
+import io.mirrorctl.node.daemon.VolumeChange;
 import io.mirrorctl.node.daemon.arrays.ArrayScanCommand;
 import io.mirrorctl.node.daemon.arrays.ArrayStatusReportBuilder;
 import io.mirrorctl.node.daemon.arrays.AtRiskMemberMonitor;
@@ -34,6 +35,9 @@ import io.mirrorctl.node.daemon.inventory.IncidentRecords;
 import io.mirrorctl.node.daemon.inventory.NodeAddressRegistry;
 import io.mirrorctl.node.daemon.inventory.RememberedArrays;
 import io.mirrorctl.node.daemon.iscsi.IscsiFrontEnd;
+import io.mirrorctl.node.daemon.volumes.NodeVolumes;
+import io.mirrorctl.node.daemon.volumes.VolumeCommands;
+import io.mirrorctl.node.daemon.volumes.VolumeRequestFilter;
 import io.mirrorctl.node.daemon.why.LockAndWaitReportCollector;
 import java.io.IOException;
 import java.util.Comparator;
@@ -65,6 +69,8 @@ public final class NodeRequestDispatcher {
   private final IncidentRecords incidents;
   private final RunningConfig config;
   private final RememberedArrays remembered;
+  private final VolumeCommands volumeCommands;
+  private final VolumeRequestFilter volumeRules;
   private final NodeAddressRegistry addressRegistry;
 
   /**
@@ -83,6 +89,7 @@ public final class NodeRequestDispatcher {
       NodeHealthMonitor health,
       PeerAddedDiskLocator peerDiskLocator,
       RememberedArrays remembered,
+      NodeVolumes volumes,
       NodeAddressRegistry addressRegistry,
       Supplier<List<Endpoint>> nbdEndpoints,
       EventFeed events,
@@ -95,6 +102,8 @@ public final class NodeRequestDispatcher {
     this.health = health;
     this.nbdEndpoints = nbdEndpoints;
     this.remembered = remembered;
+    this.volumeCommands = volumes.commands();
+    this.volumeRules = volumes.filter();
     this.addressRegistry = addressRegistry;
     this.management = new ArrayManagementCommands(slots, arrays, iscsi, peerDiskLocator, env);
     this.stopCheck = new OkToStopCheck(arrays, slots, health.holders(), env);
@@ -111,30 +120,31 @@ public final class NodeRequestDispatcher {
   <A> A serve(NodeRequest<A> request, ControlServer.Listener listener)
       throws IOException, InterruptedException {
     try (var _ = waitReports.trackCommand(request)) {
-      return (A) dispatch(request, listener);
+      return (A) dispatch(volumeRules.apply(request), listener);
     }
   }
 
   private Object dispatch(NodeRequest<?> request, ControlServer.Listener listener)
       throws IOException, InterruptedException {
     return switch (request) {
-      case NodeRequest.Assemble r -> {
-        RunningArray array = arrays.assemble(r, Optional.empty());
-        arrays.frontEnds().forEach(ProtocolFrontEnd::onArraysChanged);
-        remembered.onAssembled(array);
-        yield detail(array);
-      }
+      case VolumeChange<?> r -> volumeCommands.execute(r, this::detail);
+      case NodeRequest.Locate r -> volumeCommands.locate(r);
+      case NodeRequest.Assemble r -> detail(assemble(r));
       case NodeRequest.Scan _ -> scan.run();
       case NodeRequest.Stop r -> {
         arrays.stop(r.array());
         yield new NodeRequest.Nothing();
       }
       case NodeRequest.Remember r -> {
-        remembered.remember(r.array());
+        if (!volumeRules.remember(r.array())) {
+          remembered.remember(r.array());
+        }
         yield new NodeRequest.Nothing();
       }
       case NodeRequest.Forget r -> {
-        remembered.forget(r.array());
+        if (!volumeRules.forget(r.array())) {
+          remembered.forget(r.array());
+        }
         yield new NodeRequest.Nothing();
       }
       case NodeRequest.Autostart _ -> remembered.autostart();
@@ -153,6 +163,10 @@ public final class NodeRequestDispatcher {
       case NodeRequest.Remove r -> detailWithoutConfigNotice(management.remove(r));
       case NodeRequest.ReAdd r -> detail(management.reAdd(r, listener));
       case NodeRequest.Replace r -> detail(management.replace(r, listener));
+      case NodeRequest.Grow r when volumeRules.isResize(r) -> {
+        String _ = volumeRules.grow(r, false);
+        yield detailWithoutConfigNotice(arrays.find(r.array()));
+      }
       case NodeRequest.Grow r -> detailWithoutConfigNotice(management.grow(r));
       case NodeRequest.ChangeBitmap r -> detail(management.changeBitmap(r));
       case NodeRequest.ChangeLogicalBlocks r -> detail(management.changeLogicalBlocks(r));
@@ -168,6 +182,9 @@ public final class NodeRequestDispatcher {
       case NodeRequest.DryRun(NodeRequest.Eject eject) ->
           new Outcome(
               DryRunDescriber.eject(membership().members(), membership().offlineNodes(), eject));
+      case NodeRequest.DryRun(VolumeChange<?> change) -> new Outcome(volumeCommands.dryRun(change));
+      case NodeRequest.DryRun(NodeRequest.Grow grow) when volumeRules.isResize(grow) ->
+          new Outcome(volumeRules.grow(grow, true));
       case NodeRequest.DryRun r -> new Outcome(management.dryRun(r.change()));
       case NodeRequest.NbdAddresses _ ->
           nbdEndpoints.get().stream().map(one -> one.fromAnywhere().toString()).toList();
@@ -203,8 +220,24 @@ public final class NodeRequestDispatcher {
       case NodeRequest.RenewLun r -> new Outcome(iscsi.targets().operations().renew(r.array()));
       case NodeRequest.ForgetHead r ->
           new Outcome(new NodeRemovalCommands(membership(), iscsi.targets()).forget(r.node()));
-      case NodeRequest.ChangeTarget r -> new Outcome(iscsi.change(r.target()));
+      case NodeRequest.ChangeTarget r -> {
+        try (var _ = volumeRules.holdFor(r.target())) {
+          yield new Outcome(iscsi.change(r.target()));
+        }
+      }
     };
+  }
+
+  private RunningArray assemble(NodeRequest.Assemble request)
+      throws IOException, InterruptedException {
+    Optional<RunningArray> volume = volumeRules.assemble(request);
+    if (volume.isPresent()) {
+      return volume.get();
+    }
+    RunningArray array = arrays.assemble(request, Optional.empty());
+    arrays.frontEnds().forEach(ProtocolFrontEnd::onArraysChanged);
+    remembered.onAssembled(array);
+    return array;
   }
 
   private ArrayDetail detail(RunningArray array) {

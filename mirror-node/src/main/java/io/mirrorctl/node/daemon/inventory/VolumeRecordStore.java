@@ -47,6 +47,9 @@ public final class VolumeRecordStore implements VolumeStore {
   private final Optional<NamedTextRecordStore> settings;
   private final ReentrantLock localLock = new ReentrantLock();
 
+  /** The only incarnation in which a thread may acquire the lock, if there is such a limit. */
+  private final Map<Thread, ClusterNode> required = new ConcurrentHashMap<>();
+
   /** The unreadable records that have been logged. */
   private final Set<String> reported = ConcurrentHashMap.newKeySet();
 
@@ -95,6 +98,18 @@ public final class VolumeRecordStore implements VolumeStore {
     }
   }
 
+  /**
+   * Makes the calling thread's changes fail once the node's current incarnation has ended, until
+   * the result is closed.
+   */
+  public Closeable requireCurrentIncarnation() throws IOException {
+    Thread thread = Thread.currentThread();
+    if (membership.isPresent()) {
+      required.put(thread, membership.get().node());
+    }
+    return () -> required.remove(thread);
+  }
+
   @Override
   public Closeable lock() throws IOException {
     try {
@@ -105,7 +120,7 @@ public final class VolumeRecordStore implements VolumeStore {
     }
     try {
       if (membership.isPresent()) {
-        ClusterNode node = membership.get().node();
+        ClusterNode node = required.getOrDefault(Thread.currentThread(), membership.get().node());
         holder = node;
         mutex(node).acquire(LOCK_TIMEOUT);
       }

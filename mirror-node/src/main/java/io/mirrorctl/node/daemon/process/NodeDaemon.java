@@ -11,10 +11,12 @@ import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.HostName;
+import io.mirrorctl.nbd.failover.FailoverView;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.net.TlsKeys;
 import io.mirrorctl.node.answer.CommandFailure;
 import io.mirrorctl.node.cluster.ClusterMembership;
+import io.mirrorctl.node.daemon.ArrayNameValidator;
 import io.mirrorctl.node.daemon.HttpAddress;
 import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.NodeEvent;
@@ -56,6 +58,8 @@ import io.mirrorctl.node.daemon.nbd.NbdFrontEnd;
 import io.mirrorctl.node.daemon.sharing.AttachLocks;
 import io.mirrorctl.node.daemon.status.HttpEndpoint;
 import io.mirrorctl.node.daemon.status.NodeStatusPublisher;
+import io.mirrorctl.node.daemon.volumes.NodeVolumes;
+import io.mirrorctl.node.daemon.volumes.VolumeUsers;
 import io.mirrorctl.node.daemon.why.LockAndWaitReportCollector;
 import java.io.Closeable;
 import java.io.IOException;
@@ -65,8 +69,10 @@ import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
+import java.util.UUID;
 import java.util.function.BooleanSupplier;
 import java.util.function.Consumer;
+import java.util.function.Function;
 
 /**
  * A running mirrorctl node. A node runs arrays, alone or together with the other nodes of its
@@ -90,6 +96,7 @@ public final class NodeDaemon implements Closeable {
   private final RunningArrayRegistry arrays;
 
   private final RememberedArrays remembered;
+  private final NodeVolumes volumes;
   private final NodeAddressRegistry addressRegistry;
   private final Optional<NodeFailover> failover;
   private final NbdFrontEnd nbd;
@@ -135,8 +142,8 @@ public final class NodeDaemon implements Closeable {
     var restartState = new RestartStateRecorder(catalog, events, env);
     this.arrays = new RunningArrayRegistry(starter, catalog, restartState, events, env);
     arrays.addStartListener(array -> OverwrittenCopyFileStore.attach(config, array));
-    arrays.addStartListener(
-        new AutomaticReAddStarter(config, arrays, disks, scanner, env)::startFor);
+    var reAdd = new AutomaticReAddStarter(config, arrays, disks, scanner, env);
+    arrays.addStartListener(reAdd::startFor);
     var scanningNode =
         new AutoAssemblyDecision.ScanningNode(
             membership.map(ClusterMembership::cluster), HostName.local());
@@ -161,6 +168,10 @@ public final class NodeDaemon implements Closeable {
     this.iscsi = new IscsiFrontEnd(config, arrays, nbd.writeGuard(), membership, events, env);
     arrays.addFrontEnd(nbd);
     arrays.addFrontEnd(iscsi);
+    Function<UUID, Optional<FailoverView>> failoverViews =
+        array -> failover.flatMap(records -> records.view(array));
+    var users = new VolumeUsers(config.name(), arrays, nbd.exports(), iscsi, failoverViews);
+    this.volumes = new NodeVolumes(config, membership, arrays, remembered, reAdd, users, env);
     var slots = new SlotOwnerLookup(config.name(), membership);
     this.waitReports =
         new LockAndWaitReportCollector(
@@ -172,13 +183,10 @@ public final class NodeDaemon implements Closeable {
             arrays,
             iscsi,
             new ShortDiskNameReader(addressRegistry, membership),
-            new ArrayHolderMonitor(
-                arrays,
-                nbd.exports(),
-                array -> failover.flatMap(records -> records.view(array)),
-                env),
+            new ArrayHolderMonitor(arrays, nbd.exports(), failoverViews, env),
             events,
             env);
+    health.watchPools(volumes::report);
     this.status =
         new NodeStatusPublisher(
             config, slots, arrays, remembered, iscsi, waitReports, health, events, env);
@@ -193,6 +201,7 @@ public final class NodeDaemon implements Closeable {
             health,
             peerDiskLocator,
             remembered,
+            volumes,
             addressRegistry,
             nbd::attachAddresses,
             events,
@@ -238,6 +247,7 @@ public final class NodeDaemon implements Closeable {
     }
     checkNotCancelled(cancelled);
     remembered.start();
+    volumes.start();
     arrays.reconciler().begin();
     arrays.reconciler().awaitAttempts(cancelled);
     for (RunningArray array : arrays.all()) {
@@ -347,11 +357,22 @@ public final class NodeDaemon implements Closeable {
 
   /**
    * Returns a block device through which code in this process can access an array. Closing the
-   * device has no effect. Requests fail while the array is offline. If the array restarts with
-   * unflushed writes, the first flush after the restart fails.
+   * device only allows a volume to be deleted. Requests fail while the array is offline. If the
+   * array restarts with unflushed writes, the first flush after the restart fails.
    */
   public BlockDevice device(String array) throws IOException {
-    return RestartTolerantArrayDevice.named(array, arrays);
+    RunningArray running = arrays.find(array);
+    return RestartTolerantArrayDevice.of(running, arrays, volumes.holdOpen(running)::close);
+  }
+
+  /** Waits until a volume runs on this node, and fails if it does not start. */
+  public void awaitVolume(String name) throws IOException {
+    try {
+      volumes.awaitRunning(ArrayNameValidator.check(name));
+    } catch (InterruptedException e) {
+      Thread.currentThread().interrupt();
+      throw (IOException) new InterruptedIOException("interrupted").initCause(e);
+    }
   }
 
   /**
@@ -465,6 +486,7 @@ public final class NodeDaemon implements Closeable {
   /** Closes all components. The arrays are stopped even if another component fails to close. */
   private void closeComponents() throws IOException {
     remembered.close();
+    volumes.close();
     arrays.prepareToStop();
     try (Closer closer = Closer.create()) {
       http.ifPresent(closer::register);

@@ -1,0 +1,114 @@
+package io.mirrorctl.cli.command.array;
+
+import io.mirrorctl.cli.output.CommandOutputReport;
+import io.mirrorctl.cli.output.Console;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.PoolOverview;
+import io.mirrorctl.node.daemon.control.NodeClient;
+import java.io.IOException;
+import java.time.Duration;
+import java.util.List;
+import java.util.Optional;
+
+/**
+ * Reports what remains in a pool after {@code replace --pool}, and optionally waits for the members
+ * to leave it.
+ *
+ * @param typed the name of the pool, as the operator gave it
+ */
+record PoolDrainReporter(NodeClient node, String typed, Console console) {
+  private static final Duration POLL_INTERVAL = Duration.ofMillis(250);
+
+  /** How long the wait continues although nothing is being copied. */
+  private static final Duration STALL_TIMEOUT = Duration.ofSeconds(20);
+
+  /** What a pool contains. */
+  private record Contents(
+      PoolOverview.Pool pool,
+      List<PoolOverview.Volume> volumes,
+      List<PoolOverview.UnusedFile> files) {
+    List<String> volumeNames() {
+      return volumes.stream().map(PoolOverview.Volume::name).toList();
+    }
+
+    boolean isCopying() {
+      return volumes.stream().anyMatch(volume -> volume.obstacle().isEmpty());
+    }
+
+    boolean isSettled() {
+      return volumes.isEmpty()
+          && (pool.fault().isPresent()
+              || files.stream()
+                  .noneMatch(file -> file.state().equals(PoolOverview.UnusedFile.TRASH)));
+    }
+  }
+
+  ExitCode report(String outcome, boolean wait) throws IOException, InterruptedException {
+    Contents contents = wait ? await() : read();
+    String pool = contents.pool().name();
+    boolean isEmptied = wait && contents.volumes().isEmpty();
+    console.print(
+        CommandOutputReport.builder()
+            .data("done", outcome)
+            .data("pool", pool)
+            .data("draining", contents.pool().draining())
+            .data("volumes", contents.volumeNames())
+            .line(isEmptied ? pool + " no longer holds a member of any volume" : outcome)
+            .items("files", contents.files().stream().map(PoolDrainReporter::item).toList())
+            .build());
+    if (wait && !isEmptied) {
+      PoolOverview.Volume first = contents.volumes().getFirst();
+      throw new CommandException(
+          ExitCode.FAILED,
+          "%s still holds members of %s, because %s; the move continues when that is resolved, and mirrorctl status shows how"
+              .formatted(
+                  pool,
+                  PoolOverview.abbreviate(contents.volumeNames()),
+                  first.obstacle().map(PoolOverview.Obstacle::reason).orElse("it was cancelled")));
+    }
+    return ExitCode.DONE;
+  }
+
+  private static CommandOutputReport item(PoolOverview.UnusedFile file) {
+    return CommandOutputReport.builder()
+        .data("name", file.name())
+        .data("state", file.state())
+        .data("reason", file.reason())
+        .line("%s remains (%s): %s".formatted(file.name(), file.state(), file.reason()))
+        .build();
+  }
+
+  private Contents await() throws IOException, InterruptedException {
+    Env env = Env.system();
+    long lastCopying = env.millis();
+    while (true) {
+      Contents contents = read();
+      if (contents.isCopying()) {
+        lastCopying = env.millis();
+      }
+      if (contents.isSettled()
+          || !contents.pool().draining()
+          || env.millis() - lastCopying >= STALL_TIMEOUT.toMillis()) {
+        return contents;
+      }
+      env.sleep(POLL_INTERVAL);
+    }
+  }
+
+  private Contents read() throws IOException, InterruptedException {
+    PoolOverview overview = node.call(new NodeRequest.Pools());
+    List<String> names = PoolArguments.matching(overview, typed);
+    Optional<PoolOverview.Pool> found =
+        overview.pools().stream().filter(pool -> names.contains(pool.name())).findFirst();
+    PoolOverview.Pool pool =
+        found.orElseThrow(() ->
+            new CommandException(ExitCode.FAILED, "the pool %s no longer exists".formatted(typed)));
+    return new Contents(
+        pool,
+        overview.volumes().stream().filter(one -> one.pools().contains(pool.name())).toList(),
+        overview.files().stream().filter(file -> file.pool().equals(pool.name())).toList());
+  }
+}

@@ -1,0 +1,227 @@
+package io.mirrorctl.node.daemon.volumes;
+
+import com.google.errorprone.annotations.concurrent.GuardedBy;
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.env.Await;
+import io.mirrorctl.core.env.Backoff;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.dlm.cluster.ClusterNode;
+import io.mirrorctl.dlm.member.Incarnation;
+import io.mirrorctl.node.cluster.ClusterMembership;
+import io.mirrorctl.node.daemon.volumes.DeletionRequests.Request;
+import java.io.Closeable;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.time.Duration;
+import java.util.Collection;
+import java.util.HashSet;
+import java.util.List;
+import java.util.Optional;
+import java.util.Set;
+import java.util.UUID;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.stream.Collectors;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * Ensures that no client uses a volume while it is being deleted. The deleting node publishes a
+ * request. Every node then {@linkplain VolumeUsers bars} the volume, and answers whether it has a
+ * user. The bar remains until the request has ended and, if the volume was deleted, until the node
+ * has stopped it.
+ *
+ * <p>Threading: any thread.
+ */
+final class DeletionGuard {
+  private static final System.Logger LOG = System.getLogger(DeletionGuard.class.getName());
+  private static final Duration ANSWER_TIMEOUT = Duration.ofSeconds(60);
+  private static final Backoff POLLS = new Backoff(Duration.ofMillis(5), Duration.ofMillis(200));
+
+  /** What the guard needs to know about the node's volumes. */
+  interface Context {
+    /** Returns whether the name belongs to an array other than this volume, on this node. */
+    boolean isTakenByOther(String volume, UUID uuid);
+
+    /** Returns whether this node still runs a volume that its current record no longer declares. */
+    boolean isRunningAfterDeletion(UUID uuid) throws IOException;
+
+    /** Returns the names of the nodes that run an earlier release, and therefore no volumes. */
+    Collection<String> nodesWithoutSupport() throws IOException;
+  }
+
+  private final Optional<ClusterMembership> membership;
+  private final VolumeUsers users;
+  private final Context context;
+  private final Env env;
+  private final AtomicBoolean outdated = new AtomicBoolean(true);
+
+  /** The requests of the commands that are running on this node. */
+  private final Set<Request> own = ConcurrentHashMap.newKeySet();
+
+  /** The requests for which this node bars a volume. */
+  @GuardedBy("this")
+  private final Set<Request> honoured = new HashSet<>();
+
+  private final Set<Request> answered = ConcurrentHashMap.newKeySet();
+
+  @GuardedBy("this")
+  private @Nullable ClusterNode watching;
+
+  DeletionGuard(
+      Optional<ClusterMembership> membership, VolumeUsers users, Context context, Env env) {
+    this.membership = membership;
+    this.users = users;
+    this.context = context;
+    this.env = env;
+  }
+
+  /**
+   * Makes all nodes refuse new users of a volume until the result is closed, or until this node's
+   * incarnation ends.
+   *
+   * @throws ArrayException if the volume has a user, or a node does not answer
+   */
+  Closeable hold(String volume, UUID uuid) throws IOException, InterruptedException {
+    Optional<ClusterNode> node =
+        membership.isPresent() ? Optional.of(membership.get().node()) : Optional.empty();
+    Request request =
+        node.map(self -> requests(self).newRequest(volume, uuid))
+            .orElseGet(() -> new Request(env.randomUuid().toString(), volume, uuid));
+    own.add(request);
+    try {
+      if (node.isPresent()) {
+        requests(node.get()).publish(request);
+      }
+      refresh();
+      refuseIfUsed(volume, users.find(volume, uuid).orElse(""));
+      if (node.isPresent()) {
+        awaitAnswers(node.get(), request);
+      }
+      return () -> release(request);
+    } catch (IOException | InterruptedException | RuntimeException | Error e) {
+      release(request);
+      throw e;
+    }
+  }
+
+  private void release(Request request) {
+    own.remove(request);
+    refreshQuietly();
+  }
+
+  private static void refuseIfUsed(String volume, String objection) throws ArrayException {
+    if (!objection.isEmpty()) {
+      throw ArrayException.refused("%s cannot be deleted, because %s".formatted(volume, objection));
+    }
+  }
+
+  /**
+   * Waits for the other nodes. One that joins later reads the request before it starts a volume.
+   */
+  private void awaitAnswers(ClusterNode node, Request request)
+      throws IOException, InterruptedException {
+    DeletionRequests requests = requests(node);
+    long start = env.millis();
+    for (Incarnation peer :
+        Await.response(node.membership().clusterInfo(), "querying the cluster membership")
+            .active()) {
+      String name = membership.orElseThrow().nameOf(peer.node());
+      for (Duration pause = POLLS.first(); !peer.equals(node.self()); pause = POLLS.after(pause)) {
+        Optional<String> answer = requests.answerOf(request, peer.number());
+        refuseIfUsed(request.volume(), answer.orElse(""));
+        if (answer.isPresent()
+            || node.lockspaceContext().standing().isGone(peer.number())
+            || (pause.equals(POLLS.max()) && context.nodesWithoutSupport().contains(name))) {
+          break;
+        }
+        if (env.millis() - start >= ANSWER_TIMEOUT.toMillis()) {
+          throw ArrayException.failed(
+              "%s was not deleted, because node %s has not reported whether it is in use; check that node with mirrorctl status, and try again"
+                  .formatted(request.volume(), name));
+        }
+        env.sleep(pause);
+      }
+    }
+  }
+
+  /** Follows the requests if one may have changed. Call this periodically; it retries failures. */
+  void maintain() {
+    if (outdated.getAndSet(false) || isPending()) {
+      refreshQuietly();
+    }
+  }
+
+  private synchronized boolean isPending() {
+    return !honoured.isEmpty() || (watching != null && watching.endReason().isPresent());
+  }
+
+  private void refreshQuietly() {
+    try {
+      refresh();
+    } catch (IOException e) {
+      outdated.set(true);
+      LOG.log(Level.DEBUG, "cannot follow the requests to delete volumes; will retry", e);
+    }
+  }
+
+  /** Reads the current requests, updates the bars, and answers the other nodes. */
+  synchronized void refresh() throws IOException {
+    if (membership.isEmpty()) {
+      honour(Set.copyOf(own));
+      return;
+    }
+    ClusterNode node = membership.get().node();
+    DeletionRequests requests = requests(node);
+    if (!node.equals(watching)) {
+      requests.watch(() -> env.ioWhenPossible(this::refreshQuietly));
+      watching = node;
+    }
+    Set<Request> current = new HashSet<>();
+    for (Request request : requests.read()) {
+      if (requests.isOwn(request) && !own.contains(request)) {
+        requests.withdraw(request);
+      } else {
+        current.add(request);
+      }
+    }
+    honour(current);
+    answered.retainAll(current);
+    for (Request request : current) {
+      if (!requests.isOwn(request) && answered.add(request)) {
+        // The search for users may wait for an array, which must not delay the other volumes.
+        env.ioWhenPossible(() -> answer(requests, request));
+      }
+    }
+  }
+
+  @GuardedBy("this")
+  private void honour(Set<Request> current) throws IOException {
+    honoured.addAll(current);
+    try {
+      for (Request request : List.copyOf(honoured)) {
+        if (!current.contains(request) && !context.isRunningAfterDeletion(request.uuid())) {
+          honoured.remove(request);
+        }
+      }
+    } finally {
+      users.bar(
+          honoured.stream()
+              .filter(request -> !context.isTakenByOther(request.volume(), request.uuid()))
+              .map(Request::volume)
+              .collect(Collectors.toSet()));
+    }
+  }
+
+  private void answer(DeletionRequests requests, Request request) {
+    try {
+      requests.answer(request, users.find(request.volume(), request.uuid()).orElse(""));
+    } catch (IOException e) {
+      answered.remove(request);
+      LOG.log(Level.DEBUG, "cannot answer a request to delete a volume; will retry", e);
+    }
+  }
+
+  private static DeletionRequests requests(ClusterNode node) {
+    return new DeletionRequests(node.lockspaceContext());
+  }
+}

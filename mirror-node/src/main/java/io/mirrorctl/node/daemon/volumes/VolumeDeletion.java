@@ -1,0 +1,69 @@
+package io.mirrorctl.node.daemon.volumes;
+
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.dlm.volume.VolumeFile;
+import io.mirrorctl.dlm.volume.VolumeRecord;
+import io.mirrorctl.dlm.volume.Volumes;
+import io.mirrorctl.node.answer.ByteSize;
+import io.mirrorctl.node.daemon.VolumeChange;
+import io.mirrorctl.node.daemon.arrays.RunningArray;
+import io.mirrorctl.node.daemon.inventory.VolumeRecordStore;
+import java.io.IOException;
+import java.time.Duration;
+import java.util.List;
+import java.util.Optional;
+
+/**
+ * The command that deletes a volume.
+ *
+ * <p>Threading: any thread.
+ */
+record VolumeDeletion(
+    Volumes volumes,
+    VolumeRecordStore store,
+    DeletionGuard guard,
+    VolumeDeclarations declarations,
+    PoolNames names) {
+  /** How long the command waits for the files in available pools to be removed. */
+  static final Duration REMOVAL_TIMEOUT = Duration.ofSeconds(20);
+
+  VolumeChange.Deleted run(String name) throws IOException, InterruptedException {
+    VolumeRecord volume = find(name);
+    // The other nodes admit clients again when this incarnation ends, so a later one must not
+    // continue the command.
+    try (var _ = store.requireCurrentIncarnation();
+        var _ = guard.hold(name, volume.uuid())) {
+      VolumeRecord _ = volumes.delete(name, volume.uuid());
+    }
+    declarations.reload();
+    List<VolumeFile> pending = volumes.awaitRemoval(volume.uuid(), REMOVAL_TIMEOUT);
+    return new VolumeChange.Deleted(
+        name, volume.uuid(), pending.stream().map(names::describe).toList());
+  }
+
+  String dryRun(String name) throws IOException, InterruptedException {
+    VolumeRecord volume = find(name);
+    guard.hold(name, volume.uuid()).close();
+    return "the volume %s of %s would be deleted with all its data"
+        .formatted(name, ByteSize.format(volume.sizeBytes()));
+  }
+
+  private VolumeRecord find(String name) throws IOException {
+    Optional<VolumeRecord> volume = volumes.find(name);
+    if (volume.isPresent()) {
+      return volume.get();
+    }
+    if (names.arrays().table().stream()
+        .anyMatch(entry ->
+            entry.name().equals(name)
+                && declarations.declared(name).isEmpty()
+                && entry.state().running().filter(RunningArray::isVolume).isEmpty())) {
+      throw ArrayException.refused(
+          "%1$s is an array on disks, and only a volume can be deleted; mirrorctl stop %1$s --forget gives up the array and leaves its data"
+              .formatted(name));
+    }
+    throw ArrayException.failed(
+        "there is no volume %s; mirrorctl status lists the volumes and unclaimed files"
+            .formatted(name));
+  }
+}

@@ -1,0 +1,164 @@
+package io.mirrorctl.node.daemon.volumes;
+
+import com.google.common.collect.HashMultiset;
+import com.google.common.collect.Multiset;
+import com.google.errorprone.annotations.concurrent.GuardedBy;
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.nbd.failover.FailoverRecord;
+import io.mirrorctl.nbd.failover.FailoverView;
+import io.mirrorctl.nbd.server.NbdExports;
+import io.mirrorctl.node.daemon.arrays.RunningArray;
+import io.mirrorctl.node.daemon.arrays.RunningArrayRegistry;
+import io.mirrorctl.node.daemon.iscsi.IscsiFrontEnd;
+import io.mirrorctl.node.targets.TargetRegistry;
+import java.io.IOException;
+import java.util.HashSet;
+import java.util.List;
+import java.util.Optional;
+import java.util.Set;
+import java.util.UUID;
+import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.function.Function;
+
+/**
+ * The users of the volumes, as far as one node knows them. A volume that is <em>barred</em> gets no
+ * new users on this node, so the absence of users stays true until the volume has been deleted.
+ *
+ * <p>Threading: any thread.
+ */
+public final class VolumeUsers {
+  /** A use that neither the NBD server nor the iSCSI targets know about. */
+  enum Use {
+    /** A Java program holds the volume's block device. */
+    JAVA_DEVICE,
+    /** A command is mapping the volume as a LUN. */
+    MAPPING
+  }
+
+  /** A registered use, which ends when it is first closed. */
+  public interface Registration extends AutoCloseable {
+    @Override
+    void close();
+  }
+
+  private record Entry(String volume, Use use) {}
+
+  private final String node;
+  private final RunningArrayRegistry arrays;
+  private final NbdExports exports;
+  private final IscsiFrontEnd iscsi;
+  private final Function<UUID, Optional<FailoverView>> failover;
+
+  @GuardedBy("this")
+  private final Multiset<Entry> entries = HashMultiset.create();
+
+  @GuardedBy("this")
+  private final Set<String> barred = new HashSet<>();
+
+  /**
+   * Creates an instance.
+   *
+   * @param failover returns the failover record of an array
+   */
+  public VolumeUsers(
+      String node,
+      RunningArrayRegistry arrays,
+      NbdExports exports,
+      IscsiFrontEnd iscsi,
+      Function<UUID, Optional<FailoverView>> failover) {
+    this.node = node;
+    this.arrays = arrays;
+    this.exports = exports;
+    this.iscsi = iscsi;
+    this.failover = failover;
+  }
+
+  /**
+   * Registers a use until the result is closed.
+   *
+   * @throws ArrayException if the volume is barred
+   */
+  synchronized Registration enter(String volume, Use use) throws ArrayException {
+    if (barred.contains(volume)) {
+      throw ArrayException.failed(beingDeleted(volume));
+    }
+    var entry = new Entry(volume, use);
+    entries.add(entry);
+    var open = new AtomicBoolean(true);
+    return () -> {
+      if (open.getAndSet(false)) {
+        leave(entry);
+      }
+    };
+  }
+
+  private synchronized void leave(Entry entry) {
+    entries.remove(entry);
+  }
+
+  private synchronized boolean has(String volume, Use use) {
+    return entries.contains(new Entry(volume, use));
+  }
+
+  /** Bars exactly the volumes with these names. */
+  synchronized void bar(Set<String> volumes) {
+    barred.stream().filter(name -> !volumes.contains(name)).forEach(exports::admitNewClients);
+    volumes.forEach(name -> exports.refuseNewClients(name, beingDeleted(name)));
+    barred.clear();
+    barred.addAll(volumes);
+  }
+
+  private static String beingDeleted(String volume) {
+    return volume + " is being deleted; if the deletion is refused, try again";
+  }
+
+  /** Returns how a volume is in use, with advice, as a clause that follows its name. */
+  Optional<String> find(String volume, UUID uuid) throws IOException {
+    // A mapping that ends after this check has been recorded by the time of the next one.
+    if (has(volume, Use.MAPPING)) {
+      return Optional.of("node %s is mapping it as a LUN; unmap it afterwards".formatted(node));
+    }
+    Optional<TargetRegistry.LunUsage> lun = iscsi.lunUsage(uuid);
+    if (lun.isPresent()) {
+      return Optional.of(
+          "it is %s; first run mirrorctl target unmap %s %d"
+              .formatted(lun.get(), lun.get().target(), lun.get().lun().number()));
+    }
+    List<String> candidates = failover.apply(uuid).map(VolumeUsers::liveHosts).orElse(List.of());
+    if (!candidates.isEmpty()) {
+      return Optional.of(
+          "it is attached with --failover; first run mirrorctl detach %s --forget on %s"
+              .formatted(volume, String.join(", ", candidates)));
+    }
+    Optional<UUID> running = arrays.state(volume).running().map(RunningArray::uuid);
+    return running.filter(other -> !other.equals(uuid)).isPresent()
+        ? Optional.empty()
+        : findClient(volume);
+  }
+
+  private static List<String> liveHosts(FailoverView view) {
+    return view.record().hosts().stream()
+        .filter(host -> host.state() == FailoverRecord.State.ONLINE)
+        .map(FailoverRecord.Candidate::host)
+        .toList();
+  }
+
+  private Optional<String> findClient(String volume) throws IOException {
+    Optional<String> host = arrays.attachedBy(volume);
+    if (host.isPresent()) {
+      return Optional.of(
+          "it is attached on %1$s; first run mirrorctl detach %2$s --forget there. If %1$s is lost, attach and detach the volume on another host"
+              .formatted(host.get(), volume));
+    }
+    if (!exports.clients(volume).isEmpty()) {
+      return Optional.of(
+          "an NBD client of node %s has it open; first stop that client".formatted(node));
+    }
+    if (has(volume, Use.JAVA_DEVICE)) {
+      return Optional.of(
+          "the Java program that runs node %s has it open; first close its block device"
+              .formatted(node));
+    }
+    return Optional.empty();
+  }
+}
