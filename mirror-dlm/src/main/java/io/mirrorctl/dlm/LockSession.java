@@ -1,5 +1,7 @@
 package io.mirrorctl.dlm;
 
+import org.jspecify.annotations.Nullable;
+import io.mirrorctl.core.env.BackgroundTasks;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.Loop;
@@ -66,17 +68,32 @@ final class LockSession {
 
   static LockSession open(Connector connector, Env env) throws IOException {
     var membership = new AtomicReference<Membership>();
-    Consumer<Throwable> onFailure = failure -> LockManager.onTaskFailure(membership.get(), failure);
+    // Until there is a membership to halt, a failed task must end the wait for the connection.
+    var opened = new CompletableFuture<Store>();
+    Consumer<Throwable> onFailure =
+        failure -> {
+          LockManager.onTaskFailure(membership.get(), failure);
+          if (membership.get() == null && !opened.completeExceptionally(failure)) {
+            BackgroundTasks.onCompletion(opened, (open, _) -> closeIfOpen(open));
+          }
+        };
     Loop loop = env.loops().start("mirror-locks", (_, failure) -> onFailure.accept(failure));
     Store store = null;
     MemberSettings settings;
     try {
-      store = Await.uninterruptibly(connector.open(loop), "connecting to ZooKeeper");
+      BackgroundTasks.onCompletion(
+          connector.open(loop),
+          (connected, failure) -> {
+            if (failure != null) {
+              opened.completeExceptionally(failure);
+            } else if (!opened.complete(connected)) {
+              connected.close();
+            }
+          });
+      store = Await.uninterruptibly(opened, "connecting to ZooKeeper");
       settings = settings(NodeNumberReservation.reserve(store, env));
     } catch (IOException | RuntimeException e) {
-      if (store != null) {
-        store.close();
-      }
+      closeIfOpen(store);
       loop.close();
       throw e;
     }
@@ -93,6 +110,12 @@ final class LockSession {
             LockManager.JOIN_TIMEOUT),
         loop,
         env);
+  }
+
+  private static void closeIfOpen(@Nullable Store store) {
+    if (store != null) {
+      store.close();
+    }
   }
 
   private static MemberSettings settings(int node) {

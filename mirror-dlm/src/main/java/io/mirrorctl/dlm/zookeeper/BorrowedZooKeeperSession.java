@@ -70,13 +70,23 @@ final class BorrowedZooKeeperSession implements ZooKeeperSessionHandle {
     var reply = new CompletableFuture<Integer>();
     addWatch(
         unusedPath,
-        event -> listener.accept(event),
+        this::onEvent,
         AddWatchMode.PERSISTENT,
         (code, _, _) -> reply.complete(code));
     Code code = Code.get(reply.join());
     if (code != Code.OK) {
       close();
       throw KeeperException.create(code, unusedPath);
+    }
+  }
+
+  /**
+   * A client whose JAAS configuration has no login for ZooKeeper reports {@code AuthFailed} at each
+   * connection, and then continues without SASL. A refusal by the server ends the client instead.
+   */
+  private void onEvent(WatchedEvent event) {
+    if (event.getState() != KeeperState.AuthFailed || !session.getState().isAlive()) {
+      listener.accept(event);
     }
   }
 

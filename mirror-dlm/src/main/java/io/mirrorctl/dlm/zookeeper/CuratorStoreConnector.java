@@ -48,7 +48,7 @@ public final class CuratorStoreConnector {
     }
     String servers = curator.getZookeeperClient().getCurrentConnectionString();
     try {
-
+      ClientVersionCheck.run();
       String absolute = curator.transactionOp().check().forPath(root).get().getPath();
       new RootZnode(absolute).claim(curator.usingNamespace(null), this::aclOf);
       var session =
@@ -66,6 +66,8 @@ public final class CuratorStoreConnector {
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
       return failure(Kind.OTHER, "the thread was interrupted", e);
+    } catch (LinkageError e) {
+      return CompletableFuture.failedFuture(ClientVersionCheck.failure(e));
     } catch (Exception e) {
       return failure(
           Kind.OTHER,

@@ -59,6 +59,7 @@ final class ZooKeeperConnector {
 
   private void run() {
     try {
+      ClientVersionCheck.run();
       byte[] credentials = readCredentials();
       ZKClientConfig config = config(options);
       open(new SingleSessionCurator(options, config, credentials), config, credentials);
@@ -66,6 +67,8 @@ final class ZooKeeperConnector {
       fail(e);
     } catch (InterruptedException e) {
       fail(new StoreException("connecting to %s was interrupted".formatted(servers()), e));
+    } catch (LinkageError e) {
+      fail(ClientVersionCheck.failure(e));
     } catch (RuntimeException | Error e) {
       fail(new StoreException("connecting to %s failed: %s".formatted(servers(), e), e));
     }
