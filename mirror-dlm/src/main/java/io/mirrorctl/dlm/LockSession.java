@@ -1,8 +1,7 @@
 package io.mirrorctl.dlm;
 
-import org.jspecify.annotations.Nullable;
-import io.mirrorctl.core.env.BackgroundTasks;
 import io.mirrorctl.core.env.Await;
+import io.mirrorctl.core.env.BackgroundTasks;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.Loop;
 import io.mirrorctl.dlm.callback.CallbackExecutor;
@@ -24,6 +23,7 @@ import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.TimeoutException;
 import java.util.concurrent.atomic.AtomicReference;
 import java.util.function.Consumer;
+import org.jspecify.annotations.Nullable;
 
 /**
  * One period of a {@link Locks} instance's membership in the cluster. The session keeps a queue for

@@ -69,10 +69,7 @@ final class BorrowedZooKeeperSession implements ZooKeeperSessionHandle {
   void subscribe(String unusedPath) throws KeeperException {
     var reply = new CompletableFuture<Integer>();
     addWatch(
-        unusedPath,
-        this::onEvent,
-        AddWatchMode.PERSISTENT,
-        (code, _, _) -> reply.complete(code));
+        unusedPath, this::onEvent, AddWatchMode.PERSISTENT, (code, _, _) -> reply.complete(code));
     Code code = Code.get(reply.join());
     if (code != Code.OK) {
       close();
