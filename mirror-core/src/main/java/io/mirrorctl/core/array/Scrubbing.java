@@ -5,6 +5,7 @@ import io.mirrorctl.core.array.internal.integrity.ArrayChecksumManager;
 import io.mirrorctl.core.array.internal.integrity.ChecksumIoInterceptor;
 import io.mirrorctl.core.array.internal.integrity.ChecksumSubsystem;
 import io.mirrorctl.core.array.internal.integrity.ChecksumVerifier;
+import io.mirrorctl.core.array.internal.integrity.CommonHoles;
 import io.mirrorctl.core.array.internal.integrity.MemberRangeBuffers;
 import io.mirrorctl.core.array.internal.io.BadBlockRepair;
 import io.mirrorctl.core.array.internal.io.MemberWriteDispatcher;
@@ -52,6 +53,7 @@ public final class Scrubbing {
   private final ReadBalancingStrategy policy;
   private final WriteIntentBitmap bitmap;
   private final ArrayChecksumManager checksums;
+  private final CommonHoles holes;
 
   Scrubbing(
       ReadBalancingStrategy policy,
@@ -74,6 +76,7 @@ public final class Scrubbing {
     this.policy = policy;
     this.bitmap = bitmap;
     this.checksums = checksums;
+    this.holes = new CommonHoles(members, reader.gate(), checksums);
   }
 
   /** The policy that determines whether a mismatch is repaired, and from which copy. */
@@ -160,11 +163,52 @@ public final class Scrubbing {
   }
 
   /**
+   * Returns the holes that all in-sync members have within a range; see {@link CommonHoles#find}.
+   */
+  public List<SectorRange> holes(SectorRange range) throws IOException {
+    return holes.find(range);
+  }
+
+  private interface RangeCheck {
+    List<Mismatch> run(SectorRange range) throws IOException;
+  }
+
+  /**
+   * Checks a range that was found to be a large hole, and records its checksums. If it is no longer
+   * a hole, or if the checksums disagree, it is checked in ordinary steps.
+   */
+  private List<Mismatch> checkHole(SectorRange range, RangeCheck otherwise) throws IOException {
+    try (var _ = rangeLock.acquire(range)) {
+      Optional<BlockChecksums> expected = holes.confirm(range);
+      if (expected.isPresent()) {
+        checksums
+            .subsystem()
+            .ifPresent(subsystem ->
+                checksums
+                    .updater()
+                    .recordComputed(
+                        subsystem, range, BlockChecksums.ofZeroes(range), expected.get()));
+        return List.of();
+      }
+    }
+    List<Mismatch> mismatches = new ArrayList<>();
+    for (SectorRange step = next(range.start()).intersection(range);
+        !step.isEmpty();
+        step = next(step.end()).intersection(range)) {
+      mismatches.addAll(otherwise.run(step));
+    }
+    return mismatches;
+  }
+
+  /**
    * Checks one range.
    *
    * @return the ranges that differed before any correction, with their members
    */
   public List<Mismatch> check(SectorRange range, Correction correction) throws IOException {
+    if (range.length() >= CommonHoles.MIN_SECTORS) {
+      return checkHole(range, step -> check(step, correction));
+    }
     try (var _ = rangeLock.acquire(range)) {
       if (correction.isRepair()) {
         badBlocks.run(range, correction instanceof Correction.FromDisk from ? from.disk() : null);
@@ -180,6 +224,9 @@ public final class Scrubbing {
    * @return the mismatches, as for {@link #check}
    */
   public List<Mismatch> fill(SectorRange range) throws IOException {
+    if (range.length() >= CommonHoles.MIN_SECTORS) {
+      return checkHole(range, this::fill);
+    }
     try (var _ = rangeLock.acquire(range)) {
       List<Mismatch> mismatches = List.of();
       ChecksumSubsystem subsystem = checksums.subsystem().orElse(null);

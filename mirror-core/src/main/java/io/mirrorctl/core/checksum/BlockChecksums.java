@@ -149,6 +149,11 @@ public final class BlockChecksums {
 
   /** Returns whether any checksum indicates that its block is not all zeroes. */
   public boolean contradictsZeroes() {
-    return Arrays.stream(values).anyMatch(value -> value != NONE && value != ZERO_BLOCK_CHECKSUM);
+    for (int value : values) {
+      if (value != NONE && value != ZERO_BLOCK_CHECKSUM) {
+        return true;
+      }
+    }
+    return false;
   }
 }

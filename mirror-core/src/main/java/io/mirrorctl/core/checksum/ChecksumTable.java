@@ -66,7 +66,8 @@ public final class ChecksumTable {
   private static final int BUDGET_BYTES_PER_GAP_ENTRY = 1024;
 
   private volatile ChecksumArea area;
-  private final long budgetBytes;
+  private final MemoryBudget.Account updateMemory;
+  private final MemoryBudget.Account cacheMemory;
   private final long maxCachedPages;
   private final BitSet markedPages = new BitSet();
   private final BitSet pendingPages = new BitSet();
@@ -110,18 +111,30 @@ public final class ChecksumTable {
 
   private final Map<Integer, PendingChecksumUpdates> updatesByPage = new HashMap<>();
   private final LinkedHashMap<Integer, Page> cache = new LinkedHashMap<>(16, 0.75f, true);
-  private long updateBytes;
 
   /**
-   * Creates a table in which no page is marked as out of date.
+   * Creates a table in which no page is marked as out of date, and which shares no memory.
    *
    * @param budgetBytes the memory for checksum changes that are not stored yet
    * @param cacheBytes the memory for cached pages
    */
   public ChecksumTable(ChecksumArea area, long budgetBytes, long cacheBytes) {
+    this(area, new MemoryBudget(budgetBytes), new MemoryBudget(cacheBytes), cacheBytes);
+  }
+
+  /**
+   * Creates a table in which no page is marked as out of date.
+   *
+   * @param updates the budget for checksum changes that are not stored yet
+   * @param caches the budget for cached pages
+   * @param maxCacheBytes the most that this table takes from {@code caches}
+   */
+  public ChecksumTable(
+      ChecksumArea area, MemoryBudget updates, MemoryBudget caches, long maxCacheBytes) {
     this.area = area;
-    this.budgetBytes = budgetBytes;
-    this.maxCachedPages = cacheBytes / BLOCK_BYTES;
+    this.updateMemory = updates.open(() -> {});
+    this.cacheMemory = caches.open(this::evictOldest);
+    this.maxCachedPages = maxCacheBytes / BLOCK_BYTES;
   }
 
   /** Returns the current checksum area, which changes when the array grows. */
@@ -148,7 +161,7 @@ public final class ChecksumTable {
     if (computesNewBlocks) {
       invalidate(added);
     }
-    cache.clear();
+    clearCache();
   }
 
   /**
@@ -191,8 +204,7 @@ public final class ChecksumTable {
     int before = updates.memoryBytes();
     updates.invalidate(from, to);
     refreshPageState(page, updates, before);
-    if (updateBytes > budgetBytes
-        || (!keepsPage && updates.staleBlocks() == area.valueCount(page))) {
+    if (isOverBudget() || (!keepsPage && updates.staleBlocks() == area.valueCount(page))) {
       markUnknown(page, page + 1);
     }
   }
@@ -233,7 +245,7 @@ public final class ChecksumTable {
         }
       }
       refreshPageState(page, updates, before);
-      if (updateBytes > budgetBytes) {
+      if (isOverBudget()) {
         markUnknown(page, page + 1);
       }
     }
@@ -250,15 +262,23 @@ public final class ChecksumTable {
    */
   public synchronized Set<Integer> recordComputed(BlockChecksums read, BlockChecksums before) {
     var pages = new HashSet<Integer>();
-    for (long block = read.firstBlock();
-        block < Math.min(read.endBlock(), area.blocks());
-        block++) {
+    long end = Math.min(read.endBlock(), area.blocks());
+    for (long block = read.firstBlock(); block < end; ) {
       int page = area.pageOf(block);
-      int index = (int) (block % area.valuesPerPage());
-      if (before.get(block) == NONE && (read.get(block) != NONE || needsChecksum(page, index))) {
-        PendingChecksumUpdates updates = getOrCreateUpdates(page);
-        int bytes = updates.memoryBytes();
-        updates.put(index, read.get(block));
+      long start = (long) page * area.valuesPerPage();
+      PendingChecksumUpdates updates = null;
+      int bytes = 0;
+      for (long pageEnd = Math.min(end, start + area.valuesPerPage()); block < pageEnd; block++) {
+        int index = (int) (block - start);
+        if (before.get(block) == NONE && (read.get(block) != NONE || needsChecksum(page, index))) {
+          if (updates == null) {
+            updates = getOrCreateUpdates(page);
+            bytes = updates.memoryBytes();
+          }
+          updates.put(index, read.get(block));
+        }
+      }
+      if (updates != null) {
         refreshPageState(page, updates, bytes);
         pages.add(page);
       }
@@ -292,14 +312,14 @@ public final class ChecksumTable {
     if (updates == null) {
       updates = new PendingChecksumUpdates(area.valueCount(page), !markedPages.get(page));
       updatesByPage.put(page, updates);
-      updateBytes += updates.memoryBytes();
+      updateMemory.add(updates.memoryBytes());
       mark(page);
     }
     return updates;
   }
 
   private void refreshPageState(int page, PendingChecksumUpdates updates, int bytesBefore) {
-    updateBytes += updates.memoryBytes() - bytesBefore;
+    updateMemory.add(updates.memoryBytes() - bytesBefore);
     pendingPages.set(page, updates.isReadyToStore());
     unknownPages.set(page, !updates.isComplete());
     uncomputedPages.set(page, !updates.isComplete() || updates.nextStale(0) >= 0);
@@ -324,18 +344,30 @@ public final class ChecksumTable {
    * Marks the given stored pages as invalid (unknown), so that their checksums are computed again.
    */
   public synchronized void markUnknown(BitSet pages) {
-    pages.stream()
-        .takeWhile(page -> page < area.pages())
-        .forEach(page -> markUnknown(page, page + 1));
+    for (int first = pages.nextSetBit(0); first >= 0 && first < area.pages(); ) {
+      int end = Math.min(pages.nextClearBit(first), area.pages());
+      markUnknown(first, end);
+      first = pages.nextSetBit(end);
+    }
   }
 
+  /** Handles whole runs of pages, because a new volume starts with millions of unknown pages. */
   private void markUnknown(int first, int end) {
-    for (int page = first; page < end; page++) {
-      removeUpdates(page);
-      mark(page);
-      unknownPages.set(page);
-      uncomputedPages.set(page);
+    if (first >= end) {
+      return;
     }
+    for (int page = first; page < end && !updatesByPage.isEmpty(); page++) {
+      removeUpdates(page);
+    }
+    for (int from = first, to; from < end; from = to) {
+      to = Math.min(end, (from / MARKS_PER_BLOCK + 1) * MARKS_PER_BLOCK);
+      if (markedPages.get(from, to).cardinality() < to - from) {
+        markedPages.set(from, to);
+        changedMarkBlocks.set(from / MARKS_PER_BLOCK);
+      }
+    }
+    unknownPages.set(first, end);
+    uncomputedPages.set(first, end);
   }
 
   /**
@@ -358,7 +390,7 @@ public final class ChecksumTable {
   private void removeUpdates(int page) {
     PendingChecksumUpdates updates = updatesByPage.isEmpty() ? null : updatesByPage.remove(page);
     if (updates != null) {
-      updateBytes -= updates.memoryBytes();
+      updateMemory.add(-updates.memoryBytes());
       pendingPages.clear(page);
     }
   }
@@ -396,7 +428,7 @@ public final class ChecksumTable {
 
   /** Returns whether the cache has room for all pages. */
   public boolean canCacheAll() {
-    return area.pages() <= maxCachedPages;
+    return area.pages() <= Math.min(maxCachedPages, cacheMemory.allowance() / BLOCK_BYTES);
   }
 
   /**
@@ -447,10 +479,25 @@ public final class ChecksumTable {
   }
 
   /** Caches a page as it is currently stored on the members. */
-  public synchronized void cache(int index, Page page) {
-    cache.put(index, page);
+  public void cache(int index, Page page) {
+    var _ = put(index, page, true);
+    cacheMemory.reclaim();
+  }
+
+  private synchronized Page put(int index, Page page, boolean replaces) {
+    Page newest = replaces ? page : cache.getOrDefault(index, page);
+    if (cache.put(index, newest) == null) {
+      cacheMemory.add(BLOCK_BYTES);
+    }
     if (cache.size() > maxCachedPages) {
-      cache.pollFirstEntry();
+      evictOldest();
+    }
+    return newest;
+  }
+
+  private synchronized void evictOldest() {
+    if (cache.pollFirstEntry() != null) {
+      cacheMemory.add(-BLOCK_BYTES);
     }
   }
 
@@ -458,15 +505,16 @@ public final class ChecksumTable {
    * Caches a page that was just read from the members, unless the cache already contains that page.
    * Returns the cached page.
    */
-  public synchronized Page cacheIfAbsent(int index, Page page) {
-    Page newest = cache.getOrDefault(index, page);
-    cache(index, newest);
+  public Page cacheIfAbsent(int index, Page page) {
+    Page newest = put(index, page, false);
+    cacheMemory.reclaim();
     return newest;
   }
 
   /** Clears the cache, because the pages on the members may have changed. */
   public synchronized void clearCache() {
     cache.clear();
+    cacheMemory.add(-cacheMemory.used());
   }
 
   /** A changed checksum page that has been assembled for writing to the members. */
@@ -536,7 +584,7 @@ public final class ChecksumTable {
   public synchronized void countGaps(int page, Page stored) {
     int count = gapsIn(page, stored).cardinality();
     clearGapCount(page);
-    if (count > 0 && gapCounts.size() < budgetBytes / BUDGET_BYTES_PER_GAP_ENTRY) {
+    if (count > 0 && gapCounts.size() < updateMemory.share() / BUDGET_BYTES_PER_GAP_ENTRY) {
       gapCounts.put(page, count);
     } else if (count > 0) {
       uncountedGaps.set(page);
@@ -674,7 +722,11 @@ public final class ChecksumTable {
 
   /** Returns whether the unstored changes use more than half of their memory budget. */
   public synchronized boolean isUnderMemoryPressure() {
-    return updateBytes > budgetBytes / 2;
+    return updateMemory.used() > updateMemory.allowance() / 2;
+  }
+
+  private boolean isOverBudget() {
+    return updateMemory.used() > updateMemory.allowance();
   }
 
   public synchronized boolean hasMarks() {

@@ -34,20 +34,20 @@ public final class ReadChecksumCache {
   private record CachedPage(Page page, long loadedAt, BitSet outdated, BitSet suppressed) {}
 
   private final int valuesPerPage;
-  private final long capacity;
+  private final MemoryBudget.Account memory;
   private final Ticker ticker;
   private final LinkedHashMap<Integer, CachedPage> pages = new LinkedHashMap<>(16, 0.75f, true);
   private long evictions;
 
-  public ReadChecksumCache(int valuesPerPage, long budgetBytes, Ticker ticker) {
+  public ReadChecksumCache(int valuesPerPage, MemoryBudget budget, Ticker ticker) {
     this.valuesPerPage = valuesPerPage;
-    this.capacity = budgetBytes / ENTRY_BYTES;
+    this.memory = budget.open(this::evictOldest);
     this.ticker = ticker;
   }
 
-  /** Returns the number of pages that fit into the cache's memory budget. */
+  /** Returns the number of pages that fit into the memory that the cache may use now. */
   public long capacity() {
-    return capacity;
+    return memory.allowance() / ENTRY_BYTES;
   }
 
   /**
@@ -107,14 +107,26 @@ public final class ReadChecksumCache {
    * @param evictionsBefore the result of {@link #evictions} before the read. If it has changed, the
    *     page may already be outdated, and is cached as expired
    */
-  public synchronized void put(int index, Page page, long evictionsBefore) {
+  public void put(int index, Page page, long evictionsBefore) {
+    insert(index, page, evictionsBefore);
+    memory.reclaim();
+  }
+
+  private synchronized void insert(int index, Page page, long evictionsBefore) {
     long loadedAt = ticker.read() - (evictions == evictionsBefore ? 0 : LIFETIME_NANOS);
     CachedPage old = pages.get(index);
     BitSet outdated = old != null && old.page.equals(page) ? old.outdated : new BitSet();
     pages.put(index, new CachedPage(page, loadedAt, outdated, new BitSet()));
-    if (pages.size() > capacity) {
-      pages.pollFirstEntry();
-    }
+    reportMemory();
+  }
+
+  private synchronized void evictOldest() {
+    pages.pollFirstEntry();
+    reportMemory();
+  }
+
+  private void reportMemory() {
+    memory.add((long) pages.size() * ENTRY_BYTES - memory.used());
   }
 
   /** Ignores the cached checksum of a written block until a newer version of its page is cached. */
@@ -138,11 +150,13 @@ public final class ReadChecksumCache {
   public synchronized void evict(int index) {
     evictions++;
     pages.remove(index);
+    reportMemory();
   }
 
   /** Removes pages from the cache, like {@link #evict(int)}. */
   public synchronized void evict(BitSet indexes) {
     evictions++;
     pages.keySet().removeIf(indexes::get);
+    reportMemory();
   }
 }

@@ -112,15 +112,22 @@ final class ChecksumComputeAction implements SyncThread.Action {
       throws IOException, InterruptedException {
     long startNanos = env.ticker().read();
     long first = updater.nextRangeToCompute(position, 1).map(SectorRange::start).orElse(position);
-    for (List<SectorRange> next = nextBatch(); !next.isEmpty(); next = nextBatch()) {
+    var holes = new HoleFinder(scrubbing);
+    for (List<SectorRange> next = nextBatch(holes); !next.isEmpty(); next = nextBatch(holes)) {
       List<SectorRange> batch = windows.enter(next);
       var _ = ParallelRangeRunner.runAll(batch, scrubbing::fill, env);
       position = Math.min(batch.getLast().end(), scrubbing.sizeSectors());
       updater.checkpoint();
       SyncSpeed limits = thread.speed();
       long bytes =
-          batch.stream().mapToLong(range -> Math.max(MIN_RANGE_BYTES, range.lengthBytes())).sum();
-      long pauseNanos = limiter.pauseNanosAfter(bytes, limits);
+          batch.stream()
+              .mapToLong(range -> Math.max(MIN_RANGE_BYTES, HoleFinder.costBytes(range)))
+              .sum();
+      long pauseNanos =
+          limiter.pauseNanosAfter(
+              bytes,
+              Math.max(bytes, SyncThread.totalSectors(batch) * SectorRange.SECTOR_BYTES),
+              limits);
       boolean shouldContinue =
           thread.throttle(windows.prepareToPause(pauseNanos, position), limits, false, permit);
       boolean turnExpired =
@@ -139,7 +146,12 @@ final class ChecksumComputeAction implements SyncThread.Action {
   }
 
   /** Returns the next batch of adjacent ranges whose checksums are missing. */
-  private List<SectorRange> nextBatch() {
+  private List<SectorRange> nextBatch(HoleFinder holes) throws IOException {
+    Optional<SectorRange> ahead = updater.nextRangeToCompute(position, HoleFinder.MAX_STEP_SECTORS);
+    Optional<SectorRange> hole = ahead.isEmpty() ? ahead : holes.stepAtStartOf(ahead.get());
+    if (hole.isPresent()) {
+      return List.of(hole.get());
+    }
     List<SectorRange> batch = new ArrayList<>();
     long at = position;
     while (batch.size() < SyncThread.PARALLELISM) {

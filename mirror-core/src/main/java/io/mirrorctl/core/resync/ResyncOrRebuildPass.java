@@ -21,6 +21,7 @@ final class ResyncOrRebuildPass implements SyncThread.Action {
   private static final int CHECKPOINTS_PER_PASS = 16;
 
   private final SyncCopyPass pass;
+  private final HoleFinder holes;
   private final ClusterPort.Permit permit;
   private final ResyncWindowAnnouncer windows;
   private final SyncSpeedLimiter limiter;
@@ -29,16 +30,19 @@ final class ResyncOrRebuildPass implements SyncThread.Action {
   private final long totalSectors;
   private volatile long position;
   private long batchBytes;
+  private long batchCostBytes;
   private DeviceException firstReadError;
   private int skippedChunks;
 
   ResyncOrRebuildPass(
       SyncCopyPass pass,
+      HoleFinder holes,
       ClusterPort.Permit permit,
       SyncSpeedLimiter limiter,
       SyncThread thread,
       Env env) {
     this.pass = pass;
+    this.holes = holes;
     this.permit = permit;
     this.windows = thread.newWindowAnnouncer(permit, pass::lookAhead);
     this.limiter = limiter;
@@ -76,7 +80,8 @@ final class ResyncOrRebuildPass implements SyncThread.Action {
         }
         SyncSpeed limits = thread.speed();
         long pauseNanos =
-            windows.prepareToPause(limiter.pauseNanosAfter(batchBytes, limits), position);
+            windows.prepareToPause(
+                limiter.pauseNanosAfter(batchCostBytes, batchBytes, limits), position);
         boolean shouldContinue =
             thread.throttle(pauseNanos, limits, false, permit) && !thread.mustYieldForPause();
         long now = env.ticker().read();
@@ -129,6 +134,7 @@ final class ResyncOrRebuildPass implements SyncThread.Action {
   private boolean copy(List<SectorRange> ranges) throws IOException {
     List<SectorRange> batch = windows.enter(ranges);
     batchBytes = SyncThread.totalSectors(batch) * SectorRange.SECTOR_BYTES;
+    batchCostBytes = batch.stream().mapToLong(HoleFinder::costBytes).sum();
     try {
       boolean done =
           ParallelRangeRunner.runAll(batch, pass::copy, env).stream().allMatch(each -> each);
@@ -150,9 +156,15 @@ final class ResyncOrRebuildPass implements SyncThread.Action {
   }
 
   /** Returns the next batch of ranges to copy. The ranges are adjacent and lie within one chunk. */
-  private List<SectorRange> nextBatch(long from) {
-    List<SectorRange> batch = new ArrayList<>();
+  private List<SectorRange> nextBatch(long from) throws IOException {
     Optional<SectorRange> next = pass.next(from);
+    if (next.isPresent() && HoleFinder.isAllowedBy(thread.speed())) {
+      Optional<SectorRange> hole = holes.stepAtStartOf(pass.restOfChunk(next.get()));
+      if (hole.isPresent()) {
+        return List.of(hole.get());
+      }
+    }
+    List<SectorRange> batch = new ArrayList<>();
     while (next.isPresent() && (batch.isEmpty() || batch.getLast().end() == next.get().start())) {
       batch.add(next.get());
       if (batch.size() == SyncThread.PARALLELISM || pass.endsChunk(next.get())) {

@@ -22,6 +22,7 @@ final class ScrubAction implements SyncThread.Action {
   private static final long CHECKPOINT_INTERVAL_NANOS = TimeUnit.SECONDS.toNanos(30);
 
   private final Scrubbing scrubbing;
+  private final HoleFinder holes;
   private final DamageLog damage;
   private final boolean isResumable;
   private final BackgroundChecksumUpdater checksums;
@@ -54,6 +55,7 @@ final class ScrubAction implements SyncThread.Action {
     this.position = resumeAt.orElse(0);
     this.lastCheckpoint = env.ticker().read();
     this.scrubbing = array.scrubbing();
+    this.holes = new HoleFinder(scrubbing);
     this.checksums = array.checksums().work();
     this.correction = correction;
     this.limiter = limiter;
@@ -117,7 +119,9 @@ final class ScrubAction implements SyncThread.Action {
       SyncSpeed limits = thread.speed();
       long pauseNanos =
           limiter.pauseNanosAfter(
-              SyncThread.totalSectors(batch) * SectorRange.SECTOR_BYTES, limits);
+              batch.stream().mapToLong(HoleFinder::costBytes).sum(),
+              SyncThread.totalSectors(batch) * SectorRange.SECTOR_BYTES,
+              limits);
       if (!thread.throttle(windows.prepareToPause(pauseNanos, position), limits, true, permit)) {
         return Optional.of(report(false));
       }
@@ -139,7 +143,14 @@ final class ScrubAction implements SyncThread.Action {
         provenSectors);
   }
 
-  private List<SectorRange> nextBatch() {
+  private List<SectorRange> nextBatch() throws IOException {
+    if (HoleFinder.isAllowedBy(thread.speed()) && position < scrubbing.sizeSectors()) {
+      Optional<SectorRange> hole =
+          holes.stepAtStartOf(new SectorRange(position, scrubbing.sizeSectors()));
+      if (hole.isPresent()) {
+        return List.of(hole.get());
+      }
+    }
     List<SectorRange> batch = new ArrayList<>();
     SectorRange next = scrubbing.next(position);
     while (!next.isEmpty() && batch.size() < SyncThread.PARALLELISM) {

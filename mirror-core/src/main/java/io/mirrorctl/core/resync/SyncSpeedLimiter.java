@@ -45,8 +45,18 @@ final class SyncSpeedLimiter {
 
   /** Returns how many nanoseconds to pause after transferring the given number of bytes. */
   long pauseNanosAfter(long bytes, SyncSpeed limits) {
+    return pauseNanosAfter(bytes, bytes, limits);
+  }
+
+  /**
+   * Returns the pause after a step that may have passed holes.
+   *
+   * @param bytes the bytes that count against the limits
+   * @param progressBytes the progress through the array, which the reported speed measures
+   */
+  long pauseNanosAfter(long bytes, long progressBytes, SyncSpeed limits) {
     long now = env.ticker().read();
-    measure(now, bytes);
+    measure(now, progressBytes);
     if (!limits.equals(lastLimits)) {
       lastLimits = limits;
       resumeAt =

@@ -369,7 +369,12 @@ public final class SyncThread implements AutoCloseable {
       if (pass.isPresent()) {
         copy(
             new ResyncOrRebuildPass(
-                pass.get(), permit, new SyncSpeedLimiter(env, array::clientRequests), this, env));
+                pass.get(),
+                new HoleFinder(array.scrubbing()),
+                permit,
+                new SyncSpeedLimiter(env, array::clientRequests),
+                this,
+                env));
       } else if (copyDue && !hasNothingToCopy()) {
         backOffFor(RECHECK_DELAY_NANOS);
       } else if (request != null) {

@@ -1,11 +1,14 @@
 package io.mirrorctl.dlm.cluster;
 
+import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.log.Slf4jLoggerBridge;
 import io.mirrorctl.dlm.member.FenceAgent;
 import io.mirrorctl.dlm.member.Incarnation;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
+import java.util.ArrayList;
 import java.util.Collection;
+import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionStage;
 import java.util.concurrent.Executor;
@@ -74,16 +77,31 @@ final class StorageFenceAgent implements FenceAgent {
     }
   }
 
+  /** Fences all arrays concurrently, so that the delays of a silent server do not add up. */
   private Answer fenceAtDisks(Incarnation victim) {
+    List<DiskServerNodeFencer> all = List.copyOf(fencers);
+    List<CompletableFuture<Answer>> answers = new ArrayList<>();
+    for (DiskServerNodeFencer fencer : all) {
+      boolean isLast = answers.size() == all.size() - 1;
+      Executor executor = isLast ? Runnable::run : task -> Env.runOrHere(io, task);
+      answers.add(CompletableFuture.supplyAsync(() -> fence(fencer, victim), executor));
+    }
     Answer answer = new Answer.Fenced();
-    for (DiskServerNodeFencer fencer : fencers) {
-      try {
-        fencer.fence(victim);
-      } catch (IOException e) {
-        LOG.log(Level.WARNING, "{0} is not fenced yet: {1}", victim, e.getMessage());
-        answer = new Answer.NotYet(e.getMessage());
+    for (CompletableFuture<Answer> one : answers) {
+      if (one.join() instanceof Answer.NotYet notYet) {
+        answer = notYet;
       }
     }
     return answer;
+  }
+
+  private static Answer fence(DiskServerNodeFencer fencer, Incarnation victim) {
+    try {
+      fencer.fence(victim);
+      return new Answer.Fenced();
+    } catch (IOException e) {
+      LOG.log(Level.WARNING, "{0} is not fenced yet: {1}", victim, e.getMessage());
+      return new Answer.NotYet(e.getMessage());
+    }
   }
 }

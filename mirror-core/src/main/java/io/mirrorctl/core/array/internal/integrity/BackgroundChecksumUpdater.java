@@ -54,6 +54,9 @@ public final class BackgroundChecksumUpdater {
    */
   private static final int AGING_TICKS = 12;
 
+  /** The number of computed pages that are stored together while memory is short. */
+  private static final int SMALL_BATCH_PAGES = 32;
+
   private final WriteIntentBitmap bitmap;
   private final ClusterPort cluster;
   private final ArrayChecksumManager checksums;
@@ -218,11 +221,15 @@ public final class BackgroundChecksumUpdater {
    */
   public void checkpoint() throws IOException {
     ChecksumSubsystem subsystem = checksums.subsystem().orElse(null);
-    boolean isBatchFull;
+    int pages;
     synchronized (computedPages) {
-      isBatchFull = computedPages.size() >= ChecksumStorage.MAX_BLOCKS;
+      pages = computedPages.size();
     }
-    if (subsystem != null && isBatchFull) {
+    if (subsystem != null
+        && pages
+            >= (subsystem.table().isUnderMemoryPressure()
+                ? SMALL_BATCH_PAGES
+                : ChecksumStorage.MAX_BLOCKS)) {
       storeComputed(subsystem);
     }
   }
@@ -240,6 +247,7 @@ public final class BackgroundChecksumUpdater {
     } finally {
       if (subsystem != null && cluster.isShared()) {
         subsystem.soleWriter().discardUnprotectedNotes();
+        subsystem.table().clearCache(); // Other nodes may now change the pages.
       }
     }
   }

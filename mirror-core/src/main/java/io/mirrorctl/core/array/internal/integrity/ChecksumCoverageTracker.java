@@ -65,12 +65,7 @@ final class ChecksumCoverageTracker {
   }
 
   private void pollMarks(int index) throws IOException {
-    var marks = new BitSet();
-    for (int slot = 0; slot < table.area().slots(); slot++) {
-      if (slot != ownSlot) {
-        marks.or(storage.readMarks(slot, index));
-      }
-    }
+    BitSet marks = storage.readOtherMarks(ownSlot, index);
     int first = index * MARKS_PER_BLOCK;
     synchronized (this) {
       BitSet removed = peerMarks.get(first, first + MARKS_PER_BLOCK);

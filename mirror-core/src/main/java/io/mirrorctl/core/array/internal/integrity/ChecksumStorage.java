@@ -54,6 +54,9 @@ final class ChecksumStorage {
   /** The maximum number of blocks in one read or write. */
   static final int MAX_BLOCKS = 256;
 
+  /** The maximum number of blocks in a read of the marks of several slots. */
+  private static final int MAX_POLLED_BLOCKS = 64;
+
   private final MemberSetManager members;
   private final MemberIoQuiesceGate gate;
   private final MemberWriteDispatcher writes;
@@ -256,16 +259,50 @@ final class ChecksumStorage {
    * on all members. If no member has a valid copy of the block, every page counts as outdated.
    */
   BitSet readMarks(int slot, int index) throws IOException {
+    return read(
+        _ -> area().markBlockOffset(slot, index),
+        1,
+        false,
+        images -> decodeMarks(blocksAt(images, 0), slot, index));
+  }
+
+  /**
+   * Returns the union of {@link #readMarks(int, int)} over all slots but one. An idle node polls
+   * these marks, so adjacent slots are read together.
+   */
+  BitSet readOtherMarks(int ownSlot, int index) throws IOException {
+    ChecksumArea layout = area();
+    int stride = layout.markBlocks();
+    int slotsPerRead = Math.max(1, MAX_POLLED_BLOCKS / stride);
+    var marks = new BitSet();
+    for (int next = 0; next < layout.slots(); next += slotsPerRead) {
+      int first = next;
+      int count = Math.min(slotsPerRead, layout.slots() - first);
+      marks.or(
+          read(
+              _ -> layout.markBlockOffset(first, index),
+              (count - 1) * stride + 1,
+              false,
+              images -> {
+                var found = new BitSet();
+                for (int slot = first; slot < first + count; slot++) {
+                  if (slot != ownSlot) {
+                    found.or(decodeMarks(blocksAt(images, (slot - first) * stride), slot, index));
+                  }
+                }
+                return found;
+              }));
+    }
+    // A grow has moved the area if it differs, so that the blocks may have held client data.
+    return layout.equals(area()) ? marks : readOtherMarks(ownSlot, index);
+  }
+
+  private BitSet decodeMarks(List<Optional<ByteBuffer>> copies, int slot, int index) {
     List<BitSet> valid =
-        read(
-            _ -> area().markBlockOffset(slot, index),
-            1,
-            false,
-            images ->
-                blocksAt(images, 0).stream()
-                    .flatMap(copy ->
-                        copy.flatMap(b -> ChecksumCodec.decodeMarks(b, uuid, slot, index)).stream())
-                    .toList());
+        copies.stream()
+            .flatMap(
+                copy -> copy.flatMap(b -> ChecksumCodec.decodeMarks(b, uuid, slot, index)).stream())
+            .toList();
     var marks = new BitSet();
     marks.set(0, MARKS_PER_BLOCK, valid.isEmpty());
     valid.forEach(marks::or);
@@ -279,7 +316,11 @@ final class ChecksumStorage {
     var all = new BitSet();
     for (int index = 0; index < area().markBlocks(); index++) {
       int first = index * MARKS_PER_BLOCK;
-      readMarks(slot, index).stream().forEach(mark -> all.set(first + mark));
+      BitSet marks = readMarks(slot, index);
+      for (int from = marks.nextSetBit(0), to; from >= 0; from = marks.nextSetBit(to)) {
+        to = marks.nextClearBit(from);
+        all.set(first + from, first + to);
+      }
     }
     return all;
   }

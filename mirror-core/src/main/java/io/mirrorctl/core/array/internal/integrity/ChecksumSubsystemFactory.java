@@ -11,6 +11,7 @@ import io.mirrorctl.core.array.internal.metadata.BitmapSlotStorage;
 import io.mirrorctl.core.array.internal.metadata.DiskIdentityMonitor;
 import io.mirrorctl.core.bitmap.WriteIntentBitmap;
 import io.mirrorctl.core.checksum.ChecksumTable;
+import io.mirrorctl.core.checksum.MemoryBudget;
 import io.mirrorctl.core.checksum.ReadChecksumCache;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.ChecksumArea;
@@ -23,12 +24,15 @@ import java.util.concurrent.locks.ReentrantReadWriteLock;
  */
 public final class ChecksumSubsystemFactory {
   /**
-   * The memory budget for checksums that are not stored yet. Cached pages have a separate budget of
-   * the same size. The budget is 64 MiB or one sixteenth of the maximum heap size, whichever is
-   * smaller. With the maximum budget, the cache covers 67 GB of data.
+   * The size of each of the two budgets that all arrays of the process share: 64 MiB or one
+   * sixteenth of the maximum heap size, whichever is smaller. With the maximum budget, the caches
+   * cover 67 GB of data.
    */
   private static final long BUDGET_BYTES =
       Math.min(64 << 20, Runtime.getRuntime().maxMemory() / 16);
+
+  private static final MemoryBudget UNSTORED_CHECKSUMS = new MemoryBudget(BUDGET_BYTES);
+  private static final MemoryBudget CACHED_PAGES = new MemoryBudget(BUDGET_BYTES);
 
   private final ArrayAccessMode access;
   private final UUID uuid;
@@ -73,8 +77,8 @@ public final class ChecksumSubsystemFactory {
     // node holds the permit to copy data.
     long cacheBytes = cluster.isShared() ? BUDGET_BYTES / 16 : BUDGET_BYTES;
     Ticker ticker = env.ticker();
-    var readCache = new ReadChecksumCache(area.valuesPerPage(), BUDGET_BYTES - cacheBytes, ticker);
-    var table = new ChecksumTable(area, BUDGET_BYTES, cacheBytes);
+    var readCache = new ReadChecksumCache(area.valuesPerPage(), CACHED_PAGES, ticker);
+    var table = new ChecksumTable(area, UNSTORED_CHECKSUMS, CACHED_PAGES, cacheBytes);
     var storage =
         new ChecksumStorage(uuid, members, gate, writes, bitmap, identityMonitor, env, table::area);
     var pageLock = new ReentrantReadWriteLock();

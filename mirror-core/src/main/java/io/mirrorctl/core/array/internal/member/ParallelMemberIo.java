@@ -244,14 +244,29 @@ public final class ParallelMemberIo {
    * read the data. If the member cannot report its zeroed ranges, it is assumed to hold data.
    */
   public static boolean isHole(MirrorLeg leg, SectorRange range) {
+    return holes(leg, range).contains(range);
+  }
+
+  /**
+   * Returns the parts of a range that a member reports as zeroes, in ascending order. This method
+   * makes one query, so it may omit holes of a fragmented range.
+   */
+  public static List<SectorRange> holes(MirrorLeg leg, SectorRange range) {
     List<BlockDevice.Extent> extents = new ArrayList<>();
-    boolean querySucceeded =
+    var _ =
         attempt(
-                leg,
-                l -> extents.addAll(l.member().extents(range.startBytes(), range.lengthBytes())))
-            .isEmpty();
-    return querySucceeded
-        && extents.stream().allMatch(BlockDevice.Extent::zero)
-        && extents.stream().mapToLong(BlockDevice.Extent::length).sum() >= range.lengthBytes();
+            leg, l -> extents.addAll(l.member().extents(range.startBytes(), range.lengthBytes())));
+    List<SectorRange> holes = new ArrayList<>();
+    long at = range.startBytes();
+    for (BlockDevice.Extent extent : extents) {
+      long start = Math.ceilDiv(at, SectorRange.SECTOR_BYTES);
+      at += extent.length();
+      long end = Math.min(range.end(), at / SectorRange.SECTOR_BYTES);
+      if (extent.zero() && start < end) {
+        boolean adjoins = !holes.isEmpty() && holes.getLast().end() == start;
+        holes.add(new SectorRange(adjoins ? holes.removeLast().start() : start, end));
+      }
+    }
+    return holes;
   }
 }

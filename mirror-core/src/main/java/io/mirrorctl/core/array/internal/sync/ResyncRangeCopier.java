@@ -5,6 +5,7 @@ import io.mirrorctl.core.array.LateWriteImpact;
 import io.mirrorctl.core.array.internal.integrity.ArrayChecksumManager;
 import io.mirrorctl.core.array.internal.integrity.ChecksumBlockSectorConverter;
 import io.mirrorctl.core.array.internal.integrity.ChecksumSubsystem;
+import io.mirrorctl.core.array.internal.integrity.CommonHoles;
 import io.mirrorctl.core.array.internal.integrity.MemberCopyReconciler;
 import io.mirrorctl.core.array.internal.io.MemberWriteDispatcher;
 import io.mirrorctl.core.array.internal.io.RangeLock;
@@ -28,6 +29,7 @@ import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.checksum.BlockChecksums;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BadBlockLog;
+import io.mirrorctl.core.format.BlankDiskScanner;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.core.format.SuperblockFeature;
 import java.io.IOException;
@@ -61,6 +63,12 @@ public final class ResyncRangeCopier {
    */
   private static final int MAX_ATTEMPTS = 3;
 
+  /**
+   * The unit in which holes between data are preserved. Smaller holes are filled with zeroes,
+   * because each hole costs two requests.
+   */
+  private static final long HOLE_UNIT_SECTORS = (64 << 10) / SectorRange.SECTOR_BYTES;
+
   private final MaxMemberSectorSize maxSectorSize;
   private final RangeLock rangeLock;
   private final MemberWriteDispatcher writes;
@@ -73,6 +81,7 @@ public final class ResyncRangeCopier {
   private final ArrayChecksumManager checksums;
   private final ReadBalancingStrategy policy;
   private final LateWriteRanges lateWrites;
+  private final CommonHoles holes;
   private final Executor io;
 
   public ResyncRangeCopier(
@@ -98,6 +107,7 @@ public final class ResyncRangeCopier {
     this.checksums = checksums;
     this.policy = policy;
     this.lateWrites = new LateWriteRanges(cluster.late());
+    this.holes = new CommonHoles(members, gate, checksums);
     this.io = env.io();
   }
 
@@ -113,7 +123,7 @@ public final class ResyncRangeCopier {
 
   /**
    * Copies a range from the source member to the target members. The range must not cross a {@code
-   * ReadBalancingStrategy.UNIT_BYTES} boundary.
+   * ReadBalancingStrategy.UNIT_BYTES} boundary, unless it was found to be a large hole.
    *
    * @param shouldContinue returns whether to continue. The condition is checked between segments of
    *     the range, because copying a segment can take a long time
@@ -122,6 +132,9 @@ public final class ResyncRangeCopier {
    */
   boolean copy(SectorRange range, Predicate<MirrorLeg> isTarget, BooleanSupplier shouldContinue)
       throws IOException {
+    if (range.length() >= CommonHoles.MIN_SECTORS) {
+      return copyHole(range, isTarget, shouldContinue);
+    }
     Result whole = copyWhole(range, isTarget);
     if (whole != Result.UNREADABLE) {
       return whole == Result.DONE;
@@ -134,6 +147,47 @@ public final class ResyncRangeCopier {
       at = piece.end();
     }
     return true;
+  }
+
+  /** Copies a large hole in one step, or in ordinary steps if it cannot be confirmed. */
+  private boolean copyHole(
+      SectorRange range, Predicate<MirrorLeg> isTarget, BooleanSupplier shouldContinue)
+      throws IOException {
+    try (var _ = rangeLock.acquire(range)) {
+      if (holes.confirm(range).isPresent()) {
+        boolean done = completeCopy(zeroTargets(range, isTarget), Map.of()) == Result.DONE;
+        if (done) {
+          lateWrites.markCopied(range);
+        }
+        return done;
+      }
+    }
+    long unit = ReadBalancingStrategy.UNIT_BYTES / SectorRange.SECTOR_BYTES;
+    for (long at = range.start(); at < range.end(); ) {
+      var step = new SectorRange(at, Math.min(range.end(), (at / unit + 1) * unit));
+      if (!shouldContinue.getAsBoolean() || !copy(step, isTarget, shouldContinue)) {
+        return false;
+      }
+      at = step.end();
+    }
+    return true;
+  }
+
+  private List<ParallelMemberIo.Failure> zeroTargets(
+      SectorRange range, Predicate<MirrorLeg> isTarget) throws IOException {
+    gate.enter();
+    try {
+      return ParallelMemberIo.run(
+          targets(members.current(), null, isTarget.and(leg -> !leg.isInSync())),
+          leg -> {
+            if (!ParallelMemberIo.isHole(leg, range)) {
+              zero(leg, range);
+            }
+          },
+          io);
+    } finally {
+      gate.exit();
+    }
   }
 
   private SectorRange pieceAt(long start, long end) {
@@ -302,9 +356,11 @@ public final class ResyncRangeCopier {
       if (targets.isEmpty()) {
         return Result.DONE;
       }
-      if (source != null
-          && source.member().discardsToZeroes()
-          && ParallelMemberIo.isHole(source, range)) {
+      List<SectorRange> sourceHoles =
+          source != null && source.member().discardsToZeroes()
+              ? ParallelMemberIo.holes(source, range)
+              : List.of();
+      if (sourceHoles.contains(range)) {
         if (expected.contradictsZeroes()) {
           return Result.NEEDS_RECONCILING;
         }
@@ -316,7 +372,7 @@ public final class ResyncRangeCopier {
           if (expected.contradicts(range.startBytes(), buffer.flip())) {
             return Result.NEEDS_RECONCILING;
           }
-          failures = writeToTargets(targets, range, buffer);
+          failures = writeAroundHoles(targets, range, buffer, sourceHoles);
         }
       }
       overwritten = overwrittenBadBlocks(targets, BadBlockLog.of(range));
@@ -476,6 +532,32 @@ public final class ResyncRangeCopier {
 
   private static void zero(MirrorLeg leg, SectorRange range) throws IOException {
     leg.member().writeZeroes(range.startBytes(), range.lengthBytes(), WriteOption.NONE);
+  }
+
+  /** Writes a range that has been read, and zeroes the parts in which the source has holes. */
+  private List<ParallelMemberIo.Failure> writeAroundHoles(
+      List<MirrorLeg> targets, SectorRange range, ByteBuffer data, List<SectorRange> sourceHoles) {
+    BadBlockLog all = BadBlockLog.of(range);
+    BadBlockLog allocated = all.without(BadBlockLog.of(sourceHoles)).alignedTo(HOLE_UNIT_SECTORS);
+    List<SectorRange> zeroes =
+        all.without(allocated).ranges().stream()
+            .filter(hole -> BlankDiskScanner.isZero(partOf(data, range, hole)))
+            .toList();
+    return ParallelMemberIo.run(
+        targets,
+        leg -> {
+          for (SectorRange hole : zeroes) {
+            zero(leg, hole);
+          }
+          for (SectorRange part : all.without(BadBlockLog.of(zeroes)).ranges()) {
+            leg.member().write(part.startBytes(), partOf(data, range, part), WriteOption.NONE);
+          }
+        },
+        io);
+  }
+
+  private static ByteBuffer partOf(ByteBuffer data, SectorRange range, SectorRange part) {
+    return data.slice((int) (part.startBytes() - range.startBytes()), (int) part.lengthBytes());
   }
 
   private List<ParallelMemberIo.Failure> writeToTargets(

@@ -211,6 +211,14 @@ public final class SyncCopyPass {
   }
 
   /**
+   * Extends a range that {@link #next} returned to the end of its chunk. All of the result has to
+   * be copied, so {@link #copy} accepts any part with which it begins.
+   */
+  public SectorRange restOfChunk(SectorRange range) {
+    return new SectorRange(range.start(), geometry.chunkRange(currentChunk).end());
+  }
+
+  /**
    * Returns whether this range is the last one in its chunk. If so, the next range belongs to a new
    * batch.
    */
