@@ -153,8 +153,8 @@ final class ClientHandshake {
    * Requests the server's report about its host. Returns an empty string for servers of earlier
    * releases, which send no report.
    */
-  String hostReport() throws IOException {
-    Reply reply = server.request(NbdProtocolConstants.OPT_HOST_REPORT, encodeString(uri.export()));
+  String hostReport(String export) throws IOException {
+    Reply reply = server.request(NbdProtocolConstants.OPT_HOST_REPORT, encodeString(export));
     if (reply.type() != NbdProtocolConstants.REP_HOST_REPORT) {
       return "";
     }
@@ -163,24 +163,23 @@ final class ClientHandshake {
   }
 
   /**
-   * Asks the server whether it would find the export's disk again after a restart, and then
-   * disconnects. Returns the problem that the server reports, or empty if there is none.
+   * Asks the server whether it would find an export's disk again after a restart. Returns the
+   * problem that the server reports, or empty if there is none.
+   *
+   * @param previous the result if the server does not have the export now
    */
-  Optional<String> checkPath() throws IOException {
-    Reply reply = server.request(NbdProtocolConstants.OPT_CHECK_PATH, encodeString(uri.export()));
+  Optional<String> checkPath(String export, Optional<String> previous) throws IOException {
+    Reply reply = server.request(NbdProtocolConstants.OPT_CHECK_PATH, encodeString(export));
     Optional<String> fault = Optional.empty();
     if (reply.type() == NbdProtocolConstants.REP_PATH_FAULT) {
       fault =
           Optional.of(CharMatcher.javaIsoControl().replaceFrom(UTF_8.decode(reply.data()), '?'));
       reply = server.readReply(NbdProtocolConstants.OPT_CHECK_PATH);
     }
-    server.abort();
-    if (!reply.isAck()) {
-      throw reply.type() == NbdProtocolConstants.REP_ERR_UNSUP
-          ? unsupported("the server does not check its path")
-          : refusalException(reply);
+    if (reply.type() == NbdProtocolConstants.REP_ERR_UNSUP) {
+      throw unsupported("the server does not check its path");
     }
-    return fault;
+    return reply.isAck() ? fault : previous;
   }
 
   /** Queries the current properties of the export, and disconnects. */

@@ -15,6 +15,7 @@ import java.time.Duration;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
+import java.util.UUID;
 
 /**
  * A client for the administrative calls that a node makes to a disk server. These calls fence dead
@@ -43,8 +44,10 @@ final class DiskServerAdminClient implements DiskServerSessionRecovery {
   private final ReconnectingServerLink link;
   private final ClientSession.Setup setup;
   private final NodeIdentity self;
+  private final SharedServerQueries queries;
 
   DiskServerAdminClient(ReconnectingServerLink link, ClientSession.Setup setup, NodeIdentity self) {
+    this.queries = SharedServerQueries.of(setup);
     this.link = link;
     this.setup = setup;
     this.self = self;
@@ -58,6 +61,23 @@ final class DiskServerAdminClient implements DiskServerSessionRecovery {
       return FenceResult.BEFORE_USE; // The next session delivers the fence before any request.
     }
     try {
+      Optional<UUID> storageId = link.storageId();
+      if (setup.isPoolFile(link.export())) {
+        queries.fenceOnce(storageId, nodes, () -> sendFence(victims, storageId));
+      } else {
+        sendFence(victims, storageId);
+      }
+      setup.pendingFences().markDelivered(nodes);
+      return FenceResult.DONE;
+    } catch (InterruptedIOException e) {
+      throw e;
+    } catch (IOException e) {
+      abortSession("a dead node has to be fenced first: " + ServerOutageState.describe(e));
+      return FenceResult.BEFORE_USE;
+    }
+  }
+
+  private void sendFence(List<NodeIdentity> victims, Optional<UUID> storageId) throws IOException {
       // Test whether the host is reachable, because an idle connection may not have noticed that
       // the host is dead. A dead host must not delay the takeover.
       call(setup.deadlineIn(Timeouts.RECONNECT), _ -> {});
@@ -67,15 +87,7 @@ final class DiskServerAdminClient implements DiskServerSessionRecovery {
       link.identityCheck().probe(deadline);
       call(
           deadline,
-          socket -> setup.startHandshake(socket, deadline).fence(self, victims, link.storageId()));
-      setup.pendingFences().markDelivered(nodes);
-      return FenceResult.DONE;
-    } catch (InterruptedIOException e) {
-      throw e;
-    } catch (IOException e) {
-      abortSession("a dead node has to be fenced first: " + ServerOutageState.describe(e));
-      return FenceResult.BEFORE_USE;
-    }
+          socket -> setup.startHandshake(socket, deadline).fence(self, victims, storageId));
   }
 
   /**

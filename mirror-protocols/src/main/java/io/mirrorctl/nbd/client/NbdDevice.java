@@ -31,8 +31,6 @@ import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
-import java.util.concurrent.atomic.AtomicReference;
-import org.jspecify.annotations.Nullable;
 
 /**
  * A block device backed by an export of an NBD server.
@@ -78,13 +76,11 @@ public final class NbdDevice
       new NbdRequest.Failure(IoFailure.CLOSED, "the node has left the cluster");
 
   private final String name;
-  private final ServerDiskPathStabilityCheck pathCheck;
+  private final SharedServerQueries queries;
   private final ReconnectingServerLink link;
   private final NegotiatedExport export;
   private final ClientSession.Setup setup;
   private final boolean isOnThisHost;
-  private final AtomicReference<@Nullable DiskServerShutdownPoller> poller =
-      new AtomicReference<>();
 
   /**
    * The client for administrative requests to the disk server. Present only if this device belongs
@@ -100,7 +96,7 @@ public final class NbdDevice
 
   private NbdDevice(ClientSession.Setup setup, ReconnectingServerLink link) {
     this.name = setup.uri().toString();
-    this.pathCheck = new ServerDiskPathStabilityCheck(setup, link);
+    this.queries = SharedServerQueries.of(setup);
     this.link = link;
     this.setup = setup;
     // Only cluster nodes need the result. The name has just been resolved, so it is cached.
@@ -235,12 +231,12 @@ public final class NbdDevice
 
   @Override
   public Optional<String> checkPath() throws IOException {
-    return pathCheck.check();
+    return queries.pathCheck().check(link, setup.uri().export());
   }
 
   @Override
   public String hostReport() {
-    return pathCheck.hostReport();
+    return queries.pathCheck().hostReport();
   }
 
   @Override
@@ -283,16 +279,7 @@ public final class NbdDevice
   @Override
   public void setShutdownListener(DiskServerShutdownListener listener) {
     if (export.endsSessions()) { // Other NBD servers may accept only one connection.
-      var next = new DiskServerShutdownPoller(setup, link, listener);
-      replacePoller(next);
-      next.start();
-    }
-  }
-
-  private void replacePoller(@Nullable DiskServerShutdownPoller next) {
-    DiskServerShutdownPoller previous = poller.getAndSet(next);
-    if (previous != null) {
-      previous.close();
+      queries.shutdownPoller().add(link, listener);
     }
   }
 
@@ -333,7 +320,7 @@ public final class NbdDevice
   @Override
   public void close() {
     link.close(0);
-    replacePoller(null);
+    queries.shutdownPoller().remove(link);
   }
 
   @Override

@@ -4,12 +4,15 @@ import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import java.io.IOException;
 import java.time.Duration;
+import java.util.List;
+import java.util.Map;
 import java.util.Optional;
+import java.util.concurrent.ConcurrentHashMap;
 
 /**
- * A check that asks a disk server whether it would find its disk again after a restart. NBD allows
- * options only during the handshake, so each query needs its own connection. The result is cached
- * for a few seconds.
+ * A check that asks a disk server whether it would find its disks again after a restart. NBD allows
+ * options only during the handshake, so each query needs its own connection. One query covers all
+ * devices that use the server, and its results are cached for a few seconds.
  *
  * <p>Threading: thread-safe.
  */
@@ -17,55 +20,85 @@ final class ServerDiskPathStabilityCheck {
   private static final Duration MAX_AGE = Duration.ofSeconds(5);
 
   private final ClientSession.Setup setup;
-  private final ReconnectingServerLink link;
-  private Optional<String> fault = Optional.empty();
+  private final Map<ReconnectingServerLink, Disk> disks = new ConcurrentHashMap<>();
   private volatile String hostReport = "";
-  private Deadline expiry;
 
-  /**
-   * The value that the link's reconnect count had when the client found that the server does not
-   * support this check. The check is retried after each reconnect, because the server may have been
-   * upgraded.
-   */
-  private long unsupportedAt = -1;
+  /** What is known about one device. */
+  private final class Disk {
+    final ReconnectingServerLink link;
+    final String export;
+    volatile Optional<String> fault = Optional.empty();
+    volatile Deadline expiry = setup.deadlineIn(Duration.ZERO);
 
-  ServerDiskPathStabilityCheck(ClientSession.Setup setup, ReconnectingServerLink link) {
+    /**
+     * The value that the link's reconnect count had when the client found that the server does not
+     * support this check. The check is retried after each reconnect, because the server may have
+     * been upgraded.
+     */
+    volatile long unsupportedAt = -1;
+
+    Disk(ReconnectingServerLink link, String export) {
+      this.link = link;
+      this.export = export;
+    }
+
+    boolean canBeChecked() {
+      NbdStatus status = link.status();
+      return link.export().endsSessions()
+          && status.connection() == NbdStatus.Connection.CONNECTED
+          && status.reconnects() != unsupportedAt;
+    }
+  }
+
+  ServerDiskPathStabilityCheck(ClientSession.Setup setup) {
     this.setup = setup;
-    this.link = link;
-    this.expiry = setup.deadlineIn(Duration.ZERO);
   }
 
   /**
-   * Returns the last known problem with the server's disk path, if there is a problem. The disk
+   * Returns the last known problem with the path of a link's disk, if there is a problem. The disk
    * path is the name by which the server opens its disk. This method queries only mirrorctl disk
    * servers, never other NBD servers.
    */
-  synchronized Optional<String> check() throws IOException {
-    NbdStatus status = link.status();
-    if (link.export().endsSessions()
-        && status.connection() == NbdStatus.Connection.CONNECTED
-        && status.reconnects() != unsupportedAt
-        && expiry.isExpired()) {
-      expiry = setup.deadlineIn(MAX_AGE);
-      Deadline deadline = setup.connectDeadline();
-      try {
-        ClientSocket.call(
-            setup.uri().address(),
-            deadline,
-            socket -> {
-              ClientHandshake handshake = setup.startHandshake(socket, deadline);
-              hostReport = handshake.hostReport();
-              fault = handshake.checkPath();
-            });
-      } catch (DeviceException e) {
-        if (e.failure() != IoFailure.NOT_SUPPORTED) {
-          throw e;
-        }
-        unsupportedAt = status.reconnects();
-        fault = Optional.empty();
-      }
+  Optional<String> check(ReconnectingServerLink link, String export) throws IOException {
+    Disk disk = disks.computeIfAbsent(link, _ -> new Disk(link, export));
+    if (disk.expiry.isExpired()) {
+      refresh(disk);
     }
-    return fault.map(text -> "on its disk server, " + text);
+    return disk.fault.map(text -> "on its disk server, " + text);
+  }
+
+  private synchronized void refresh(Disk requester) throws IOException {
+    disks.keySet().removeIf(link -> link.status().connection() == NbdStatus.Connection.CLOSED);
+    if (!requester.expiry.isExpired() || !requester.canBeChecked()) {
+      return;
+    }
+    List<Disk> all = disks.values().stream().filter(Disk::canBeChecked).toList();
+    Deadline expiry = setup.deadlineIn(MAX_AGE);
+    all.forEach(disk -> disk.expiry = expiry);
+    Deadline deadline = setup.connectDeadline();
+    ClientSocket.call(
+        setup.uri().address(),
+        deadline,
+        socket -> {
+          ClientHandshake handshake = setup.startHandshake(socket, deadline);
+          hostReport = handshake.hostReport(requester.export);
+          for (Disk disk : all) {
+            query(handshake, disk);
+          }
+        });
+  }
+
+  private static void query(ClientHandshake handshake, Disk disk) throws IOException {
+    long reconnects = disk.link.status().reconnects();
+    try {
+      disk.fault = handshake.checkPath(disk.export, disk.fault);
+    } catch (DeviceException e) {
+      if (e.failure() != IoFailure.NOT_SUPPORTED) {
+        throw e;
+      }
+      disk.unsupportedAt = reconnects;
+      disk.fault = Optional.empty();
+    }
   }
 
   /** Returns the health report of the disk server's host, as of the last check. */
