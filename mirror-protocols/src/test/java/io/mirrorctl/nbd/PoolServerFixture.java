@@ -70,9 +70,13 @@ public final class PoolServerFixture implements Closeable {
     return new RemotePool(uri(""), uuid, NbdClientTls.DEFAULT, Optional.empty(), env);
   }
 
-  @Override
-  public void close() throws IOException {
+  public void stop() throws IOException {
     server.close();
     pool.close();
+  }
+
+  @Override
+  public void close() throws IOException {
+    stop();
   }
 }

@@ -78,16 +78,15 @@ final class DiskServerAdminClient implements DiskServerSessionRecovery {
   }
 
   private void sendFence(List<NodeIdentity> victims, Optional<UUID> storageId) throws IOException {
-      // Test whether the host is reachable, because an idle connection may not have noticed that
-      // the host is dead. A dead host must not delay the takeover.
-      call(setup.deadlineIn(Timeouts.RECONNECT), _ -> {});
-      Deadline deadline = setup.connectDeadline();
-      // Verify the disk's identity first. A server with a different disk would accept the fence,
-      // but the fence would protect nothing.
-      link.identityCheck().probe(deadline);
-      call(
-          deadline,
-          socket -> setup.startHandshake(socket, deadline).fence(self, victims, storageId));
+    // Test whether the host is reachable, because an idle connection may not have noticed that
+    // the host is dead. A dead host must not delay the takeover.
+    call(setup.deadlineIn(Timeouts.RECONNECT), _ -> {});
+    Deadline deadline = setup.connectDeadline();
+    // Verify the disk's identity first. A server with a different disk would accept the fence,
+    // but the fence would protect nothing.
+    link.identityCheck().probe(deadline);
+    call(
+        deadline, socket -> setup.startHandshake(socket, deadline).fence(self, victims, storageId));
   }
 
   /**

@@ -1,0 +1,172 @@
+package io.mirrorctl.node.daemon.pools;
+
+import static io.mirrorctl.core.pool.PoolContract.assertRefused;
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatIllegalArgumentException;
+
+import com.google.common.io.Closer;
+import io.mirrorctl.core.SuppressLogging;
+import io.mirrorctl.core.TestTimeout;
+import io.mirrorctl.core.block.DeviceAccess;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.pool.MemberFileName;
+import io.mirrorctl.core.pool.MemberFileSize;
+import io.mirrorctl.core.pool.Pool;
+import io.mirrorctl.core.pool.PoolException.Reason;
+import io.mirrorctl.core.pool.PoolMarker;
+import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
+import io.mirrorctl.nbd.server.NbdServerConfig;
+import io.mirrorctl.net.Endpoint;
+import io.mirrorctl.node.cluster.ClusterConfig;
+import io.mirrorctl.node.cluster.ClusterMembership;
+import io.mirrorctl.node.daemon.NodeConfig;
+import io.mirrorctl.node.daemon.PoolConfig;
+import io.mirrorctl.node.daemon.VolumeConfig;
+import io.mirrorctl.node.daemon.process.PoolServer;
+import java.io.IOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.util.List;
+import java.util.Optional;
+import java.util.OptionalDouble;
+import java.util.UUID;
+import java.util.function.Predicate;
+import org.awaitility.Awaitility;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.Tag;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.extension.ExtendWith;
+import org.junit.jupiter.api.io.TempDir;
+
+/** Tests how nodes find pools, with real pool servers and ZooKeeper. */
+@ExtendWith(SuppressLogging.class)
+class PoolCatalogTest {
+  private static final MemberFileName FILE = new MemberFileName("db", new UUID(1, 2), 3, false);
+  private static final MemberFileSize SIZE = MemberFileSize.sparse(4096);
+
+  @TempDir Path root;
+  private final Env env = Env.system();
+  private final Closer closer = Closer.create();
+
+  @AfterEach
+  void close() throws IOException {
+    closer.close();
+  }
+
+  private PoolCatalog catalog(NodeConfig node, Optional<ClusterMembership> in, PoolConfig... own) {
+    var catalog = new PoolCatalog(node.withVolumes(VolumeConfig.of(own)), in, env);
+    closer.register(catalog::close);
+    catalog.start();
+    return catalog;
+  }
+
+  private PoolCatalog catalog(ClusterConfig node, ClusterMembership in, PoolConfig... own) {
+    return catalog(NodeConfig.of(node), Optional.of(in), own);
+  }
+
+  private static void await(PoolCatalog catalog, Predicate<List<PoolView>> condition) {
+    Awaitility.await().atMost(TestTimeout.AFTER).until(catalog::refresh, condition);
+  }
+
+  private static boolean available(List<PoolView> pools, int count) {
+    return pools.stream().filter(PoolView::isAvailable).count() == count;
+  }
+
+  @Test
+  void nothingChangesWhileACopyShowsTheSameUuid() throws IOException {
+    PoolConfig first = PoolConfig.ofDirectory("a", Files.createDirectory(root.resolve("a")), env);
+    Path copy = Files.createDirectory(root.resolve("b"));
+    var second = new PoolConfig("b", first.uuid(), copy.toString());
+    PoolCatalog catalog = catalog(NodeConfig.of("h1"), Optional.empty(), second, first);
+    await(catalog, pools -> available(pools, 1));
+    assertThat(catalog.find(first.uuid()).map(PoolView::label)).contains("h1:a");
+    Pool pool = catalog.find("h1:a").orElseThrow().pool();
+    pool.create(FILE, SIZE);
+    assertThat(catalog.locate(pool.location(FILE)).map(found -> found.pool().label()))
+        .contains("h1:a");
+    assertThat(catalog.locate(root.resolve(FILE.toString()).toString())).isEmpty();
+
+    PoolMarker.read(root.resolve("a")).orElseThrow().write(copy);
+    await(catalog, pools -> pools.stream().allMatch(PoolView::duplicate));
+    assertRefused(Reason.DUPLICATE, () -> pool.remove(FILE));
+    assertRefused(Reason.DUPLICATE, () -> pool.create(FILE.asTemporary(), SIZE));
+
+    PoolMarker.retire(copy);
+    await(catalog, pools -> pools.stream().noneMatch(PoolView::duplicate));
+    pool.remove(FILE);
+  }
+
+  @Test
+  void aNodeHasOnlyTheKindOfPoolThatItCanUse() {
+    var directory = VolumeConfig.of(new PoolConfig("a", new UUID(1, 1), "/srv/a"));
+    var served = VolumeConfig.of(new PoolConfig("a", new UUID(1, 1), "nbd://127.0.0.1:1"));
+
+    assertThatIllegalArgumentException().isThrownBy(() -> NodeConfig.of("h1").withVolumes(served));
+    assertThatIllegalArgumentException()
+        .isThrownBy(
+            () -> NodeConfig.of(ClusterConfig.of("c", "h1", "127.0.0.1:1")).withVolumes(directory));
+  }
+
+  private PoolConfig serve(String name) throws IOException {
+    Path directory = Files.createDirectory(root.resolve(name));
+    UUID uuid = PoolMarker.adopt(directory, Optional.of("c"), OptionalDouble.empty(), env).uuid();
+    NbdServerConfig nbd = NbdServerConfig.on(new Endpoint.Tcp("127.0.0.1", 0));
+    PoolServer server =
+        closer.register(
+            PoolServer.start(
+                new PoolServer.Config(
+                    directory, uuid, name, nbd, Optional.empty(), Optional.empty()),
+                env));
+    return new PoolConfig(name, uuid, "nbd://" + server.addresses().getFirst());
+  }
+
+  private String zooKeeper(String name) throws Exception {
+    EmbeddedZooKeeper server =
+        EmbeddedZooKeeper.start(EmbeddedZooKeeper.Options.in(root.resolve(name)));
+    closer.register(server::close);
+    return server.connectString();
+  }
+
+  private ClusterMembership join(ClusterConfig config) throws IOException {
+    ClusterMembership membership =
+        ClusterMembership.join(
+            config, ClusterMembership.newSelf(config), env, _ -> {}, () -> false);
+    closer.register(membership::kill);
+    return membership;
+  }
+
+  @Tag("slow")
+  @Test
+  void nodesShareTheirPoolsAndKeepThemAfterAReset() throws Exception {
+    PoolConfig sdb = serve("sdb");
+    String zooKeeper = zooKeeper("before");
+    var h1 = ClusterConfig.of("c", "h1", zooKeeper);
+    var h2 = ClusterConfig.of("c", "h2", zooKeeper);
+    ClusterMembership in1 = join(h1);
+    ClusterMembership in2 = join(h2);
+    PoolCatalog second = catalog(h2, in2);
+    assertThat(second.nodesWithoutSupport()).containsExactly("h1");
+
+    PoolCatalog first = catalog(h1, in1, sdb);
+    await(second, pools -> available(pools, 1));
+    assertThat(second.isLoaded()).isTrue();
+    assertThat(second.nodesWithoutSupport()).isEmpty();
+    Pool old = second.find("h1:sdb").orElseThrow().pool();
+    old.create(FILE, SIZE);
+    assertThat(first.locate(old.location(FILE)).map(PoolCatalog.Location::file)).contains(FILE);
+
+    // A node that rejoins without publishing runs an earlier release.
+    first.close();
+    in1.leave();
+    assertThat(second.nodesWithoutSupport()).isEmpty();
+    var _ = join(h1);
+    assertThat(second.nodesWithoutSupport()).containsExactly("h1");
+
+    second.close();
+    var reset = ClusterConfig.of("c", "h1", zooKeeper("after"));
+    PoolCatalog third = catalog(reset, join(reset), sdb);
+    await(third, pools -> available(pools, 1));
+    third.find(sdb.uuid()).orElseThrow().pool().open(FILE, new DeviceAccess.Exclusive()).close();
+    assertRefused(Reason.NOT_OWNER, () -> old.remove(FILE));
+  }
+}
