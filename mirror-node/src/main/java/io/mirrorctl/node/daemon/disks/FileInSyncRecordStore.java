@@ -1,5 +1,7 @@
 package io.mirrorctl.node.daemon.disks;
 
+import java.util.stream.Stream;
+import java.util.List;
 import com.google.common.util.concurrent.MoreExecutors;
 import io.mirrorctl.core.block.StateFile;
 import io.mirrorctl.core.block.StateFile.FailurePolicy;
@@ -28,8 +30,14 @@ public final class FileInSyncRecordStore implements LocalInSyncRecordStore {
   private static final System.Logger LOG = System.getLogger(FileInSyncRecordStore.class.getName());
   private static final Duration WRITE_TIMEOUT = Duration.ofSeconds(2);
 
+  /**
+   * The number of files that are written concurrently. The death of a host changes the records of
+   * all arrays at once, and each array's I/O is paused until its record has been written.
+   */
+  private static final int WRITERS = 16;
+
   private final Optional<Path> directory;
-  private final Executor writer;
+  private final List<Executor> writers;
 
   /**
    * The latest in-sync record of each array. These records take precedence over the files, which
@@ -45,7 +53,7 @@ public final class FileInSyncRecordStore implements LocalInSyncRecordStore {
    */
   public FileInSyncRecordStore(Optional<Path> stateFile, Env env) {
     this.directory = stateFile.map(file -> file.resolveSibling(file.getFileName() + ".in-sync"));
-    this.writer = MoreExecutors.newSequentialExecutor(env::ioWhenPossible);
+    this.writers = Stream.generate(() -> MoreExecutors.newSequentialExecutor(env::ioWhenPossible)).limit(WRITERS).toList();
   }
 
   @Override
@@ -81,6 +89,7 @@ public final class FileInSyncRecordStore implements LocalInSyncRecordStore {
       return;
     }
     StateFile file = file(directory.get(), array);
+ Executor writer = writers.get(Math.floorMod(array.hashCode(), WRITERS));
     // Concurrent calls can queue their writes in either order, so each writes the latest copy.
     CompletableFuture.runAsync(changed ? () -> write(file, load(array)) : () -> {}, writer)
         .completeOnTimeout(null, WRITE_TIMEOUT.toMillis(), TimeUnit.MILLISECONDS)

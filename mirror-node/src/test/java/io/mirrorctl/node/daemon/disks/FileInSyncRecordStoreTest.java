@@ -1,5 +1,6 @@
 package io.mirrorctl.node.daemon.disks;
 
+import java.util.concurrent.atomic.AtomicBoolean;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.block.MountedDirectory;
@@ -53,6 +54,23 @@ class FileInSyncRecordStoreTest {
       assertThat(store.load(ARRAY)).contains(largerThanTheFreedBlock);
       assertThat(open().load(ARRAY)).isEmpty();
     }
+  }
+
+  @Test
+  void theWriteOfOneArrayDoesNotWaitForThatOfAnother() {
+    var isFirst = new AtomicBoolean(true);
+    FileInSyncRecordStore store =
+        open(withIo(task -> {
+          if (!isFirst.getAndSet(false)) {
+            task.run();
+          }
+        }));
+    var other = new UUID(1, 3);
+
+    store.save(ARRAY, "hangs");
+    store.save(other, "copy");
+
+    assertThat(open().load(other)).contains("copy");
   }
 
   @Test
