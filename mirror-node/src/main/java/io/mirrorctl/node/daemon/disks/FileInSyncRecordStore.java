@@ -1,7 +1,5 @@
 package io.mirrorctl.node.daemon.disks;
 
-import java.util.stream.Stream;
-import java.util.List;
 import com.google.common.util.concurrent.MoreExecutors;
 import io.mirrorctl.core.block.StateFile;
 import io.mirrorctl.core.block.StateFile.FailurePolicy;
@@ -12,6 +10,7 @@ import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.nio.file.Path;
 import java.time.Duration;
+import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.UUID;
@@ -19,6 +18,7 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.Executor;
 import java.util.concurrent.TimeUnit;
+import java.util.stream.Stream;
 
 /**
  * Stores this node's copies of the cluster's in-sync records, which list the up-to-date members of
@@ -53,7 +53,10 @@ public final class FileInSyncRecordStore implements LocalInSyncRecordStore {
    */
   public FileInSyncRecordStore(Optional<Path> stateFile, Env env) {
     this.directory = stateFile.map(file -> file.resolveSibling(file.getFileName() + ".in-sync"));
-    this.writers = Stream.generate(() -> MoreExecutors.newSequentialExecutor(env::ioWhenPossible)).limit(WRITERS).toList();
+    this.writers =
+        Stream.generate(() -> MoreExecutors.newSequentialExecutor(env::ioWhenPossible))
+            .limit(WRITERS)
+            .toList();
   }
 
   @Override
@@ -89,7 +92,7 @@ public final class FileInSyncRecordStore implements LocalInSyncRecordStore {
       return;
     }
     StateFile file = file(directory.get(), array);
- Executor writer = writers.get(Math.floorMod(array.hashCode(), WRITERS));
+    Executor writer = writers.get(Math.floorMod(array.hashCode(), WRITERS));
     // Concurrent calls can queue their writes in either order, so each writes the latest copy.
     CompletableFuture.runAsync(changed ? () -> write(file, load(array)) : () -> {}, writer)
         .completeOnTimeout(null, WRITE_TIMEOUT.toMillis(), TimeUnit.MILLISECONDS)

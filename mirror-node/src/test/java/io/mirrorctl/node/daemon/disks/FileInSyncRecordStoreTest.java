@@ -1,6 +1,5 @@
 package io.mirrorctl.node.daemon.disks;
 
-import java.util.concurrent.atomic.AtomicBoolean;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.block.MountedDirectory;
@@ -9,6 +8,7 @@ import java.nio.file.Path;
 import java.util.Optional;
 import java.util.UUID;
 import java.util.concurrent.Executor;
+import java.util.concurrent.atomic.AtomicBoolean;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
@@ -60,11 +60,12 @@ class FileInSyncRecordStoreTest {
   void theWriteOfOneArrayDoesNotWaitForThatOfAnother() {
     var isFirst = new AtomicBoolean(true);
     FileInSyncRecordStore store =
-        open(withIo(task -> {
-          if (!isFirst.getAndSet(false)) {
-            task.run();
-          }
-        }));
+        open(
+            withIo(task -> {
+              if (!isFirst.getAndSet(false)) {
+                task.run();
+              }
+            }));
     var other = new UUID(1, 3);
 
     store.save(ARRAY, "hangs");
