@@ -2,10 +2,15 @@ package io.mirrorctl.it;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
+import io.mirrorctl.core.TestTimeout;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.node.daemon.PoolConfig;
+import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.List;
 import org.awaitility.Awaitility;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
@@ -41,6 +46,41 @@ class StatusPageIT {
 
         browser.await("No response from node n1");
       }
+    }
+  }
+
+  @Tag("slow")
+  @Test
+  void eachOfManyVolumesTakesOneLineThatExpands() throws Exception {
+    var config =
+        new StringBuilder("name: h\nhttp: \":0\"\nsocket: %s/s\npools:\n".formatted(directory));
+    for (String name : List.of("a", "b")) {
+      PoolConfig pool =
+          PoolConfig.ofDirectory(
+              name, Files.createDirectory(directory.resolve(name)), Env.system());
+      config.append(
+          "  - {name: %s, uuid: %s, path: %s}\n".formatted(name, pool.uuid(), pool.location()));
+    }
+    Path file = Files.writeString(directory.resolve("node.yaml"), config);
+    try (Browser browser = Browser.start(directory);
+        NodeProcess node =
+            NodeProcess.startIn(directory, directory.resolve("log"), "--config", file)) {
+      for (String volume : List.of("v1", "v2", "v3", "v4")) {
+        MemberFiles.mirrorctl(
+                "create", volume, "h:a", "h:b", "--size", "4M", "--socket", directory.resolve("s"))
+            .run();
+      }
+      browser.open(address(node));
+      Awaitility.await()
+          .atMost(TestTimeout.AFTER)
+          .until(() -> browser.value("document.querySelectorAll('summary').length").equals("4"));
+      assertThat(browser.text()).contains("Promised").doesNotContain("2 of 2 copies");
+
+      var _ = browser.value("document.querySelector('summary').click()");
+
+      browser.await("2 of 2 copies");
+      assertThat(browser.text()).doesNotContain("NaN", "undefined", "null");
+      assertThat(browser.value("document.documentElement.scrollWidth")).isEqualTo("390");
     }
   }
 
