@@ -111,6 +111,12 @@ final class ClusterJoinCounter {
                 : new JoinCount(old.joins(), old.incarnation(), true));
   }
 
+  boolean isEjected(int node) throws IOException {
+    return Await.uninterruptibly(records.read(Integer.toString(node)), "reading the count of joins")
+        .filter(record -> JoinCount.decode(record.text()).ejected())
+        .isPresent();
+  }
+
   private void update(int node, UnaryOperator<JoinCount> change) throws IOException {
     records.update(
         Integer.toString(node),

@@ -73,6 +73,11 @@ public final class DegradedStartSafetyCheck {
     new ClusterJoinCounter(node).markEjected(ejected);
   }
 
+  /** Returns whether {@link #excludeVoter} has been called for a node since it last joined. */
+  public static boolean isExcludedVoter(Lockspace.Node node, int number) throws IOException {
+    return new ClusterJoinCounter(node).isEjected(number);
+  }
+
   /**
    * Votes by publishing this node's copy of the record of in-sync disks. The vote is valid only
    * during the node's current incarnation.

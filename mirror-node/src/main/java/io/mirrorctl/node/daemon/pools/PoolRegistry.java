@@ -5,6 +5,7 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.TextRecordReader;
 import io.mirrorctl.dlm.cluster.ClusterNode;
+import io.mirrorctl.dlm.cluster.DegradedStartSafetyCheck;
 import io.mirrorctl.dlm.record.ClusterTextRecord;
 import io.mirrorctl.dlm.record.ClusterTextRecordStore;
 import io.mirrorctl.node.cluster.ClusterMembers;
@@ -125,7 +126,7 @@ final class PoolRegistry {
     // A node that joins or leaves between two of these queries still appears in one of the three.
     Set<String> names = new HashSet<>();
     members().forEach(member -> names.add(member.name()));
-    membership.offlineNodes().forEach(node -> names.add(node.name()));
+    expectedBack().forEach(node -> names.add(node.name()));
     members().forEach(member -> names.add(member.name()));
     return names;
   }
@@ -133,7 +134,7 @@ final class PoolRegistry {
   /** Implements {@link PoolCatalog#nodesWithoutSupport}. */
   List<String> nodesWithoutSupport() throws IOException {
     List<ClusterMembers.Member> members = members();
-    List<OfflineNode> offline = membership.offlineNodes();
+    List<OfflineNode> offline = expectedBack();
     List<Entry> entries = read().entries();
     Set<String> names = new TreeSet<>();
     for (ClusterMembers.Member member : members) {
@@ -149,6 +150,18 @@ final class PoolRegistry {
       }
     }
     return List.copyOf(names);
+  }
+
+  /** Returns the offline nodes that no operator has ejected. */
+  private List<OfflineNode> expectedBack() throws IOException {
+    List<OfflineNode> nodes = new ArrayList<>();
+    for (OfflineNode node : membership.offlineNodes()) {
+      if (!DegradedStartSafetyCheck.isExcludedVoter(
+          membership.node().lockspaceContext(), node.number())) {
+        nodes.add(node);
+      }
+    }
+    return nodes;
   }
 
   private List<ClusterMembers.Member> members() throws IOException {

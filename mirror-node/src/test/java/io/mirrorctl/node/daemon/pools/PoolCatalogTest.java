@@ -137,6 +137,31 @@ class PoolCatalogTest {
 
   @Tag("slow")
   @Test
+  void theLostPoolOfANodeIsListedUntilTheNodeIsEjected() throws Exception {
+    PoolConfig sdb = serve("sdb");
+    String zooKeeper = zooKeeper("data");
+    var h1 = ClusterConfig.of("c", "h1", zooKeeper);
+    var h2 = ClusterConfig.of("c", "h2", zooKeeper);
+    ClusterMembership in1 = join(h1);
+    ClusterMembership in2 = join(h2);
+    catalog(h1, in1, sdb).close();
+    join(ClusterConfig.of("c", "old", zooKeeper)).leave();
+    in1.leave();
+    Awaitility.await().atMost(TestTimeout.AFTER).until(() -> in2.offlineNodes().size() == 2);
+    PoolMarker.retire(root.resolve("sdb"));
+    PoolCatalog catalog = catalog(h2, in2);
+    await(catalog, pools -> pools.size() == 1 && pools.getFirst().failure().isPresent());
+    assertThat(catalog.refresh()).hasSize(1);
+    assertThat(catalog.nodesWithoutSupport()).containsExactly("old");
+
+    var _ = in2.operations().eject("old", false);
+    var _ = in2.operations().eject("h1", false);
+    assertThat(catalog.nodesWithoutSupport()).isEmpty();
+    await(catalog, List::isEmpty);
+  }
+
+  @Tag("slow")
+  @Test
   void nodesShareTheirPoolsAndKeepThemAfterAReset() throws Exception {
     PoolConfig sdb = serve("sdb");
     String zooKeeper = zooKeeper("before");
