@@ -1,6 +1,8 @@
 /**
  * Pools, which are directories that hold the member files of volumes; see
- * docs/protocols/volumes.md. This package is not part of the API.
+ * docs/protocols/volumes.md.
+ *
+ * <p>Not API: may change in any release.
  */
 @NullMarked
 package io.mirrorctl.core.pool;
