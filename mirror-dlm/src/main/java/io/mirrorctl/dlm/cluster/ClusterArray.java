@@ -145,6 +145,17 @@ public final class ClusterArray implements Mirror {
         .findFirst();
   }
 
+  /**
+   * Returns whether a write that has failed on this node might still reach a member that is in use.
+   * A disk server can hold such a write until it accepts this node's next connection. This method
+   * does not block.
+   */
+  public boolean hasWritesInDoubt() {
+    ArrayControl control = components.control();
+    return control.soleWriter().hasWritesInDoubt()
+        || !LostConnectionHandler.disconnectedMembers(control).isEmpty();
+  }
+
   /** Returns the name of the array on this node. */
   public String name() {
     return components.array().name();

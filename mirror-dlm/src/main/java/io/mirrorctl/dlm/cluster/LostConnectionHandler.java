@@ -126,7 +126,7 @@ final class LostConnectionHandler {
     return held.propose(cut).filter(one -> one.reason().equals(TERMINATED_REPLY)).isPresent();
   }
 
-  private static Set<Integer> disconnectedMembers(ArrayControl array) {
+  static Set<Integer> disconnectedMembers(ArrayControl array) {
     return array.receiving().stream()
         .filter(number ->
             array.sessions(number).flatMap(DiskServerSessionRecovery::lostSession).isPresent())

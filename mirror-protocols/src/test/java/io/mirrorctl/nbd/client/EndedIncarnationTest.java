@@ -226,6 +226,20 @@ class EndedIncarnationTest {
   }
 
   @Test
+  void writesAreInDoubtWhileAMemberInUseIsDisconnected() throws Exception {
+    Assembled cluster = assemble();
+    assertThat(cluster.array().hasWritesInDoubt()).isFalse();
+
+    for (FencedServer server : cluster.servers()) {
+      server.close();
+    }
+
+    await().until(cluster.array()::hasWritesInDoubt);
+    cluster.node().close();
+    cluster.node().onSuperseded();
+  }
+
+  @Test
   void aSupersededNodeDoesNotWaitForUnreachableServers() throws Exception {
     Assembled cluster = assemble();
     ClusterNode node = cluster.node();

@@ -33,7 +33,8 @@ public record AttachLocks(ExclusiveClientAttachLock exclusive, Optional<SharedAt
             () ->
                 membership.orElseThrow().operations().fencing().required()
                     ? Optional.empty()
-                    : clustered.memberWithoutFencing());
+                    : clustered.memberWithoutFencing(),
+            clustered::hasWritesInDoubt);
     return new AttachLocks(exclusive, Optional.of(SharedAttachments.start(target, attached)));
   }
 }

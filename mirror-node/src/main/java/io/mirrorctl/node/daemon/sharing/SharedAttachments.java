@@ -26,6 +26,7 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentSkipListMap;
 import java.util.concurrent.Executor;
 import java.util.concurrent.atomic.AtomicReference;
+import java.util.function.BooleanSupplier;
 
 /**
  * The shared attachments of one clustered array on one node. Every node that runs the array watches
@@ -43,13 +44,15 @@ public final class SharedAttachments implements SharedAttachLock {
    *
    * @param node the incarnation that has joined the lockspace
    * @param unfencedMember returns {@link SharedAttachLock.Terms#unfencedMember}
+   * @param hasWritesInDoubt returns whether a write that has failed might still reach a member
    */
   public record Array(
       String name,
       UUID uuid,
       Lockspace.Node node,
       Lockspace lockspace,
-      Await.Task<Optional<String>> unfencedMember) {}
+      Await.Task<Optional<String>> unfencedMember,
+      BooleanSupplier hasWritesInDoubt) {}
 
   private final Array array;
   private final SharerGroup group;
@@ -153,7 +156,7 @@ public final class SharedAttachments implements SharedAttachLock {
 
   private SharingHost host(String name) {
     synchronized (hosts) {
-      return hosts.computeIfAbsent(name, _ -> new SharingHost(name, array.lockspace(), group, env));
+      return hosts.computeIfAbsent(name, _ -> new SharingHost(name, array, group, env));
     }
   }
 

@@ -2,7 +2,6 @@ package io.mirrorctl.node.daemon.sharing;
 
 import com.google.errorprone.annotations.concurrent.GuardedBy;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.dlm.lock.Lockspace;
 import io.mirrorctl.nbd.ExclusiveClientAttachLock.Client;
 import io.mirrorctl.nbd.SharedAccess;
 import io.mirrorctl.nbd.SharedAttachLock.Admission;
@@ -31,7 +30,10 @@ final class SharingHost {
   /** The time for which the end of a connection waits until the cluster knows of it. */
   private static final Duration RELEASE_WAIT = Duration.ofSeconds(2);
 
+  private static final Duration POLL_INTERVAL = Duration.ofMillis(100);
+
   private final String name;
+  private final SharedAttachments.Array array;
   private final SharerGroup group;
   private final HostLock lock;
   private final Env env;
@@ -50,11 +52,12 @@ final class SharingHost {
   @GuardedBy("state")
   private final List<Connection> connections = new ArrayList<>();
 
-  SharingHost(String name, Lockspace array, SharerGroup group, Env env) {
+  SharingHost(String name, SharedAttachments.Array array, SharerGroup group, Env env) {
     this.name = name;
+    this.array = array;
     this.group = group;
     this.env = env;
-    this.lock = new HostLock(array, name, this::onContention, env);
+    this.lock = new HostLock(array.lockspace(), name, this::onContention, env);
   }
 
   /** Admits a connection. The server has already drained the client's closed ones on this node. */
@@ -200,8 +203,24 @@ final class SharingHost {
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
     } finally {
+      awaitWritesInDoubt();
       group.leave();
       releaseLock();
+    }
+  }
+
+  /** A write that has failed with a timeout can still be executed by a disk server that resumes. */
+  private void awaitWritesInDoubt() {
+    boolean interrupted = false;
+    while (!array.lockspace().isOver() && array.hasWritesInDoubt().getAsBoolean()) {
+      try {
+        env.sleep(POLL_INTERVAL);
+      } catch (InterruptedException e) {
+        interrupted = true;
+      }
+    }
+    if (interrupted) {
+      Thread.currentThread().interrupt();
     }
   }
 
