@@ -22,13 +22,15 @@ import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.UUID;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.Supplier;
 
 /**
  * Gives running volumes new files, at an operator's command or as {@link ReplacementRules} decides.
  * A file is recorded before it is created, so that an interruption leaves no unclaimed file.
  *
- * <p>Threading: any thread. This object's monitor guards the timers, and is never held during I/O.
+ * <p>Threading: any thread.
  */
 final class MemberReplacer {
   private static final System.Logger LOG = Slf4jLoggerBridge.of(MemberReplacer.class);
@@ -43,7 +45,8 @@ final class MemberReplacer {
   private final VolumeContext context;
   private final VolumeRecords records;
   private final Supplier<Optional<Duration>> replaceAfter;
-  private final Map<UUID, Long> startingSince = new HashMap<>();
+  private final ReentrantLock startLock = new ReentrantLock();
+  private final Map<UUID, Long> startingSince = new ConcurrentHashMap<>();
   private volatile Map<VolumeFile, Long> lostSince = Map.of();
   private long movesYieldUntil = Long.MIN_VALUE;
 
@@ -113,9 +116,7 @@ final class MemberReplacer {
         }
       }
     } finally {
-      synchronized (this) {
-        startingSince.remove(seen.uuid());
-      }
+      startingSince.remove(seen.uuid());
     }
   }
 
@@ -166,8 +167,16 @@ final class MemberReplacer {
   }
 
   /** Reserves one of the rebuilds that may run at the same time. */
-  private synchronized boolean tryStart(
-      VolumeRecord record, ReplacementRules.Step step, ReplacementRules rules) {
+  private boolean tryStart(VolumeRecord record, ReplacementRules.Step step, ReplacementRules rules) {
+    startLock.lock();
+    try {
+      return tryStartLocked(record, step, rules);
+    } finally {
+      startLock.unlock();
+    }
+  }
+
+  private boolean tryStartLocked(VolumeRecord record, ReplacementRules.Step step, ReplacementRules rules) {
     long now = context.env().millis();
     boolean isMove =
         step instanceof ReplacementRules.Step.Replace(VolumeFile old)
@@ -237,12 +246,17 @@ final class MemberReplacer {
       createFile(ownership, file, running);
     } catch (PoolException e) {
       // The next pass chooses a pool again.
-      ownership.change(now -> now.withTrash(file, Reason.REPLACED));
+      ownership.change(record -> record.withTrash(file, Reason.REPLACED));
       throw e;
     }
     if (ReplacedFileRule.wasMember(context.pools().readSuperblock(file))) {
       // A restored record can show a former member as new, and adding it would overwrite it.
-      ownership.change(now -> now.withCopy(file, entry -> entry.withReplaces(Optional.empty())));
+      ownership.change(record -> record.withCopy(file, entry -> entry.withReplaces(Optional.empty())));
+      return;
+    }
+    // The old member may have returned, or an operator may have failed it, in the meantime.
+    VolumeRecord now = rules(MemberSnapshot.read(running.array())).updated(ownership.record());
+    if (now.copy(file).isEmpty()) {
       return;
     }
     join(ownership, copy, running);

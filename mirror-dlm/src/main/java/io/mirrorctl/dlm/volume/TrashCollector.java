@@ -96,13 +96,17 @@ final class TrashCollector {
   }
 
   /** Checks whether a replaced file can be removed now, and remembers why not for the report. */
-  boolean isDispensable(Trash entry) throws IOException {
+  boolean isDispensable(Trash entry) {
     VolumeFile file = entry.file();
     if (ReplacedFileRule.obstacle(file, running(entry)).isPresent()) {
       return false;
     }
-    Optional<String> obstacle =
-        ReplacedFileRule.verify(file, context.pools().readSuperblock(file), running(entry));
+    Optional<String> obstacle;
+    try {
+      obstacle = ReplacedFileRule.verify(file, context.pools().readSuperblock(file), running(entry));
+    } catch (IOException e) {
+      obstacle = Optional.of("it cannot be compared with the current copies: " + e.getMessage());
+    }
     obstacle.ifPresentOrElse(
         reason -> keptBecause.put(file, reason), () -> keptBecause.remove(file));
     return obstacle.isEmpty();

@@ -301,11 +301,7 @@ final class VolumeReconciler {
 
   /** Finds out whether a replaced file is kept, so that this node's report can say so too. */
   private boolean explain(Trash entry) {
-    try {
-      boolean _ = collector.isDispensable(entry);
-    } catch (IOException e) {
-      LOG.log(Level.DEBUG, "cannot check a replaced file, which may have just been removed", e);
-    }
+    boolean _ = collector.isDispensable(entry);
     return false;
   }
 
