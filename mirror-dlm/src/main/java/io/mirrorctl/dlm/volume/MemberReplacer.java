@@ -167,7 +167,8 @@ final class MemberReplacer {
   }
 
   /** Reserves one of the rebuilds that may run at the same time. */
-  private boolean tryStart(VolumeRecord record, ReplacementRules.Step step, ReplacementRules rules) {
+  private boolean tryStart(
+      VolumeRecord record, ReplacementRules.Step step, ReplacementRules rules) {
     startLock.lock();
     try {
       return tryStartLocked(record, step, rules);
@@ -176,7 +177,8 @@ final class MemberReplacer {
     }
   }
 
-  private boolean tryStartLocked(VolumeRecord record, ReplacementRules.Step step, ReplacementRules rules) {
+  private boolean tryStartLocked(
+      VolumeRecord record, ReplacementRules.Step step, ReplacementRules rules) {
     long now = context.env().millis();
     boolean isMove =
         step instanceof ReplacementRules.Step.Replace(VolumeFile old)
@@ -251,7 +253,8 @@ final class MemberReplacer {
     }
     if (ReplacedFileRule.wasMember(context.pools().readSuperblock(file))) {
       // A restored record can show a former member as new, and adding it would overwrite it.
-      ownership.change(record -> record.withCopy(file, entry -> entry.withReplaces(Optional.empty())));
+      ownership.change(
+          record -> record.withCopy(file, entry -> entry.withReplaces(Optional.empty())));
       return;
     }
     // The old member may have returned, or an operator may have failed it, in the meantime.

@@ -103,7 +103,8 @@ final class TrashCollector {
     }
     Optional<String> obstacle;
     try {
-      obstacle = ReplacedFileRule.verify(file, context.pools().readSuperblock(file), running(entry));
+      obstacle =
+          ReplacedFileRule.verify(file, context.pools().readSuperblock(file), running(entry));
     } catch (IOException e) {
       obstacle = Optional.of("it cannot be compared with the current copies: " + e.getMessage());
     }

@@ -1,0 +1,111 @@
+package io.mirrorctl.dlm.simulation;
+
+import io.mirrorctl.core.SuppressLogging;
+import io.mirrorctl.planted.PlantedBug;
+import java.util.stream.Stream;
+import org.junit.jupiter.api.Tag;
+import org.junit.jupiter.api.extension.ExtendWith;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.Arguments;
+import org.junit.jupiter.params.provider.MethodSource;
+
+/** Plants bugs that each remove one of the rules under which volumes remove and start files. */
+@Tag("slow")
+@ExtendWith(SuppressLogging.class)
+class PlantedVolumeBugsTest {
+  private static final String VOLUME = "dlm/volume/";
+  private static final String RECOVERY = "VolumeRecoverySimulationTest#";
+  private static final String REPLACEMENT = "VolumeReplacementSimulationTest#";
+  private static final String NEEDED_FILE = "a needed file was removed";
+
+  static Stream<Arguments> bugs() {
+    return Stream.of(
+        Arguments.of(
+            PlantedBug.of(
+                "volume-trash-name: a trash entry matches every file with the volume's name",
+                VOLUME + "TrashCollector",
+                "pool -> pool.remove(file.fileName())",
+                "pool -> { for (var one : pool.list()) { if (one.name().volume().equals(file.fileName().volume())) pool.remove(one.name()); } }"),
+            RECOVERY + "deletingTheOldVolumeOfAReusedNameKeepsTheNewOne",
+            NEEDED_FILE),
+        Arguments.of(
+            PlantedBug.of(
+                    "volume-abandoned-final: an abandoned create discards files with final names",
+                    VOLUME + "VolumeCreator",
+                    "record.memberFiles().stream().anyMatch(present::contains)",
+                    "present.size() < 0")
+                .with(VOLUME + "VolumeCreator", "new Trash(file.asTemporary(),", "new Trash(file,"),
+            RECOVERY + "aUsedVolumeThatIsRestoredAsCreatingKeepsItsFiles",
+            NEEDED_FILE),
+        Arguments.of(
+            PlantedBug.of(
+                "volume-replaced-degraded: a replaced file is removed whatever state its array is in",
+                VOLUME + "TrashCollector",
+                "return reason == Reason.DELETED ||",
+                "return reason == Reason.REPLACED || reason == Reason.DELETED ||"),
+            REPLACEMENT + "aReplacedFileIsKeptWhileTheCurrentCopiesAreLost",
+            NEEDED_FILE),
+        Arguments.of(
+            PlantedBug.of(
+                "volume-replaced-damaged: a replaced file is removed although the array has damaged sectors",
+                VOLUME + "ReplacedFileRule",
+                "!array.reAdd().holdsAllData()",
+                "false"),
+            REPLACEMENT + "aReplacedFileIsKeptIfBothCurrentCopiesAreDamaged",
+            NEEDED_FILE),
+        Arguments.of(
+            PlantedBug.of(
+                "volume-replaced-diverged: a replaced file is removed although it was used alone",
+                VOLUME + "ReplacedFileRule",
+                "if (mayHaveDiverged(own, status))",
+                "if (false)"),
+            REPLACEMENT + "aReplacedFileThatWasUsedAloneIsKept",
+            "the diverged file"),
+        Arguments.of(
+            PlantedBug.of(
+                "volume-operator-failed: a member that an operator has failed is discarded",
+                VOLUME + "ReplacementRules",
+                "cause -> cause.isCommand() || cause == DiskFailureCause.EXCLUDED",
+                "cause -> false"),
+            REPLACEMENT + "aMemberThatAnOperatorFailsDuringItsReplacementIsNotDiscarded",
+            "after an operator's fail"),
+        Arguments.of(
+            PlantedBug.of(
+                "volume-left-out: a member that was left out with --run is replaced",
+                VOLUME + "ReplacementRules",
+                "&& (copy.excluded() || members",
+                "&& (members"),
+            REPLACEMENT + "aMemberThatWasLeftOutIsNotReplaced",
+            "after a start with --run"),
+        Arguments.of(
+            PlantedBug.of(
+                "volume-adopt-name: an adopted file keeps the name that a trash list has",
+                VOLUME + "FileAdopter",
+                "Copy.of(context.newFile(volume, file.fileName().array(), file.pool())).withFormerName(Optional.of(file.name()))",
+                "Copy.of(file).withFormerName(Optional.of(file.asTemporary().name()))"),
+            RECOVERY + "aRestoredTrashListDoesNotMatchAdoptedFiles",
+            NEEDED_FILE),
+        Arguments.of(
+            PlantedBug.of(
+                "volume-namesake: a restored record starts the old volume of a reused name",
+                VOLUME + "NamesakeRule",
+                "&& !parts.array().equals(array)",
+                "&& false"),
+            RECOVERY + "aRestoredRecordDoesNotStartTheOldVolumeOfAReusedName",
+            "was served instead of the new one"),
+        Arguments.of(
+            PlantedBug.of(
+                "volume-unfenced: the loop acts on a pool without fencing the departed nodes",
+                VOLUME + "PoolInventory",
+                "known.pool().fence(departed);",
+                ""),
+            "VolumeCrashSimulationTest#aPausedCreatorIsFencedBeforeItsFilesAreDiscarded",
+            "the files of the abandoned create"));
+  }
+
+  @ParameterizedTest
+  @MethodSource("bugs")
+  void theSimulationFindsTheBug(PlantedBug bug, String test, String symptom) throws Exception {
+    bug.assertFoundBy("dlm.simulation." + test, symptom);
+  }
+}

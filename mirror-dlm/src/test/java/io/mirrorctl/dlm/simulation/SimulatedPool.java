@@ -1,0 +1,283 @@
+package io.mirrorctl.dlm.simulation;
+
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.DeviceAccess;
+import io.mirrorctl.core.pool.MemberFileName;
+import io.mirrorctl.core.pool.MemberFileSize;
+import io.mirrorctl.core.pool.Pool;
+import io.mirrorctl.core.pool.PoolException;
+import io.mirrorctl.core.pool.PoolFile;
+import io.mirrorctl.core.pool.PoolSpace;
+import io.mirrorctl.core.pool.PoolStatus;
+import io.mirrorctl.dlm.volume.KnownPool;
+import java.io.IOException;
+import java.util.ArrayList;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.TreeMap;
+import java.util.UUID;
+import java.util.concurrent.CompletableFuture;
+import java.util.function.Supplier;
+
+/** A pool in memory, which can become unreachable, hang, fill up, or show another disk. */
+final class SimulatedPool {
+  /** The file system of a pool. */
+  record Disk(UUID uuid, Map<MemberFileName, SimulatedPoolFile> files) {
+    Disk copy() {
+      Map<MemberFileName, SimulatedPoolFile> copies = new TreeMap<>();
+      files.forEach((name, file) -> copies.put(name, file.copy()));
+      return new Disk(uuid, copies);
+    }
+  }
+
+  private final SimulatedVolumes world;
+  private final String host;
+  private final String name;
+  private final UUID uuid;
+  private final Map<Integer, Long> fenced = new HashMap<>();
+  private Disk disk;
+  private long capacity = 1L << 30;
+  private boolean reachable = true;
+  private boolean full;
+  private long lastAvailableNanos;
+  private CompletableFuture<Void> responding = CompletableFuture.completedFuture(null);
+
+  SimulatedPool(SimulatedVolumes world, String host, String name, Disk disk) {
+    this.world = world;
+    this.host = host;
+    this.name = name;
+    this.uuid = disk.uuid();
+    this.disk = disk;
+  }
+
+  String label() {
+    return host + ":" + name;
+  }
+
+  UUID uuid() {
+    return uuid;
+  }
+
+  Disk disk() {
+    return disk;
+  }
+
+  /** Mounts another file system at the pool's directory. */
+  void mount(Disk next) {
+    touch();
+    disk = next;
+  }
+
+  void setReachable(boolean next) {
+    touch();
+    reachable = next;
+  }
+
+  private void touch() {
+    if (isAvailable()) {
+      lastAvailableNanos = world.simulation().nanos();
+    }
+  }
+
+  void setCapacity(long bytes) {
+    capacity = bytes;
+  }
+
+  /** Sets whether foreign files occupy all free space. */
+  void setFull(boolean next) {
+    full = next;
+  }
+
+  boolean isFull() {
+    return full;
+  }
+
+  /** Makes every request wait until {@link #heal}. */
+  void hang() {
+    if (responding.isDone()) {
+      responding = new CompletableFuture<>();
+    }
+  }
+
+  void heal() {
+    setReachable(true);
+    responding.complete(null);
+  }
+
+  /** Forgets the fences, as a server does when the cluster has been reset. */
+  void resetFences() {
+    fenced.clear();
+  }
+
+  boolean isAvailable() {
+    return reachable && disk.uuid().equals(uuid);
+  }
+
+  /** Returns whether the pool was available so recently that no check could have missed it. */
+  boolean wasJustAvailable() {
+    return isAvailable() || world.simulation().nanos() - lastAvailableNanos < 500_000_000L;
+  }
+
+  boolean serves(SimulatedPoolFile file) {
+    return isAvailable() && disk.files().containsValue(file);
+  }
+
+  /** Waits for a message to arrive. */
+  void travel(SimulatedVolumeNode.Incarnation user) {
+    user.delay();
+    responding.join();
+  }
+
+  /** Returns the pool as a node sees it. Each call carries the node's incarnation of that time. */
+  KnownPool seenBy(Supplier<SimulatedVolumeNode.Incarnation> caller) {
+    return new KnownPool(host, name, new Client(caller));
+  }
+
+  private PoolSpace space() {
+    long used = disk.files().values().stream().mapToLong(SimulatedPoolFile::allocated).sum();
+    long promised = disk.files().values().stream().mapToLong(SimulatedPoolFile::size).sum();
+    return new PoolSpace(capacity, full ? capacity : used, used, promised, 1);
+  }
+
+  private PoolException failure(PoolException.Reason reason) {
+    return new PoolException(reason, label() + ": " + reason);
+  }
+
+  @FunctionalInterface
+  private interface Effect {
+    void run() throws PoolException;
+  }
+
+  private final class Client implements Pool {
+    private final Supplier<SimulatedVolumeNode.Incarnation> caller;
+
+    Client(Supplier<SimulatedVolumeNode.Incarnation> caller) {
+      this.caller = caller;
+    }
+
+    private void arrive(SimulatedVolumeNode.Incarnation user) throws PoolException {
+      travel(user);
+      if (!isAvailable()) {
+        throw failure(PoolException.Reason.UNAVAILABLE);
+      }
+    }
+
+    /** Runs a change, with an opportunity for a fault before it and before its response. */
+    private void change(String operation, Effect effect) throws PoolException {
+      SimulatedVolumeNode.Incarnation user = caller.get();
+      user.onStep("before " + operation, Optional.of(SimulatedPool.this));
+      arrive(user);
+      if (user.number() <= fenced.getOrDefault(user.nodeNumber(), -1L)) {
+        throw failure(PoolException.Reason.FENCED);
+      }
+      effect.run();
+      user.onStep("after " + operation, Optional.of(SimulatedPool.this));
+      arrive(user);
+    }
+
+    private SimulatedPoolFile existing(MemberFileName file) throws PoolException {
+      SimulatedPoolFile found = disk.files().get(file);
+      if (found == null) {
+        throw failure(PoolException.Reason.NO_SUCH_FILE);
+      }
+      return found;
+    }
+
+    private void promise(long bytes) throws PoolException {
+      if (bytes > 0 && !space().canPromise(bytes)) {
+        throw failure(PoolException.Reason.NO_SPACE);
+      }
+    }
+
+    @Override
+    public UUID uuid() {
+      return uuid;
+    }
+
+    @Override
+    public String location(MemberFileName file) {
+      return label() + "/" + file;
+    }
+
+    @Override
+    public PoolStatus status() throws PoolException {
+      arrive(caller.get());
+      List<PoolFile> files = new ArrayList<>();
+      disk.files()
+          .forEach((file, content) ->
+              files.add(new PoolFile(file, content.size(), content.allocated())));
+      var status = new PoolStatus(512, List.of(name), space(), files);
+      caller.get().delay();
+      return status;
+    }
+
+    @Override
+    public void create(MemberFileName file, MemberFileSize size) throws PoolException {
+      change(
+          "create",
+          () -> {
+            promise(size.bytes() - disk.files().getOrDefault(file, new SimulatedPoolFile()).size());
+            disk.files().computeIfAbsent(file, _ -> new SimulatedPoolFile()).extend(size.bytes());
+          });
+    }
+
+    @Override
+    public void extend(MemberFileName file, MemberFileSize size) throws PoolException {
+      change(
+          "extend",
+          () -> {
+            promise(size.bytes() - existing(file).size());
+            existing(file).extend(size.bytes());
+          });
+    }
+
+    @Override
+    public void rename(MemberFileName from, MemberFileName to) throws PoolException {
+      change(
+          "rename",
+          () -> {
+            if (!disk.files().containsKey(from)) {
+              var _ = existing(to);
+            } else if (disk.files().containsKey(to)) {
+              throw failure(PoolException.Reason.EXISTS);
+            } else if (existing(from).isOpen(true)) {
+              throw failure(PoolException.Reason.IN_USE);
+            } else {
+              disk.files().put(to, disk.files().remove(from));
+            }
+          });
+    }
+
+    @Override
+    public void remove(MemberFileName file) throws PoolException {
+      change(
+          "remove",
+          () -> {
+            if (disk.files().containsKey(file)) {
+              if (existing(file).isOpen(false)) {
+                throw failure(PoolException.Reason.IN_USE);
+              }
+              disk.files().remove(file);
+              world.onRemoved(file);
+            }
+          });
+    }
+
+    @Override
+    public BlockDevice open(MemberFileName file, DeviceAccess access) throws IOException {
+      SimulatedVolumeNode.Incarnation user = caller.get();
+      arrive(user);
+      return existing(file)
+          .open(
+              location(file), SimulatedPool.this, user, !(access instanceof DeviceAccess.ReadOnly));
+    }
+
+    @Override
+    public void fence(Map<Integer, Long> departed) throws PoolException {
+      arrive(caller.get());
+      departed.forEach((node, incarnation) -> fenced.merge(node, incarnation, Math::max));
+    }
+  }
+}

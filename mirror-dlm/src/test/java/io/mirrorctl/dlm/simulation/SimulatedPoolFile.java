@@ -1,0 +1,228 @@
+package io.mirrorctl.dlm.simulation;
+
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.BlockSizes;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.DeviceFeature;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.VolatileCacheDevice;
+import io.mirrorctl.core.block.WriteOption;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.util.ArrayList;
+import java.util.EnumSet;
+import java.util.List;
+import java.util.Set;
+import java.util.TreeMap;
+
+/** The content of a sparse member file in a simulated pool. Every write is durable. */
+final class SimulatedPoolFile {
+  private static final int PAGE = 4096;
+
+  private final TreeMap<Long, byte[]> pages = new TreeMap<>();
+  private final List<Handle> handles = new ArrayList<>();
+  private long size;
+  private boolean defective;
+
+  long size() {
+    return size;
+  }
+
+  long allocated() {
+    return (long) pages.size() * PAGE;
+  }
+
+  void extend(long bytes) {
+    size = Math.max(size, bytes);
+  }
+
+  /** Makes all further requests fail with an I/O error. */
+  void breakDown() {
+    defective = true;
+  }
+
+  SimulatedPoolFile copy() {
+    var copy = new SimulatedPoolFile();
+    copy.size = size;
+    pages.forEach((number, page) -> copy.pages.put(number, page.clone()));
+    return copy;
+  }
+
+  boolean isOpen(boolean forWriting) {
+    handles.removeIf(handle -> handle.user.hasEnded());
+    return handles.stream().anyMatch(handle -> handle.writable || !forWriting);
+  }
+
+  byte[] peek(long offset, int length) {
+    byte[] data = new byte[length];
+    for (int done = 0; done < length; ) {
+      int inPage = (int) ((offset + done) % PAGE);
+      int count = Math.min(length - done, PAGE - inPage);
+      byte[] page = pages.get((offset + done) / PAGE);
+      if (page != null) {
+        System.arraycopy(page, inPage, data, done, count);
+      }
+      done += count;
+    }
+    return data;
+  }
+
+  void poke(long offset, byte[] data) {
+    for (int done = 0; done < data.length; ) {
+      int inPage = (int) ((offset + done) % PAGE);
+      int count = Math.min(data.length - done, PAGE - inPage);
+      byte[] page = pages.computeIfAbsent((offset + done) / PAGE, _ -> new byte[PAGE]);
+      System.arraycopy(data, done, page, inPage, count);
+      done += count;
+    }
+  }
+
+  private void zero(long offset, long length) {
+    for (long number :
+        List.copyOf(pages.subMap(offset / PAGE, Math.ceilDiv(offset + length, PAGE)).keySet())) {
+      long from = Math.max(offset, number * PAGE);
+      long to = Math.min(offset + length, (number + 1) * PAGE);
+      poke(from, new byte[(int) (to - from)]);
+      if (to - from == PAGE) {
+        pages.remove(number);
+      }
+    }
+  }
+
+  BlockDevice open(
+      String name, SimulatedPool pool, SimulatedVolumeNode.Incarnation user, boolean writable) {
+    var handle = new Handle(name, pool, user, writable);
+    handles.add(handle);
+    return handle;
+  }
+
+  /** The file as one incarnation has opened it. */
+  private final class Handle implements VolatileCacheDevice {
+    private final String name;
+    private final SimulatedPool pool;
+    private final SimulatedVolumeNode.Incarnation user;
+    private final boolean writable;
+    private long knownSize = size;
+    private boolean closed;
+
+    Handle(
+        String name, SimulatedPool pool, SimulatedVolumeNode.Incarnation user, boolean writable) {
+      this.name = name;
+      this.pool = pool;
+      this.user = user;
+      this.writable = writable;
+    }
+
+    private void begin(long offset, long length) throws IOException {
+      if (closed) {
+        throw new DeviceException(IoFailure.CLOSED, name + " is closed");
+      }
+      pool.travel(user);
+      if (!isConnected() || user.hasEnded()) {
+        throw new DeviceException(IoFailure.GONE, name + " is unreachable");
+      }
+      if (defective) {
+        throw new DeviceException(IoFailure.OTHER, name + ": I/O error");
+      }
+      if (offset + length > size) {
+        throw new DeviceException(IoFailure.INVALID, name + ": the request is beyond the end");
+      }
+    }
+
+    @Override
+    public String name() {
+      return name;
+    }
+
+    @Override
+    public long sizeBytes() {
+      return knownSize;
+    }
+
+    @Override
+    public long remeasure() throws IOException {
+      begin(0, 0);
+      knownSize = size;
+      return knownSize;
+    }
+
+    @Override
+    public BlockSizes blockSizes() {
+      return new BlockSizes(512, PAGE, 1 << 20);
+    }
+
+    @Override
+    public Set<DeviceFeature> features() {
+      return EnumSet.of(
+          DeviceFeature.DISCARD,
+          DeviceFeature.DISCARD_ZEROES,
+          DeviceFeature.FAST_ZEROES,
+          DeviceFeature.SHARED_FLUSH);
+    }
+
+    @Override
+    public void read(long offset, ByteBuffer into) throws IOException {
+      begin(offset, into.remaining());
+      into.put(peek(offset, into.remaining()));
+    }
+
+    @Override
+    public void write(long offset, ByteBuffer from, Set<WriteOption> options) throws IOException {
+      byte[] data = new byte[from.remaining()];
+      from.get(data);
+      user.onFileWrite(offset);
+      begin(offset, data.length);
+      if (pool.isFull()
+          && SimulatedVolumes.isData(offset, size)
+          && !pages.containsKey(offset / PAGE)) {
+        throw new DeviceException(IoFailure.NO_SPACE, name + ": no space left");
+      }
+      poke(offset, data);
+    }
+
+    @Override
+    public void flush() throws IOException {
+      begin(0, 0);
+    }
+
+    @Override
+    public void discard(long offset, long length, Set<WriteOption> options) throws IOException {
+      writeZeroes(offset, length, options);
+    }
+
+    @Override
+    public void writeZeroes(long offset, long length, Set<WriteOption> options) throws IOException {
+      user.onFileWrite(offset);
+      begin(offset, length);
+      zero(offset, length);
+    }
+
+    @Override
+    public List<Extent> extents(long offset, long length) throws IOException {
+      begin(offset, length);
+      Long next = pages.ceilingKey(offset / PAGE);
+      boolean isHole = next == null || next > offset / PAGE;
+      long end = next == null ? Long.MAX_VALUE : (isHole ? next : next + 1) * PAGE;
+      return List.of(new Extent(Math.min(length, end - offset), isHole, isHole));
+    }
+
+    @Override
+    public boolean isConnected() {
+      return pool.serves(SimulatedPoolFile.this);
+    }
+
+    @Override
+    public boolean isRemote() {
+      return true;
+    }
+
+    @Override
+    public void acknowledgeLoss() {}
+
+    @Override
+    public void close() {
+      closed = true;
+      handles.remove(this);
+    }
+  }
+}

@@ -1,0 +1,638 @@
+package io.mirrorctl.dlm.simulation;
+
+import io.mirrorctl.core.array.ArrayStatus;
+import io.mirrorctl.core.block.WriteOption;
+import io.mirrorctl.core.env.Await;
+import io.mirrorctl.core.env.Invariant;
+import io.mirrorctl.core.format.VolumeLayout;
+import io.mirrorctl.core.pool.MemberFileName;
+import io.mirrorctl.core.resync.SyncSpeed;
+import io.mirrorctl.dlm.volume.VolumeFile;
+import io.mirrorctl.dlm.volume.VolumeRecord;
+import io.mirrorctl.dlm.volume.VolumeRecord.State;
+import io.mirrorctl.dlm.volume.VolumeReport;
+import io.mirrorctl.dlm.volume.VolumeReport.StrayFile;
+import io.mirrorctl.dlm.volume.VolumeReport.StrayKind;
+import io.mirrorctl.dlm.volume.VolumeReport.Wait;
+import io.mirrorctl.dlm.volume.VolumeReport.WaitKind;
+import io.mirrorctl.dlm.volume.VolumeRequest;
+import io.mirrorctl.dlm.volume.Volumes;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.HashMap;
+import java.util.HashSet;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.Set;
+import java.util.TreeMap;
+import java.util.UUID;
+import java.util.concurrent.CompletableFuture;
+import java.util.function.BooleanSupplier;
+import java.util.function.Consumer;
+import java.util.function.Supplier;
+import java.util.stream.IntStream;
+
+/**
+ * A simulated cluster or single host with pools and volumes, and its operator. A seed determines
+ * the schedule. The simulation knows what each volume must contain, and fails the run if a needed
+ * file is removed or stale data is served.
+ */
+final class SimulatedVolumes {
+  static final long SIZE = 256 << 10;
+  static final Duration REPLACE_AFTER = Duration.ofSeconds(15);
+
+  private static final int BLOCK = 4096;
+  private static final int RECENT_EVENTS = 8;
+  static final long DATA_OFFSET =
+      new VolumeLayout(SIZE, 1).preallocatedRanges().getFirst().lengthBytes();
+  private static final Duration TIMEOUT = Duration.ofSeconds(150);
+
+  /** A point before or after a change of a record or a pool. */
+  record Step(SimulatedVolumeNode node, String what, Optional<SimulatedPool> pool) {}
+
+  /** An operator's command. */
+  @FunctionalInterface
+  interface Command<T> {
+    T run(SimulatedVolumeNode node) throws IOException, InterruptedException;
+  }
+
+  /** An operator's command without a result. */
+  @FunctionalInterface
+  interface Action {
+    void run(SimulatedVolumeNode node) throws IOException, InterruptedException;
+  }
+
+  private final Simulation simulation;
+  private final SimulatedZooKeeper zooKeeper;
+  private final boolean clustered;
+  private final SimulatedZooKeeperBackup emptyZooKeeper;
+  private final SimulatedVolumeStore.Shared store = new SimulatedVolumeStore.Shared();
+  private final List<SimulatedPool> pools = new ArrayList<>();
+  private final List<SimulatedVolumeNode> nodes = new ArrayList<>();
+  private final List<SimulatedVolumeNode.Incarnation> incarnations = new ArrayList<>();
+
+  /** The values that each written block of each array may have. Other blocks contain zeroes. */
+  private final Map<UUID, Map<Long, Set<Long>>> contents = new HashMap<>();
+
+  /** The array that the operator has created last under each name. */
+  private final Map<String, UUID> latest = new HashMap<>();
+
+  /** The arrays and files that the operator has tried to delete. */
+  private final Set<Object> released = new HashSet<>();
+
+  private final List<String> recentEvents = new ArrayList<>();
+  private final Set<UUID> purged = new HashSet<>();
+  private Optional<Duration> replaceAfter = Optional.of(REPLACE_AFTER);
+  private SyncSpeed syncSpeed = SyncSpeed.DEFAULT;
+  private Consumer<Step> stepListener = _ -> {};
+  private Runnable recordListener = () -> {};
+  private boolean countsFileWrites;
+  private boolean restored;
+  private long lastValue;
+
+  private SimulatedVolumes(long seed, int nodeCount, boolean clustered) {
+    this.simulation = new Simulation(seed);
+    this.zooKeeper = new SimulatedZooKeeper(simulation);
+    this.clustered = clustered;
+    this.emptyZooKeeper = new SimulatedZooKeeperBackup(zooKeeper);
+    for (int number = 1; number <= nodeCount; number++) {
+      nodes.add(new SimulatedVolumeNode(number, this, new SimulatedVolumeArrays.StateDirectory()));
+    }
+    awaitMembers();
+  }
+
+  /** Returns a cluster of three nodes, with the pools {@code h1:p}, {@code h2:p} and so on. */
+  static SimulatedVolumes cluster(long seed, int poolCount) {
+    var world = new SimulatedVolumes(seed, 3, true);
+    IntStream.rangeClosed(1, poolCount).forEach(host -> world.addPool("h" + host, "p"));
+    return world;
+  }
+
+  /** Returns a single host with the pools {@code h1:p1}, {@code h1:p2} and so on. */
+  static SimulatedVolumes singleHost(long seed, int poolCount) {
+    var world = new SimulatedVolumes(seed, 1, false);
+    IntStream.rangeClosed(1, poolCount).forEach(pool -> world.addPool("h1", "p" + pool));
+    return world;
+  }
+
+  Simulation simulation() {
+    return simulation;
+  }
+
+  SimulatedZooKeeper zooKeeper() {
+    return zooKeeper;
+  }
+
+  boolean isClustered() {
+    return clustered;
+  }
+
+  SimulatedVolumeStore.Shared store() {
+    return store;
+  }
+
+  List<SimulatedPool> pools() {
+    return pools;
+  }
+
+  List<SimulatedVolumeNode> nodes() {
+    return nodes;
+  }
+
+  List<SimulatedVolumeNode.Incarnation> incarnations() {
+    return incarnations;
+  }
+
+  Optional<Duration> replaceAfter() {
+    return replaceAfter;
+  }
+
+  void setReplaceAfter(Optional<Duration> next) {
+    replaceAfter = next;
+  }
+
+  SyncSpeed syncSpeed() {
+    return syncSpeed;
+  }
+
+  /** Sets the speed of rebuilds in the arrays that start from now on. */
+  void setSyncSpeed(SyncSpeed next) {
+    syncSpeed = next;
+  }
+
+  /** Notes an event for the message of a timeout. */
+  void log(String format, Object... arguments) {
+    if (recentEvents.size() == RECENT_EVENTS) {
+      recentEvents.removeFirst();
+    }
+    recentEvents.add(simulation.time() + " " + format.formatted(arguments));
+  }
+
+  // Hosts and pools.
+
+  SimulatedPool.Disk blankDisk() {
+    return new SimulatedPool.Disk(
+        new UUID(simulation.random().nextLong(), simulation.random().nextLong()), new TreeMap<>());
+  }
+
+  void addPool(String host, String name) {
+    addPool(host, name, blankDisk());
+  }
+
+  void addPool(String host, String name, SimulatedPool.Disk disk) {
+    pools.add(new SimulatedPool(this, host, name, disk));
+  }
+
+  SimulatedPool pool(String label) {
+    return pools.stream().filter(pool -> pool.label().equals(label)).findFirst().orElseThrow();
+  }
+
+  SimulatedVolumeNode node(int number) {
+    return nodes.get(number - 1);
+  }
+
+  /** Returns a node that is running and is in the cluster. */
+  SimulatedVolumeNode anyNode() {
+    await("a node is up", () -> !liveNodes().isEmpty());
+    return liveNodes().get(simulation.random().nextInt(liveNodes().size()));
+  }
+
+  private List<SimulatedVolumeNode> liveNodes() {
+    return nodes.stream()
+        .filter(
+            node -> node.isMember() && node.process().isRunning() && node.current().hasSession())
+        .toList();
+  }
+
+  void restart(int number) {
+    if (node(number).process().isKilled()) {
+      nodes.set(number - 1, new SimulatedVolumeNode(number, this, node(number).arrays().state()));
+    }
+  }
+
+  /** Ends all faults of nodes, pools and ZooKeeper, except for swapped disks. */
+  void heal() {
+    pools.forEach(SimulatedPool::heal);
+    startNodes();
+  }
+
+  void startNodes() {
+    if (zooKeeper.isStopped()) {
+      zooKeeper.start();
+    }
+    for (int number = 1; number <= nodes.size(); number++) {
+      node(number).process().resume();
+      restart(number);
+    }
+    run(Duration.ofMillis(500));
+    awaitMembers();
+  }
+
+  private void awaitMembers() {
+    await("all nodes are members", () -> liveNodes().size() == nodes.size());
+  }
+
+  void stopNodes() {
+    nodes.forEach(node -> node.process().kill());
+    run(Duration.ofSeconds(15));
+  }
+
+  SimulatedZooKeeperBackup backUp() {
+    return new SimulatedZooKeeperBackup(zooKeeper);
+  }
+
+  /** Stops the nodes, and replaces the data of ZooKeeper. */
+  void restore(SimulatedZooKeeperBackup backup) {
+    stopNodes();
+    backup.restore();
+    restored = true;
+    incarnations.clear();
+    pools.forEach(SimulatedPool::resetFences);
+  }
+
+  void eraseZooKeeper() {
+    restore(emptyZooKeeper);
+  }
+
+  // Time and faults.
+
+  void run(Duration time) {
+    simulation.run(time);
+  }
+
+  /** Runs until a condition holds, and returns whether it did so within the time. */
+  boolean runUntil(Duration time, BooleanSupplier condition) {
+    long end = simulation.nanos() + time.toNanos();
+    while (!condition.getAsBoolean()) {
+      if (simulation.nanos() >= end) {
+        return false;
+      }
+      run(Duration.ofMillis(100));
+    }
+    return true;
+  }
+
+  void await(String what, BooleanSupplier condition) {
+    if (!runUntil(TIMEOUT, condition)) {
+      throw new AssertionError(
+          "%s: timed out waiting until %s%nfiles: %s%n%s%n%s"
+              .formatted(
+                  simulation,
+                  what,
+                  files(),
+                  String.join("\n", recentEvents),
+                  liveNodes().stream()
+                      .limit(1)
+                      .flatMap(node -> query(node, node.volumes()::report).stream())
+                      .map(report -> report.volumes() + "\n" + report.strayFiles())
+                      .toList()));
+    }
+  }
+
+  void setStepListener(Consumer<Step> listener) {
+    stepListener = listener;
+  }
+
+  void setRecordListener(Runnable listener) {
+    recordListener = listener;
+  }
+
+  /** Sets whether each write to a member file is a {@link Step} too. */
+  void setCountsFileWrites(boolean next) {
+    countsFileWrites = next;
+  }
+
+  boolean countsFileWrites() {
+    return countsFileWrites;
+  }
+
+  void onStep(Step step) {
+    log(
+        "%s: %s %s",
+        step.node().process(), step.what(), step.pool().map(SimulatedPool::label).orElse(""));
+    stepListener.accept(step);
+  }
+
+  void onRecordStored() {
+    recordListener.run();
+  }
+
+  // Commands.
+
+  /** Starts a command. The result never completes if the node is killed. */
+  <T> CompletableFuture<T> submit(SimulatedVolumeNode node, Command<T> command) {
+    var result = new CompletableFuture<T>();
+    node.env()
+        .io()
+        .execute(() -> {
+          try {
+            result.complete(command.run(node));
+          } catch (IOException | InterruptedException e) {
+            log("%s: the command fails: %s", node.process(), e);
+            result.completeExceptionally(e);
+          }
+        });
+    return result;
+  }
+
+  <T> T call(SimulatedVolumeNode node, Command<T> command) throws IOException {
+    CompletableFuture<T> result = submit(node, command);
+    await("the command has ended", () -> result.isDone() || node.process().isKilled());
+    if (!result.isDone()) {
+      throw new IOException("the node died");
+    }
+    return Await.join(result);
+  }
+
+  void execute(Action action) throws IOException {
+    boolean _ =
+        call(
+            anyNode(),
+            node -> {
+              action.run(node);
+              return true;
+            });
+  }
+
+  /** Returns the command that creates a volume, in the given pools if there are any. */
+  Command<Volumes.Created> creating(String name, String... labels) {
+    return node -> {
+      Volumes.Created created =
+          node.volumes().create(new VolumeRequest(name, SIZE, 2, 0, List.of(labels), false), false);
+      contents.putIfAbsent(created.record().uuid(), new TreeMap<>());
+      latest.put(name, created.record().uuid());
+      return created;
+    };
+  }
+
+  /** Creates a volume, waits until it runs, and writes to it. */
+  UUID create(String name, String... labels) throws IOException {
+    UUID uuid = call(anyNode(), creating(name, labels)).record().uuid();
+    awaitInSync(name);
+    write(name);
+    return uuid;
+  }
+
+  /** Returns the command that deletes a volume, if it is the given array. */
+  Command<VolumeRecord> deleting(String name, UUID array) {
+    return node -> {
+      released.add(array);
+      return node.volumes().delete(name, array);
+    };
+  }
+
+  void delete(String name) throws IOException {
+    var _ = call(anyNode(), deleting(name, record(name).orElseThrow().uuid()));
+  }
+
+  void deleteFile(StrayFile stray) throws IOException {
+    released.add(stray.file().fileName());
+    execute(node -> node.volumes().deleteFile(stray.pool(), stray.file().name(), false));
+  }
+
+  void adopt(String name, Optional<UUID> array) throws IOException {
+    UUID uuid = call(anyNode(), node -> node.volumes().adopt(name, array)).orElseThrow().uuid();
+    released.remove(uuid);
+    latest.put(name, uuid);
+  }
+
+  Optional<VolumeRecord> record(String name) throws IOException {
+    return call(anyNode(), node -> node.volumes().find(name));
+  }
+
+  // Data.
+
+  /** Returns the command that checks some blocks of a volume, and writes new values to them. */
+  Command<Boolean> writing(String name) {
+    return node -> {
+      var volume =
+          node.arrays().running(name).orElseThrow(() -> new IOException(name + " is not running"));
+      long blocks = volume.device().sizeBytes() / BLOCK;
+      for (long block : List.of(0L, simulation.randomBetween(0, blocks), blocks - 1)) {
+        check(volume, block);
+        long value = ++lastValue;
+        Set<Long> allowed =
+            contents
+                .computeIfAbsent(volume.uuid(), _ -> new TreeMap<>())
+                .computeIfAbsent(block, _ -> new HashSet<>(Set.of(0L)));
+        allowed.add(value);
+        volume
+            .device()
+            .write(
+                block * BLOCK,
+                ByteBuffer.allocate(BLOCK).putLong(0, value),
+                WriteOption.ONLY_DURABLE);
+        allowed.removeIf(older -> older < value);
+      }
+      return true;
+    };
+  }
+
+  void write(String name) throws IOException {
+    boolean _ = call(nodeRunning(name), writing(name));
+  }
+
+  /** Reads the whole volume, and compares it with what was written. */
+  void verify(String name) throws IOException {
+    boolean _ =
+        call(
+            nodeRunning(name),
+            node -> {
+              var volume =
+                  node.arrays()
+                      .running(name)
+                      .orElseThrow(() -> new IOException(name + " has stopped"));
+              ByteBuffer all = ByteBuffer.allocate(Math.toIntExact(volume.device().sizeBytes()));
+              volume.device().read(0, all);
+              for (int block = 0; block < all.capacity() / BLOCK; block++) {
+                check(volume.uuid(), block, all.slice(block * BLOCK, BLOCK));
+              }
+              return true;
+            });
+  }
+
+  private void check(SimulatedVolumeArrays.Started volume, long block) throws IOException {
+    ByteBuffer data = ByteBuffer.allocate(BLOCK);
+    volume.device().read(block * BLOCK, data);
+    check(volume.uuid(), block, data.flip());
+  }
+
+  private void check(UUID array, long block, ByteBuffer data) {
+    Invariant.check(
+        isAllowed(array, block, data.getLong(0))
+            && data.position(Long.BYTES).equals(ByteBuffer.allocate(BLOCK - Long.BYTES)),
+        "stale or foreign data was served in block %d",
+        block);
+  }
+
+  private boolean isAllowed(UUID array, long block, long value) {
+    return contents.getOrDefault(array, Map.of()).getOrDefault(block, Set.of(0L)).contains(value);
+  }
+
+  /** Returns whether an offset of a member file is in its sparse part. */
+  static boolean isData(long offset, long fileBytes) {
+    return offset >= DATA_OFFSET && offset < Math.min(fileBytes, DATA_OFFSET + SIZE);
+  }
+
+  // Checks.
+
+  void onRemoved(MemberFileName file) {
+    UUID array = file.array();
+    if (!contents.containsKey(array) || released.contains(array) || released.contains(file)) {
+      return;
+    }
+    long copies =
+        pools.stream()
+            .filter(SimulatedPool::wasJustAvailable)
+            .flatMap(pool -> pool.disk().files().entrySet().stream())
+            .filter(
+                entry -> entry.getKey().array().equals(array) && isCurrent(array, entry.getValue()))
+            .count();
+    if (copies < 2) {
+      simulation.fail(
+          new AssertionError(
+              "a needed file was removed: %s leaves %d current copies".formatted(file, copies)));
+    }
+  }
+
+  private boolean isCurrent(UUID array, SimulatedPoolFile file) {
+    return contents.get(array).keySet().stream()
+        .allMatch(block ->
+            isAllowed(
+                array,
+                block,
+                ByteBuffer.wrap(file.peek(DATA_OFFSET + block * BLOCK, Long.BYTES)).getLong()));
+  }
+
+  void onServed(String name, UUID array) {
+    UUID wanted = latest.getOrDefault(name, array);
+    if (restored && !wanted.equals(array) && !released.contains(wanted)) {
+      simulation.fail(
+          new AssertionError(
+              "the old volume named %s was served instead of the new one".formatted(name)));
+    }
+  }
+
+  void onPurged(UUID array) {
+    purged.add(array);
+  }
+
+  boolean isPurged(UUID array) {
+    return purged.contains(array);
+  }
+
+  SimulatedVolumeNode nodeRunning(String name) {
+    Supplier<List<SimulatedVolumeNode>> running =
+        () -> liveNodes().stream().filter(node -> node.arrays().running(name).isPresent()).toList();
+    await(name + " runs", () -> !running.get().isEmpty());
+    return running.get().get(simulation.random().nextInt(running.get().size()));
+  }
+
+  /** Returns the status of a volume on a node that runs it. */
+  Optional<ArrayStatus> status(String name) {
+    return liveNodes().stream().flatMap(node -> status(node, name).stream()).findFirst();
+  }
+
+  private Optional<ArrayStatus> status(SimulatedVolumeNode node, String name) {
+    return node.arrays().running(name).flatMap(volume -> query(node, volume.array()::status));
+  }
+
+  /** Evaluates a query in a node, because the simulation's own thread must not wait for a lock. */
+  private <T> Optional<T> query(SimulatedVolumeNode node, Supplier<T> query) {
+    CompletableFuture<T> result = submit(node, _ -> query.get());
+    return simulation.runUntil(result::isDone, Duration.ofSeconds(1))
+        ? Optional.of(result.join())
+        : Optional.empty();
+  }
+
+  /** Waits until every live node runs a volume with all its copies. */
+  void awaitInSync(String name) {
+    await(
+        name + " is in sync",
+        () ->
+            !liveNodes().isEmpty()
+                && liveNodes().stream()
+                    .allMatch(node ->
+                        status(node, name)
+                            .filter(status ->
+                                status.uuid().equals(latest.getOrDefault(name, status.uuid())))
+                            .filter(status -> !status.degraded())
+                            .isPresent()));
+  }
+
+  /** Returns all files as {@code HOST:POOL/FILE}. */
+  List<String> files() {
+    return pools.stream()
+        .flatMap(
+            pool -> pool.disk().files().keySet().stream().map(file -> pool.label() + "/" + file))
+        .toList();
+  }
+
+  /** Returns the pool of each file of an array. */
+  List<String> poolsOf(UUID array) {
+    return files().stream()
+        .filter(file -> file.contains(array.toString()))
+        .map(file -> file.substring(0, file.indexOf('/')))
+        .toList();
+  }
+
+  /** Returns the file that an array has in a pool, as {@code HOST:POOL/FILE}. */
+  String fileOf(UUID array, String label) {
+    return files().stream()
+        .filter(file -> file.startsWith(label + "/") && file.contains(array.toString()))
+        .findFirst()
+        .orElseThrow();
+  }
+
+  boolean hasRecords() {
+    return !store.isEmpty() || !zooKeeper.peekChildren("/" + SimulatedVolumeStore.KIND).isEmpty();
+  }
+
+  VolumeReport report() {
+    SimulatedVolumeNode node = anyNode();
+    return query(node, node.volumes()::report).orElseThrow();
+  }
+
+  List<WaitKind> waits(String name) {
+    return report().volumes().stream()
+        .filter(volume -> volume.record().name().equals(name))
+        .flatMap(volume -> volume.waits().stream())
+        .map(Wait::kind)
+        .toList();
+  }
+
+  List<StrayFile> strays(StrayKind kind) {
+    return report().strayFiles().stream().filter(file -> file.kind() == kind).toList();
+  }
+
+  /**
+   * Waits until the pools hold the members of the volumes and nothing else, and no work remains.
+   */
+  void awaitTidy() {
+    await(
+        "nothing is left over",
+        () -> {
+          List<VolumeRecord> records = anyNode().volumes().records();
+          List<String> members =
+              records.stream()
+                  .flatMap(record -> record.memberFiles().stream())
+                  .map(VolumeFile::name)
+                  .sorted()
+                  .toList();
+          return records.stream()
+                  .allMatch(record ->
+                      record.state() == State.READY
+                          && record.owner() == VolumeRecord.NO_OWNER
+                          && record.trash().isEmpty()
+                          && record.files().size() == 2)
+              && files().stream()
+                  .map(file -> file.substring(file.indexOf('/') + 1))
+                  .sorted()
+                  .toList()
+                  .equals(members);
+        });
+  }
+}

@@ -1,0 +1,380 @@
+package io.mirrorctl.dlm.simulation;
+
+import static org.assertj.core.api.Assertions.assertThat;
+
+import io.mirrorctl.core.Seeds;
+import io.mirrorctl.core.SuppressLogging;
+import io.mirrorctl.core.array.MemberState;
+import io.mirrorctl.core.resync.SyncSpeed;
+import io.mirrorctl.dlm.volume.VolumeReport.StrayFile;
+import io.mirrorctl.dlm.volume.VolumeReport.StrayKind;
+import io.mirrorctl.dlm.volume.VolumeReport.WaitKind;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.time.Duration;
+import java.util.Collections;
+import java.util.List;
+import java.util.Optional;
+import java.util.Set;
+import java.util.TreeSet;
+import java.util.UUID;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.extension.ExtendWith;
+
+/** Tests the automatic replacement of lost copies, and the rules that keep replaced files. */
+@ExtendWith(SuppressLogging.class)
+class VolumeReplacementSimulationTest {
+  private static final Duration LONG_TIME = SimulatedVolumes.REPLACE_AFTER.multipliedBy(3);
+
+  /** A speed at which a rebuild takes several seconds. */
+  private static final SyncSpeed SLOW = new SyncSpeed(16 << 10, 16 << 10);
+
+  private final SimulatedVolumes world = SimulatedVolumes.cluster(Seeds.first(), 3);
+
+  private UUID createAndLoseFirstPool() throws IOException {
+    UUID array = world.create("v", "h1:p", "h2:p");
+    world.pool("h1:p").setReachable(false);
+    world.write("v");
+    return array;
+  }
+
+  private void awaitReplacement(UUID array) {
+    world.await("the new copy exists", () -> world.poolsOf(array).contains("h3:p"));
+    world.awaitInSync("v");
+    world.await(
+        "the old copy is in the trash", () -> !world.strays(StrayKind.PENDING_REMOVAL).isEmpty());
+  }
+
+  private boolean isRebuilding(String name) {
+    return world.status(name).stream()
+        .flatMap(status -> status.members().stream())
+        .anyMatch(member -> member.state() instanceof MemberState.Recovering);
+  }
+
+  @Test
+  void aLostHostIsReplacedTwoVolumesAtATime() throws IOException {
+    world.setSyncSpeed(SLOW);
+    List<String> names = List.of("a", "b", "c", "d", "e");
+    for (String name : names) {
+      var _ = world.create(name, "h1:p", "h2:p");
+    }
+    world.node(1).process().kill();
+    world.pool("h1:p").setReachable(false);
+    world.run(Duration.ofSeconds(8));
+    for (String name : names) {
+      world.write(name);
+    }
+    world.await(
+        "the wait is reported", () -> world.waits("a").equals(List.of(WaitKind.REPLACEMENT_DUE)));
+    assertThat(world.pool("h3:p").disk().files()).isEmpty();
+
+    Set<Long> counts = new TreeSet<>();
+    world.await(
+        "all volumes have two copies",
+        () -> {
+          counts.add(names.stream().filter(this::isRebuilding).count());
+          return names.stream().noneMatch(name -> world.status(name).orElseThrow().degraded());
+        });
+    assertThat(Collections.max(counts)).as("concurrent rebuilds").isEqualTo(2);
+    world.heal();
+    world.awaitTidy();
+    assertThat(world.pool("h1:p").disk().files()).isEmpty();
+    for (String name : names) {
+      world.verify(name);
+    }
+  }
+
+  @Test
+  void aCopyThatReturnsInTimeIsReAdded() throws IOException {
+    UUID array = createAndLoseFirstPool();
+    world.run(Duration.ofSeconds(5));
+    world.heal();
+    world.run(LONG_TIME);
+
+    assertThat(world.poolsOf(array)).containsExactly("h1:p", "h2:p");
+    assertThat(world.status("v").orElseThrow().degraded()).isFalse();
+  }
+
+  @Test
+  void aCopyThatReturnsDuringTheRebuildLeavesNoSpare() throws IOException {
+    world.setSyncSpeed(SLOW);
+    UUID array = createAndLoseFirstPool();
+    world.await("the rebuild runs", () -> isRebuilding("v"));
+    world.heal();
+    world.write("v");
+    world.awaitTidy();
+
+    assertThat(world.poolsOf(array)).containsExactly("h2:p", "h3:p");
+    assertThat(world.status("v").orElseThrow().members()).hasSize(2);
+    world.verify("v");
+  }
+
+  @Test
+  void theNewFileIsDiscardedIfTheOldOneIsReAddedFirst() throws IOException {
+    UUID array = createAndLoseFirstPool();
+    world.setStepListener(step -> {
+      if (step.what().equals("after create")) {
+        world.pool("h1:p").setReachable(true);
+        step.node().sleep(Duration.ofSeconds(10));
+      }
+    });
+    world.await("the new copy exists", () -> world.poolsOf(array).contains("h3:p"));
+    world.awaitTidy();
+
+    assertThat(world.poolsOf(array)).containsExactly("h1:p", "h2:p");
+    world.verify("v");
+  }
+
+  @Test
+  void theSourceMayFailDuringTheRebuild() throws IOException {
+    world.setSyncSpeed(SLOW);
+    UUID array = createAndLoseFirstPool();
+    world.await("the rebuild runs", () -> isRebuilding("v"));
+    world.pool("h2:p").setReachable(false);
+    world.pool("h1:p").setReachable(true);
+    world.run(LONG_TIME);
+    assertThat(world.poolsOf(array)).contains("h1:p", "h2:p");
+
+    world.heal();
+    world.awaitInSync("v");
+    world.verify("v");
+  }
+
+  @Test
+  void aReplacementThatIsLostIsReplacedToo() throws IOException {
+    world.setSyncSpeed(SLOW);
+    UUID array = createAndLoseFirstPool();
+    world.await("the rebuild runs", () -> isRebuilding("v"));
+    world.pool("h3:p").setReachable(false);
+    world.write("v");
+    world.await(
+        "no pool is eligible", () -> world.waits("v").equals(List.of(WaitKind.NO_ELIGIBLE_POOL)));
+    world.addPool("h2", "second");
+    world.run(LONG_TIME);
+    assertThat(world.waits("v")).containsExactly(WaitKind.NO_ELIGIBLE_POOL);
+
+    world.addPool("h4", "p");
+    world.awaitInSync("v");
+    world.heal();
+    world.awaitTidy();
+    assertThat(world.poolsOf(array)).containsExactly("h2:p", "h4:p");
+    world.verify("v");
+  }
+
+  @Test
+  void aCopyWithIoErrorsIsReplacedWithoutADelay() throws IOException {
+    SimulatedVolumes host = SimulatedVolumes.singleHost(Seeds.first(), 3);
+    host.setReplaceAfter(Optional.of(Duration.ofDays(1)));
+    UUID array = host.create("v", "h1:p1", "h1:p2");
+    host.pool("h1:p1").disk().files().values().forEach(SimulatedPoolFile::breakDown);
+    host.write("v");
+
+    host.await("the new copy exists", () -> host.poolsOf(array).contains("h1:p3"));
+    host.awaitInSync("v");
+    host.verify("v");
+    host.await("the unreadable file is kept", () -> host.strays(StrayKind.KEPT).size() == 1);
+    host.deleteFile(host.strays(StrayKind.KEPT).getFirst());
+    host.awaitTidy();
+  }
+
+  @Test
+  void aReplacedFileIsKeptWhileTheCurrentCopiesAreLost() throws IOException {
+    UUID array = createAndLoseFirstPool();
+    awaitReplacement(array);
+    world.setReplaceAfter(Optional.empty());
+    world.pool("h3:p").setReachable(false);
+    world.write("v");
+    world.pool("h1:p").setReachable(true);
+    world.run(LONG_TIME);
+    assertThat(world.strays(StrayKind.KEPT)).extracting(StrayFile::pool).containsExactly("h1:p");
+
+    world.pool("h2:p").setReachable(false);
+    world.run(LONG_TIME);
+    assertThat(world.strays(StrayKind.KEPT)).extracting(StrayFile::pool).containsExactly("h1:p");
+    world.heal();
+    world.awaitTidy();
+    world.verify("v");
+  }
+
+  @Test
+  void aReplacedFileIsKeptIfAnIdleArrayHasLostItsCopies() throws IOException {
+    SimulatedVolumes host = SimulatedVolumes.singleHost(Seeds.first(), 3);
+    UUID array = host.create("v", "h1:p1", "h1:p2");
+    host.pool("h1:p1").setReachable(false);
+    host.write("v");
+    host.await(
+        "the old copy is in the trash", () -> !host.strays(StrayKind.PENDING_REMOVAL).isEmpty());
+    host.run(LONG_TIME);
+    host.setReplaceAfter(Optional.empty());
+    for (String pool : List.of("h1:p2", "h1:p3")) {
+      host.pool(pool).disk().files().values().forEach(SimulatedPoolFile::breakDown);
+    }
+    host.pool("h1:p1").setReachable(true);
+    host.run(LONG_TIME);
+
+    assertThat(host.poolsOf(array)).as("the last readable copy").contains("h1:p1");
+  }
+
+  @Test
+  void aReplacedFileIsKeptIfBothCurrentCopiesAreDamaged() throws IOException {
+    SimulatedVolumes host = SimulatedVolumes.singleHost(Seeds.first(), 3);
+    UUID array = host.create("v", "h1:p1", "h1:p2");
+    host.pool("h1:p1").setReachable(false);
+    host.write("v");
+    host.await(
+        "the old copy is in the trash", () -> !host.strays(StrayKind.PENDING_REMOVAL).isEmpty());
+    host.stopNodes();
+    host.startNodes();
+    host.run(LONG_TIME);
+    for (String pool : List.of("h1:p2", "h1:p3")) {
+      host.pool(pool)
+          .disk()
+          .files()
+          .values()
+          .forEach(file -> file.poke(SimulatedVolumes.DATA_OFFSET, new byte[] {1}));
+    }
+    host.execute(node -> node.arrays().running("v").orElseThrow().check());
+    host.run(Duration.ofSeconds(10));
+    host.pool("h1:p1").setReachable(true);
+    host.run(LONG_TIME);
+
+    assertThat(host.poolsOf(array)).contains("h1:p1");
+    assertThat(host.strays(StrayKind.KEPT)).hasSize(1);
+  }
+
+  @Test
+  void aReplacedFileThatWasUsedAloneIsKept() throws IOException {
+    SimulatedVolumes host = SimulatedVolumes.singleHost(Seeds.first(), 3);
+    UUID array = host.create("v", "h1:p1", "h1:p2");
+    SimulatedPool lost = host.pool("h1:p1");
+    SimulatedPool.Disk taken = lost.disk().copy();
+    lost.setReachable(false);
+    host.write("v");
+    host.await(
+        "the old copy is in the trash", () -> !host.strays(StrayKind.PENDING_REMOVAL).isEmpty());
+
+    // Another host starts the volume from that disk alone, and writes to it.
+    SimulatedVolumes elsewhere = SimulatedVolumes.singleHost(Seeds.first() + 1, 0);
+    elsewhere.addPool("h1", "p1", taken);
+    elsewhere.adopt("v", Optional.empty());
+    elsewhere.execute(node -> {
+      node.arrays().startByOperator("v", false);
+      node.arrays()
+          .running("v")
+          .orElseThrow()
+          .device()
+          .write(0, ByteBuffer.allocate(4096).putLong(0, -1));
+    });
+    lost.disk().files().replaceAll((_, _) -> List.copyOf(taken.files().values()).getFirst().copy());
+    lost.setReachable(true);
+    host.run(LONG_TIME);
+
+    assertThat(host.poolsOf(array)).as("the diverged file").contains("h1:p1");
+    assertThat(host.strays(StrayKind.KEPT)).hasSize(1);
+  }
+
+  @Test
+  void aKeptFileGetsANewNameBeforeItIsUsedAgain() throws IOException {
+    UUID array = createAndLoseFirstPool();
+    awaitReplacement(array);
+    world.setReplaceAfter(Optional.empty());
+    world.pool("h3:p").setReachable(false);
+    world.write("v");
+    world.pool("h1:p").setReachable(true);
+    String kept = world.fileOf(array, "h1:p");
+
+    String disk = world.call(world.anyNode(), node -> node.volumes().reclaim(kept));
+
+    assertThat(disk).isNotEqualTo(kept).isEqualTo(world.fileOf(array, "h1:p"));
+    assertThat(world.record("v").orElseThrow().trash()).isEmpty();
+    String again = world.call(world.anyNode(), node -> node.volumes().reclaim(disk));
+    assertThat(again).isEqualTo(disk);
+  }
+
+  @Test
+  void aMemberThatAnOperatorFailedIsNeitherReplacedNorDiscarded() throws IOException {
+    UUID array = world.create("v", "h1:p", "h2:p");
+    String failed = world.fileOf(array, "h1:p");
+    world.execute(node -> node.arrays().running("v").orElseThrow().array().members().fail(failed));
+    world.run(LONG_TIME);
+    assertThat(world.poolsOf(array)).as("after an operator's fail").containsExactly("h1:p", "h2:p");
+    assertThat(world.waits("v")).containsExactly(WaitKind.OPERATOR_NEEDED);
+
+    world.execute(node -> node.volumes().addMember("v", "h3:p", false));
+    world.awaitInSync("v");
+    world.execute(node -> node.arrays().running("v").orElseThrow().remove(failed));
+    world.run(LONG_TIME);
+    assertThat(world.strays(StrayKind.KEPT)).extracting(StrayFile::pool).containsExactly("h1:p");
+    world.deleteFile(world.strays(StrayKind.KEPT).getFirst());
+    world.awaitTidy();
+    world.verify("v");
+  }
+
+  @Test
+  void aMemberThatAnOperatorFailsDuringItsReplacementIsNotDiscarded() throws IOException {
+    world.setSyncSpeed(SLOW);
+    UUID array = createAndLoseFirstPool();
+    world.await("the rebuild runs", () -> isRebuilding("v"));
+    world.execute(node ->
+        node.arrays()
+            .running("v")
+            .orElseThrow()
+            .array()
+            .members()
+            .fail(world.fileOf(array, "h1:p")));
+    world.heal();
+    world.awaitInSync("v");
+    world.run(LONG_TIME);
+
+    assertThat(world.poolsOf(array)).as("after an operator's fail").contains("h1:p");
+  }
+
+  @Test
+  void aMemberThatWasLeftOutIsNotReplaced() throws IOException {
+    UUID array = world.create("v", "h1:p", "h2:p");
+    world.stopNodes();
+    world.pool("h1:p").setReachable(false);
+    world.startNodes();
+    world.execute(node -> node.arrays().startByOperator("v", false));
+    world.run(LONG_TIME);
+
+    assertThat(world.poolsOf(array)).as("after a start with --run").containsExactly("h1:p", "h2:p");
+    assertThat(world.waits("v")).containsExactly(WaitKind.OPERATOR_NEEDED);
+  }
+
+  @Test
+  void aMemberWithoutARecordedCauseIsNotReplaced() throws IOException {
+    SimulatedVolumes host = SimulatedVolumes.singleHost(Seeds.first(), 3);
+    UUID array = host.create("v", "h1:p1", "h1:p2");
+    host.pool("h1:p1").setReachable(false);
+    host.write("v");
+    host.run(Duration.ofSeconds(2));
+    host.stopNodes();
+    host.node(1).arrays().state().failures().clear();
+    host.startNodes();
+    host.run(LONG_TIME);
+
+    assertThat(host.poolsOf(array))
+        .as("without a recorded cause")
+        .containsExactly("h1:p1", "h1:p2");
+    assertThat(host.waits("v")).containsExactly(WaitKind.OPERATOR_NEEDED);
+  }
+
+  @Test
+  void drainingAPoolNeverLowersRedundancy() throws IOException {
+    world.setReplaceAfter(Optional.empty());
+    world.setSyncSpeed(SLOW);
+    UUID array = world.create("v", "h1:p", "h2:p");
+    world.execute(node -> node.volumes().setDrained("h1:p", true));
+    world.await(
+        "the pool is empty",
+        () -> {
+          assertThat(world.status("v").orElseThrow().degraded()).isFalse();
+          return !world.poolsOf(array).contains("h1:p");
+        });
+
+    world.verify("v");
+    assertThat(world.call(world.anyNode(), world.creating("w")).pools())
+        .containsExactly("h2:p", "h3:p");
+  }
+}
