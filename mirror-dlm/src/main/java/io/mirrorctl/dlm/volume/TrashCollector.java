@@ -62,8 +62,7 @@ final class TrashCollector {
   /**
    * Removes a file if its entry allows it, and drops the entry if the file no longer exists.
    *
-   * @return false if the file is kept
-   * @throws PoolException with the reason {@code IN_USE} if the file is still open
+   * @return false if the file is kept, or is still open
    */
   boolean collect(Trash entry) throws IOException {
     VolumeFile file = entry.file();
@@ -71,7 +70,14 @@ final class TrashCollector {
       if (!mayRemove(entry)) {
         return false;
       }
-      context.pools().run(file.pool(), pool -> pool.remove(file.fileName()));
+      try {
+        context.pools().run(file.pool(), pool -> pool.remove(file.fileName()));
+      } catch (PoolException e) {
+        if (e.reason() == PoolException.Reason.IN_USE) {
+          return false;
+        }
+        throw e;
+      }
       LOG.log(Level.INFO, "{0} has been removed", context.pools().cached().describe(file));
     }
     drop(entry);
@@ -106,6 +112,10 @@ final class TrashCollector {
       obstacle =
           ReplacedFileRule.verify(file, context.pools().readSuperblock(file), running(entry));
     } catch (IOException e) {
+      if (PoolException.hasReason(e, PoolException.Reason.NO_SUCH_FILE)
+          || PoolException.hasReason(e, PoolException.Reason.UNAVAILABLE)) {
+        return false;
+      }
       obstacle = Optional.of("it cannot be compared with the current copies: " + e.getMessage());
     }
     obstacle.ifPresentOrElse(

@@ -327,12 +327,11 @@ final class VolumeReconciler {
           open.add(array);
         }
       } catch (PoolException e) {
-        open.add(array);
-        if (e.reason() == PoolException.Reason.FAILED) {
-          failure = e;
-        } else if (e.reason() != PoolException.Reason.IN_USE) {
+        if (e.reason() != PoolException.Reason.FAILED) {
           throw e;
         }
+        open.add(array);
+        failure = e;
       }
     }
     if (failure != null) {
