@@ -40,6 +40,7 @@ final class SimulatedPool {
   private Disk disk;
   private long capacity = 1L << 30;
   private boolean reachable = true;
+  private int sectorBytes = 512;
   private boolean full;
   private long lastAvailableNanos;
   private CompletableFuture<Void> responding = CompletableFuture.completedFuture(null);
@@ -80,6 +81,10 @@ final class SimulatedPool {
       lastAvailableNanos = world.simulation().nanos();
     }
   }
+
+  void setSectorBytes(int bytes) {
+ sectorBytes = bytes;
+}
 
   void setCapacity(long bytes) {
     capacity = bytes;
@@ -208,7 +213,7 @@ final class SimulatedPool {
       disk.files()
           .forEach((file, content) ->
               files.add(new PoolFile(file, content.size(), content.allocated())));
-      var status = new PoolStatus(512, List.of(name), space(), files);
+      var status = new PoolStatus(sectorBytes, List.of(name), space(), files);
       caller.get().delay();
       return status;
     }

@@ -1,5 +1,6 @@
 package io.mirrorctl.dlm.simulation;
 
+import com.google.errorprone.annotations.FormatMethod;
 import io.mirrorctl.core.array.ArrayStatus;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.Await;
@@ -164,6 +165,7 @@ final class SimulatedVolumes {
   }
 
   /** Notes an event for the message of a timeout. */
+  @FormatMethod
   void log(String format, Object... arguments) {
     if (recentEvents.size() == RECENT_EVENTS) {
       recentEvents.removeFirst();

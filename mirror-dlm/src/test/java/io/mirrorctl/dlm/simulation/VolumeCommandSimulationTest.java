@@ -10,6 +10,7 @@ import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.format.VolumeLayout;
 import io.mirrorctl.dlm.volume.VolumeReport.StrayFile;
 import io.mirrorctl.dlm.volume.VolumeReport.StrayKind;
+import io.mirrorctl.dlm.volume.VolumeReport.WaitKind;
 import io.mirrorctl.dlm.volume.VolumeRequest;
 import io.mirrorctl.dlm.volume.Volumes;
 import java.io.IOException;
@@ -134,6 +135,20 @@ class VolumeCommandSimulationTest {
     world.awaitInSync("v");
     assertThat(world.poolsOf(fresh)).containsExactly("h2:p", "h3:p");
     world.verify("v");
+  }
+
+  @Test
+  void aPoolWithLargeSectorsTakesOnlyVolumesWithLargeSectors() throws IOException {
+    SimulatedVolumes world = SimulatedVolumes.cluster(Seeds.first(), 3);
+    world.pool("h1:p").setSectorBytes(4096);
+    var small = new VolumeRequest("small", SIZE, 2, 512, List.of(), false);
+
+    assertThat(world.call(world.anyNode(), world.creating("large")).record().sectorBytes()).isEqualTo(4096);
+    assertThat(world.call(world.anyNode(), node -> node.volumes().create(small, false)).pools())
+        .containsExactlyInAnyOrder("h2:p", "h3:p");
+    world.awaitInSync("small");
+    world.execute(node -> node.volumes().setDrained("h2:p", true));
+    world.await("the move waits", () -> world.waits("small").equals(List.of(WaitKind.NO_ELIGIBLE_POOL)));
   }
 
   @Test
