@@ -1,5 +1,6 @@
 package io.mirrorctl.dlm.volume;
 
+import io.mirrorctl.core.env.BackgroundTasks;
 import io.mirrorctl.core.env.Env;
 import java.io.InterruptedIOException;
 import java.time.Duration;
@@ -15,7 +16,7 @@ final class Waits {
   static boolean completes(CompletableFuture<?> future, Duration timeout, Env env)
       throws InterruptedIOException {
     var ended = new CountDownLatch(1);
-    var _ = future.whenComplete((_, _) -> ended.countDown());
+    BackgroundTasks.onCompletion(future, (_, _) -> ended.countDown());
     Future<?> timer = env.after(timeout, ended::countDown);
     try {
       ended.await();

@@ -83,8 +83,8 @@ final class SimulatedPool {
   }
 
   void setSectorBytes(int bytes) {
- sectorBytes = bytes;
-}
+    sectorBytes = bytes;
+  }
 
   void setCapacity(long bytes) {
     capacity = bytes;

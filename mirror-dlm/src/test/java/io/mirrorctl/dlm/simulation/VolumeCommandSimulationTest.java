@@ -143,12 +143,14 @@ class VolumeCommandSimulationTest {
     world.pool("h1:p").setSectorBytes(4096);
     var small = new VolumeRequest("small", SIZE, 2, 512, List.of(), false);
 
-    assertThat(world.call(world.anyNode(), world.creating("large")).record().sectorBytes()).isEqualTo(4096);
+    assertThat(world.call(world.anyNode(), world.creating("large")).record().sectorBytes())
+        .isEqualTo(4096);
     assertThat(world.call(world.anyNode(), node -> node.volumes().create(small, false)).pools())
         .containsExactlyInAnyOrder("h2:p", "h3:p");
     world.awaitInSync("small");
     world.execute(node -> node.volumes().setDrained("h2:p", true));
-    world.await("the move waits", () -> world.waits("small").equals(List.of(WaitKind.NO_ELIGIBLE_POOL)));
+    world.await(
+        "the move waits", () -> world.waits("small").equals(List.of(WaitKind.NO_ELIGIBLE_POOL)));
   }
 
   @Test
