@@ -113,7 +113,7 @@ public final class DirectoryPool implements Pool {
     if (marker.retired() || marker.cluster().isPresent() != served) {
       String owner = marker.cluster().map("cluster "::concat).orElse("a standalone node");
       throw unavailable(
-          "it %s; to use it here, adopt it with mirrorctl setup --pool"
+          "it %s; to use it here, adopt it with mirrorctl setup --pool DIRECTORY"
               .formatted(marker.retired() ? "has been removed" : "belongs to " + owner));
     }
     return marker;
@@ -224,7 +224,7 @@ public final class DirectoryPool implements Pool {
                       + " use; delete or trim volumes, or remove other files from its file system")
                   .formatted(path)
               : ("pool %s cannot promise %d MiB more, but only %d MiB; choose a smaller size,"
-                      + " delete volumes, or raise the limit with mirrorctl setup --overcommit")
+                      + " delete volumes, or raise the limit with mirrorctl setup --overcommit N")
                   .formatted(
                       path, Math.ceilDiv(additionalBytes, 1 << 20), space.unpromisedBytes() >> 20));
     }

@@ -312,7 +312,7 @@ public final class ServedPool implements Closeable {
     if (!checked.cluster().equals(cluster)) {
       throw new PoolException(
           Reason.NOT_OWNER,
-          "pool %s belongs to cluster %s; to move it to %s, adopt it with mirrorctl setup --pool"
+          "pool %s belongs to cluster %s; to move it to %s, adopt it with mirrorctl setup --pool DIRECTORY"
               .formatted(pool.path(), checked.cluster(), cluster));
     }
     return checked;

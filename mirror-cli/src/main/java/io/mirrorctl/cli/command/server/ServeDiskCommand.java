@@ -184,7 +184,7 @@ public final class ServeDiskCommand extends Subcommand {
             new CommandException(
                 ExitCode.FAILED,
                 ("%s is a directory, but not a pool; mount the pool's disk there, or make it a pool"
-                        + " with mirrorctl setup --pool")
+                        + " with mirrorctl setup --pool DIRECTORY")
                     .formatted(directory)))
         .uuid();
   }

@@ -26,7 +26,7 @@ record UniquePool(Pool pool, String label, Supplier<Optional<String>> twin) impl
       throw new PoolException(
           PoolException.Reason.DUPLICATE,
           ("pools %s and %s have the same UUID, because one is a copy of the other; remove the copy"
-                  + " with mirrorctl setup --remove-pool")
+                  + " with mirrorctl setup --remove-pool NAME")
               .formatted(label, other.get()));
     }
     return pool;
