@@ -547,10 +547,7 @@ public final class ArrayIoPath {
       throws IOException {
     BitmapTrackedWrite write = BitmapTrackedWrite.start(range, recordChecksums, bitmap, writeState);
     try {
-      ClientLivenessCheck.check();
-      writes
-          .newWrite(write.range(), durable, () -> write.end(false), operation)
-          .runUntilAcknowledgeable();
+      writes.newWrite(write.range(), durable, () -> write.end(false), operation).runForClient();
       recordRepairedSectors();
       write.complete();
     } catch (ClientLivenessCheck.ExpiredException e) {

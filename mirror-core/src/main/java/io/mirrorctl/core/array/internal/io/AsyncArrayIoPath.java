@@ -11,6 +11,7 @@ import io.mirrorctl.core.array.internal.membership.MemberSet;
 import io.mirrorctl.core.array.internal.membership.MemberSetManager;
 import io.mirrorctl.core.bitmap.WriteAwaitingBitmap;
 import io.mirrorctl.core.block.Batch;
+import io.mirrorctl.core.block.ClientLivenessCheck;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
@@ -190,9 +191,15 @@ public final class AsyncArrayIoPath {
       Transfer.Outcome outcome = Transfer.Outcome.UNFINISHED;
       try {
         if (transfer.mayBegin()) {
-          ioPath.continueWrite(write.offset(), write.bytes().source(), transfer.isDurable());
-          outcome = Transfer.Outcome.DONE;
+          outcome =
+              new ClientLivenessCheck(transfer::mayBegin)
+                  .run(() -> {
+                    ioPath.continueWrite(write.offset(), write.bytes().source(), transfer.isDurable());
+                    return Transfer.Outcome.DONE;
+                  });
         }
+      } catch (ClientLivenessCheck.ExpiredException e) {
+        outcome = Transfer.Outcome.UNFINISHED;
       } catch (IOException e) {
         outcome = failure(e);
       } catch (RuntimeException | Error e) { // The writer must always receive a completion.

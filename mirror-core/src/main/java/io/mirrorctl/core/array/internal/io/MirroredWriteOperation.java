@@ -10,6 +10,7 @@ import io.mirrorctl.core.array.internal.member.ParallelMemberIo;
 import io.mirrorctl.core.array.internal.membership.MemberIoQuiesceGate;
 import io.mirrorctl.core.array.internal.membership.MemberSetManager;
 import io.mirrorctl.core.block.Batch;
+import io.mirrorctl.core.block.ClientLivenessCheck;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
@@ -96,6 +97,9 @@ public final class MirroredWriteOperation {
    */
   private Map<Member, BadBlockLog> overwritten = Map.of();
 
+  /** Whether the next attempt is the first one of a client's write. */
+  private boolean checksClient;
+
   /**
    * Creates an operation without starting it.
    *
@@ -129,6 +133,16 @@ public final class MirroredWriteOperation {
    */
   public void runUntilAcknowledgeable() throws IOException {
     retryUntilDone(attempt());
+  }
+
+  /**
+   * Runs a client's write like {@link #runUntilAcknowledgeable}, provided that it passes the {@link
+   * ClientLivenessCheck} after it has waited for membership changes and for other nodes. A write
+   * that has begun is always completed, so that the members stay equal.
+   */
+  void runForClient() throws IOException {
+    checksClient = true;
+    runUntilAcknowledgeable();
   }
 
   /**
@@ -250,6 +264,10 @@ public final class MirroredWriteOperation {
     boolean tried = false;
     enter();
     try {
+      if (checksClient) {
+        checksClient = false;
+        ClientLivenessCheck.check();
+      }
       targets = targets();
       if (targets.isEmpty()) {
         return successOutcome();
