@@ -12,6 +12,7 @@ import io.mirrorctl.core.format.MdUuid;
 import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
 import io.mirrorctl.nbd.ExclusiveClientAttachLock.Client;
 import io.mirrorctl.nbd.NbdUri;
+import io.mirrorctl.nbd.SharedAccess;
 import io.mirrorctl.nbd.client.FailoverClient;
 import io.mirrorctl.nbd.client.NbdClientConfig;
 import io.mirrorctl.nbd.client.NbdDevice;
@@ -138,6 +139,36 @@ class ArrayHolderStatusTest {
     device.detach();
     eventually(() -> assertThat(status("/arrays/0/attachedOn").isNull()).isTrue());
     assertThat(get("/metrics")).doesNotContain("mirrorctl_array_attached{");
+  }
+
+  @Test
+  void allSharingHostsAreShownUntilTheyDetach() throws Exception {
+    NbdDevice seven = share(used, 7);
+    NbdDevice eight = share(observer, 8);
+    eventually(() -> {
+      assertThat(status("/arrays/0/sharedBy").toString()).isEqualTo("[\"h7\",\"h8\"]");
+      assertThat(observer.succeed("status").out()).contains("h7, h8");
+      assertThat(get("/metrics"))
+          .contains("mirrorctl_array_attached{array=\"vol\",host=\"h7\"} 1")
+          .contains("mirrorctl_array_attached{array=\"vol\",host=\"h8\"} 1");
+      assertThat(get("/")).contains("h7", "h8");
+    });
+    assertThat(status("/arrays/0/attachedOn").isNull()).isTrue();
+
+    seven.detach();
+    eight.detach();
+    eventually(() -> assertThat(get("/metrics")).doesNotContain("mirrorctl_array_attached{"));
+    assertThat(status("/arrays/0/sharedBy").size()).isZero();
+  }
+
+  private NbdDevice share(CommandRig node, int host) throws Exception {
+    return NbdDevice.attach(
+        NbdUri.parse(node.uri("vol")),
+        NbdClientConfig.DEFAULT,
+        new Client(new UUID(host, host), "h" + host),
+        Optional.of(new SharedAccess(Duration.ofHours(1))),
+        false,
+        env);
   }
 
   /** Most of the time passes before the first lease, for which new nodes wait the full time. */

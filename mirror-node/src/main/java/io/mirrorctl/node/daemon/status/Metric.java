@@ -111,7 +111,7 @@ public final class Metric {
   static final Metric ARRAY_ATTACHED =
       gauge(
           "array_attached",
-          "1 for the host that has the array attached. Absent if none has.",
+          "1 for each host that has the array attached. Absent if none has.",
           "array",
           "host");
   static final Metric FAILOVER_RUNNING =

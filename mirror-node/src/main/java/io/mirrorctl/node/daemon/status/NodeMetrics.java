@@ -141,7 +141,7 @@ final class NodeMetrics {
   }
 
   private static void addHolder(String array, ArrayHolder holder, MetricSampleCollector samples) {
-    holder.host().ifPresent(host -> samples.add(Metric.ARRAY_ATTACHED, 1, array, host));
+    holder.allHosts().forEach(host -> samples.add(Metric.ARRAY_ATTACHED, 1, array, host));
     if (holder.failover().isEmpty()) {
       return;
     }
