@@ -286,7 +286,7 @@ public final class ClusterWideAttachmentLock implements ExclusiveClientAttachLoc
   /**
    * Makes one attempt to change the claim in PW mode. The request waits only briefly, because it
    * could otherwise stay queued behind an exclusive client that waits for the other sharers. A new
-   * conversion overtakes that client.
+   * conversion overtakes that client, and even a failed attempt leaves a mode to convert from.
    */
   private boolean tryChangeClaim(int newSharers, ClaimChange change)
       throws IOException, InterruptedException, ExecutionException {
@@ -297,7 +297,6 @@ public final class ClusterWideAttachmentLock implements ExclusiveClientAttachLoc
       }
       Optional<Claim> next = Optional.empty();
       try {
-        convertForSharers(Optional.empty()); // Only a lock that has a mode can overtake others.
         var _ = lastRequest.get();
         lastRequest = lock.convert(LockMode.PW);
         switch (TimedLockWait.outcome(lock, lastRequest, SHARER_WAIT, env)) {

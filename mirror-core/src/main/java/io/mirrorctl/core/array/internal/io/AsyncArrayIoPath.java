@@ -194,7 +194,8 @@ public final class AsyncArrayIoPath {
           outcome =
               new ClientLivenessCheck(transfer::mayBegin)
                   .run(() -> {
-                    ioPath.continueWrite(write.offset(), write.bytes().source(), transfer.isDurable());
+                    ioPath.continueWrite(
+                        write.offset(), write.bytes().source(), transfer.isDurable());
                     return Transfer.Outcome.DONE;
                   });
         }

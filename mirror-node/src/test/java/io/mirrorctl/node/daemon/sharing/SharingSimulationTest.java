@@ -1,0 +1,269 @@
+package io.mirrorctl.node.daemon.sharing;
+
+import static io.mirrorctl.node.daemon.sharing.SharingSimulation.IO_TIMEOUT;
+import static java.time.Duration.ofHours;
+import static java.time.Duration.ofMinutes;
+import static java.time.Duration.ofSeconds;
+import static org.assertj.core.api.Assertions.assertThat;
+
+import io.mirrorctl.core.Seeds;
+import io.mirrorctl.core.SuppressLogging;
+import io.mirrorctl.nbd.SharedAttachLock.Revocation;
+import java.time.Duration;
+import java.util.List;
+import java.util.function.Consumer;
+import java.util.stream.LongStream;
+import org.junit.jupiter.api.Tag;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.extension.ExtendWith;
+
+/**
+ * Runs scenarios and random faults in a {@link SharingSimulation}, which checks safety throughout.
+ * {@code -Dsharing.seed=NUMBER} replays one run, and {@code -Dsharing.runs} sets the number of runs
+ * of each scenario.
+ */
+@ExtendWith(SuppressLogging.class)
+class SharingSimulationTest {
+  private static final int RUNS = Integer.getInteger("sharing.runs", Seeds.count(12));
+
+  private static void run(int runs, Consumer<SharingSimulation> scenario) {
+    Long one = Long.getLong("sharing.seed");
+    (one == null ? LongStream.range(Seeds.first(), Seeds.first() + runs) : LongStream.of(one))
+        .forEach(seed -> {
+          var world = new SharingSimulation(seed);
+          try {
+            scenario.accept(world);
+          } catch (AssertionError e) {
+            throw new AssertionError(world.simulation + ": " + e.getMessage(), e);
+          }
+        });
+  }
+
+  private static void run(Consumer<SharingSimulation> scenario) {
+    run(RUNS, scenario);
+  }
+
+  private static SimulatedClient sharer(SharingSimulation world, String host, int node) {
+    return world.awaitWrite(world.share(host, node, IO_TIMEOUT));
+  }
+
+  /** Keeps a client on the node that it was given. */
+  private static SimulatedClient pinned(SimulatedClient client) {
+    client.roams = false;
+    return client;
+  }
+
+  @Test
+  void aWriteIsResentOnlyAfterItsFirstCopyHasEnded() {
+    run(world -> {
+      SimulatedClient one = sharer(world, "h1", 0);
+      world.nodes.getFirst().diskDelay = ofSeconds(20);
+      world.run(ofSeconds(1));
+      world.nodes.getFirst().diskDelay = Duration.ZERO;
+      world.run(ofSeconds(25));
+      world.awaitWrite(one);
+    });
+  }
+
+  @Test
+  void aSharerSurvivesAFrozenNodeThatHoldsItsWrite() {
+    run(world -> {
+      SimulatedClient one = sharer(world, "h1", 0);
+      SimulatedClient two = sharer(world, "h2", 1);
+      world.nodes.getFirst().nodeDelay = ofSeconds(2);
+      world.run(ofSeconds(1));
+      world.pause(world.nodes.getFirst().process, ofSeconds(30));
+      world.awaitWrite(one, ofSeconds(25));
+      world.run(ofSeconds(30));
+      world.awaitWrite(two);
+    });
+  }
+
+  @Test
+  void aRevocationWaitsForTheWritesOfItsHost() {
+    for (int revoker : List.of(1, 0)) {
+      run(world -> {
+        SimulatedClient one = sharer(world, "h1", 0);
+        world.nodes.getFirst().diskDelay = ofSeconds(15);
+        world.run(ofSeconds(1));
+        var revocation = world.revoke("h1", revoker);
+        world.await("the revocation completes", revocation::isDone);
+        assertThat(revocation).isCompletedWithValue(Revocation.COMPLETE);
+        world.run(ofSeconds(20));
+        assertThat(one.isRefused).isTrue();
+      });
+    }
+  }
+
+  @Test
+  void aRevokedHostIsEvictedAndCanAttachAfresh() {
+    run(world -> {
+      SimulatedClient one = sharer(world, "h1", 0);
+      SimulatedClient two = sharer(world, "h2", 1);
+      world.await("the revocation completes", ofSeconds(2), world.revoke("h1", 2)::isDone);
+      world.await("h1 is refused", () -> one.isRefused);
+      var _ = sharer(world, "h1", 0);
+      world.awaitWrite(two);
+    });
+  }
+
+  @Test
+  void aWriteThatWaitsInANodeIsDroppedOnceItsHostHasBeenSilentForTheTimeout() {
+    run(world -> {
+      SimulatedClient one = sharer(world, "h1", 0);
+      long before = one.landed;
+      world.nodes.getFirst().nodeDelay = IO_TIMEOUT.plusSeconds(2);
+      world.run(ofSeconds(1));
+      one.process.pause();
+      world.run(ofSeconds(70));
+      assertThat(one.landed).as("the late write").isEqualTo(before);
+    });
+  }
+
+  @Test
+  void aHostThatWasPausedWithItsNodeIsRefusedWhenItResumes() {
+    run(world -> {
+      SimulatedClient one = sharer(world, "h1", 0);
+      long before = one.landed;
+      Duration time = IO_TIMEOUT.multipliedBy(5).dividedBy(4);
+      world.pause(one.process, time);
+      world.pause(world.nodes.getFirst().process, time);
+      world.run(time.plusSeconds(30));
+      assertThat(one.landed).as("the late write").isEqualTo(before);
+      assertThat(one.isRefused).isTrue();
+    });
+  }
+
+  @Test
+  void aSharerOutlastsAPauseThatIsShorterThanItsTimeout() {
+    run(world -> {
+      SimulatedClient one = sharer(world, "h1", 0);
+      world.run(ofSeconds(70).plus(world.below(ofSeconds(5))));
+      one.disconnectFor(IO_TIMEOUT.minusSeconds(2));
+      world.awaitWrite(one, ofMinutes(2));
+    });
+  }
+
+  @Test
+  void aConnectedSharerKeepsAnExclusiveClientOutOnEveryNode() {
+    for (int node : List.of(1, 0)) {
+      run(world -> {
+        SimulatedClient one = sharer(world, "h1", 0);
+        SimulatedClient exclusive = pinned(world.attachExclusively("h2", node));
+        world.run(ofSeconds(80));
+        world.awaitWrite(one).end(true);
+        world.awaitWrite(exclusive, ofSeconds(10));
+      });
+    }
+  }
+
+  @Test
+  void aConnectedExclusiveClientKeepsASharerOutOnEveryNode() {
+    for (int node : List.of(1, 0)) {
+      run(world -> {
+        SimulatedClient exclusive = world.awaitWrite(world.attachExclusively("h2", 0));
+        SimulatedClient one = pinned(world.share("h1", node, IO_TIMEOUT));
+        world.run(ofSeconds(80));
+        world.awaitWrite(exclusive).end(true);
+        world.awaitWrite(one, ofSeconds(10));
+      });
+    }
+  }
+
+  @Test
+  void onlyOneModeWinsARace() {
+    run(
+        4 * RUNS,
+        world -> {
+          SimulatedClient exclusive = world.attachExclusively("h0", world.random.nextInt(3));
+          List<SimulatedClient> sharers =
+              List.of(world.share("h1", 0, IO_TIMEOUT), world.share("h2", 1, IO_TIMEOUT));
+          world.run(ofSeconds(15));
+          assertThat(sharers).allMatch(sharer -> sharer.wasAdmitted != exclusive.wasAdmitted);
+        });
+  }
+
+  @Test
+  void aDisconnectedExclusiveClientHasItsGracePeriodAndIsRefusedAfterSharing() {
+    run(world -> {
+      SimulatedClient exclusive = world.awaitWrite(world.attachExclusively("h2", 0));
+      SimulatedClient one = pinned(world.share("h1", 1, IO_TIMEOUT));
+      exclusive.disconnectFor(ofSeconds(40));
+      world.awaitWrite(exclusive).disconnectFor(ofSeconds(80));
+      world.awaitWrite(one, ofSeconds(70)).end(true);
+      world.await("h2 is refused", () -> exclusive.isRefused);
+    });
+  }
+
+  @Test
+  void everyReconnectionOfASharerRestartsTheGracePeriod() {
+    run(world -> {
+      SimulatedClient one = sharer(world, "h1", 0);
+      var _ = pinned(world.attachExclusively("h2", 1));
+      for (int i = 0; i < 3; i++) {
+        one.disconnectFor(ofSeconds(40));
+        world.awaitWrite(one);
+      }
+    });
+  }
+
+  @Test
+  void aSharerIsRefusedAfterAnExclusiveClientEvenIfSharingHasBegunAgain() {
+    run(world -> {
+      SimulatedClient one = world.awaitWrite(world.share("h1", 0, ofHours(1)));
+      one.disconnectFor(ofSeconds(80));
+      world.awaitWrite(pinned(world.attachExclusively("h2", 1)), ofSeconds(70)).end(true);
+      var _ = sharer(world, "h3", 2);
+      world.await("h1 is refused", () -> one.isRefused);
+    });
+  }
+
+  @Test
+  void onlyTheLastSharerReleasesTheArray() {
+    run(world -> {
+      SimulatedClient one = sharer(world, "h1", 0);
+      SimulatedClient two = sharer(world, "h2", 1);
+      one.disconnectFor(ofSeconds(20));
+      two.end(true);
+      world.awaitWrite(one);
+    });
+  }
+
+  @Test
+  void aWaitingExclusiveClientDoesNotDelaySharers() {
+    run(world -> {
+      var _ = sharer(world, "h1", 0);
+      SimulatedClient two = pinned(sharer(world, "h2", 1));
+      var _ = world.startNode(4, true);
+      var _ = pinned(world.attachExclusively("h3", 2));
+      for (int node : List.of(2, 1, 0, 2)) {
+        world.run(ofSeconds(5).plus(world.below(ofSeconds(5))));
+        two.nextNode = node;
+        two.disconnectFor(Duration.ZERO);
+        world.awaitWrite(two, ofSeconds(2));
+      }
+    });
+  }
+
+  private static void survivesRandomEvents(SharingSimulation world) {
+    for (int i = 0; i < 40; i++) {
+      world.injectRandomEvent();
+      world.run(world.below(ofSeconds(world.random.nextBoolean() ? 1 : 30)));
+    }
+    world.run(ofMinutes(2));
+    world.clients.forEach(client -> client.end(false));
+    world.awaitWrite(world.share("h0", 0, IO_TIMEOUT), ofMinutes(3));
+    var _ = sharer(world, "h1", 1);
+  }
+
+  @Test
+  void randomEventsViolateNoRule() {
+    run(2 * RUNS, SharingSimulationTest::survivesRandomEvents);
+  }
+
+  @Tag("nightly")
+  @Test
+  void manyRandomEventsViolateNoRule() {
+    run(500 * RUNS, SharingSimulationTest::survivesRandomEvents);
+  }
+}
