@@ -50,7 +50,7 @@ class PlantedVolumeEngineBugsTest {
                 "active.storage().writeLabel(Optional.of(new Label(active.area(), verifiesAll()))); active.coverage().rescan();",
                 "active.coverage().rescan();"),
             "ZeroedGrowTest#aDeathAtAnyWriteLeavesZeroesAndChecksums",
-            "the failure to join"),
+            "no checksum label"),
         Arguments.of(
             PlantedBug.of(
                 "zero5: marks are written to the zeroed space between two attempts of a grow",
