@@ -35,6 +35,11 @@ class ManualCoverageTest {
       failover.md | apt install postgresql    | three hosts: the scenario failover types it
       failover.md | cp -a /var/lib/postgresql | three hosts: the scenario failover types it
       failover.md | create user app           | three hosts: the scenario failover types it
+      sharing.md  | o2cb add-cluster          | two kernels with OCFS2: packaging/try-sharing types it
+      sharing.md  | mkfs.ocfs2                | two kernels with OCFS2: packaging/try-sharing types it
+      sharing.md  | h1# qemu-system           | a guest: packaging/try-sharing types it
+      sharing.md  | -incoming                 | a guest: packaging/try-sharing types it
+      sharing.md  | --host h1                 | two hosts: packaging/try-sharing types it
       install.md  | packaging/build           | a bare Debian: packaging/try does the same there
       install.md  | tar -C /opt               | the built archive, and the host's /usr and /etc
       install.md  | docker build              | the built archive: packaging/try does the same
