@@ -56,6 +56,7 @@ class SharedDeviceTest {
   void anAcknowledgedChangeIsNeverReplayed(int command) {
     assertThat(a.succeeds(a.start(command, 0, 1, 1))).isTrue();
     b.write(0, 1, 2);
+    assertThat(b.flush()).isTrue();
 
     a.worker.loseConnection();
     a.run(100);
