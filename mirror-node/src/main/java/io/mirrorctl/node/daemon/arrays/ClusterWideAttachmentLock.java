@@ -27,6 +27,7 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.TimeoutException;
 import java.util.concurrent.locks.ReentrantLock;
+import java.util.function.BooleanSupplier;
 import java.util.function.Function;
 
 /**
@@ -51,13 +52,16 @@ public final class ClusterWideAttachmentLock implements ExclusiveClientAttachLoc
   /** The refusal of a node that can no longer use the array's locks. */
   public static final String LEAVING = "the node is about to leave the array";
 
+  private static final String NO_ZOOKEEPER = "ZooKeeper does not answer";
   private static final int NAME_BYTES = ValueBlock.BYTES - 3 * Long.BYTES;
   private static final Duration SHARER_WAIT = Duration.ofMillis(250);
+  private static final Duration ZOOKEEPER_WAIT = Duration.ofSeconds(5);
   private static final Duration RETRY_DELAY = Duration.ofMillis(50);
 
   private final Lockspace array;
   private final Lock lock;
   private final FailoverAdmission failover;
+  private final BooleanSupplier hasWritesInDoubt;
   private final Env env;
   private final ReentrantLock state = new ReentrantLock();
 
@@ -81,7 +85,24 @@ public final class ClusterWideAttachmentLock implements ExclusiveClientAttachLoc
   private CompletableFuture<LockOutcome> lastRequest =
       CompletableFuture.completedFuture(new LockOutcome.Released());
 
+  /** Whether the lock is kept after its client has left, because writes are in doubt. */
+  @GuardedBy("state")
+  private boolean retained;
+
+  /** Creates the lock of an array whose failed writes never take effect later. */
   public ClusterWideAttachmentLock(Lockspace array, FailoverAdmission failover, Env env) {
+    this(array, failover, () -> false, env);
+  }
+
+  /**
+   * Creates the lock.
+   *
+   * @param hasWritesInDoubt returns whether a write that has failed might still reach a member. It
+   *     must not block, and is called by one thread at a time
+   */
+  public ClusterWideAttachmentLock(
+      Lockspace array, FailoverAdmission failover, BooleanSupplier hasWritesInDoubt, Env env) {
+    this.hasWritesInDoubt = hasWritesInDoubt;
     this.failover = failover;
     this.env = env;
     this.array = array;
@@ -104,6 +125,9 @@ public final class ClusterWideAttachmentLock implements ExclusiveClientAttachLoc
         if (sharers == 0 && !isSharedElsewhere()) {
           return acquireOrRelease(client, reconnecting, left, standing, onContention);
         }
+      } catch (TimeoutException e) {
+        release(false);
+        return Optional.of(NO_ZOOKEEPER);
       } finally {
         state.unlock();
       }
@@ -122,15 +146,18 @@ public final class ClusterWideAttachmentLock implements ExclusiveClientAttachLoc
    * lock then, because this node could admit no sharer while the request waits.
    */
   @GuardedBy("state")
-  private boolean isSharedElsewhere() throws InterruptedException {
+  private boolean isSharedElsewhere() throws InterruptedException, TimeoutException {
     try {
-      Claim claim = readClaim().get();
+      Claim claim = TimedLockWait.within(readClaim(), ZOOKEEPER_WAIT, env);
       if (!claim.hasActiveHolder() || !claim.holder().standsForGroup()) {
         return false;
       }
       lastRequest =
           lastRequest.thenCompose(_ -> lock.convert(LockRequest.to(LockMode.EX).orBusy()));
-      return Uninterruptibles.getUninterruptibly(lastRequest) instanceof LockOutcome.Busy;
+      return TimedLockWait.within(lastRequest, ZOOKEEPER_WAIT, env) instanceof LockOutcome.Busy;
+    } catch (InterruptedException e) {
+      release(false);
+      throw e;
     } catch (ExecutionException e) {
       return false; // The request for the lock reports the failure.
     }
@@ -152,10 +179,11 @@ public final class ClusterWideAttachmentLock implements ExclusiveClientAttachLoc
     } catch (ExecutionException e) {
       return Optional.of("cannot query the cluster: " + e.getCause().getMessage());
     } catch (TimeoutException e) {
-      return Optional.of("ZooKeeper does not answer");
+      return Optional.of(NO_ZOOKEEPER);
     } finally {
       if (acquired) {
         contentionCallback = Optional.of(onContention);
+        retained = false;
       } else {
         release(false);
       }
@@ -292,7 +320,7 @@ public final class ClusterWideAttachmentLock implements ExclusiveClientAttachLoc
       throws IOException, InterruptedException, ExecutionException {
     state.lock();
     try {
-      if (contentionCallback.isPresent()) {
+      if (contentionCallback.isPresent() || retained) {
         return false;
       }
       Optional<Claim> next = Optional.empty();
@@ -368,23 +396,52 @@ public final class ClusterWideAttachmentLock implements ExclusiveClientAttachLoc
   /**
    * Releases the lock as soon as possible. The next request for the lock waits until the release
    * has completed.
+   *
+   * <p>While a disk server might still execute a failed write of the client, this node keeps the
+   * lock. It can admit clients itself, because its next connection to that server ends the write.
    */
   @Override
   public void release(boolean detached) {
     state.lock();
     try {
+      boolean wasRetained = retained;
+      retained = (wasRetained || contentionCallback.isPresent()) && isInDoubt();
       contentionCallback = Optional.empty();
-      LockRequest toNullMode = LockRequest.to(LockMode.NL);
-      LockRequest request =
-          detached ? toNullMode.writing(encodeClaim(ownClaim.detached())) : toNullMode;
+      if (retained && !wasRetained) {
+        releaseWhenCertain();
+      }
+      LockRequest plain = LockRequest.to(retained ? LockMode.PW : LockMode.NL);
+      LockRequest request = detached ? plain.writing(encodeClaim(ownClaim.detached())) : plain;
       lastRequest =
           lastRequest.thenCompose(outcome ->
-              outcome instanceof LockOutcome.Granted
+              wasRetained || outcome instanceof LockOutcome.Granted
                   ? lock.convert(request)
                   : CompletableFuture.completedFuture(outcome));
     } finally {
       state.unlock();
     }
+  }
+
+  private boolean isInDoubt() {
+    return hasWritesInDoubt.getAsBoolean() && !array.isOver();
+  }
+
+  private void releaseWhenCertain() {
+    Runnable check =
+        () -> {
+          state.lock();
+          try {
+            if (retained && !isInDoubt()) {
+              release(false);
+            }
+            if (retained) {
+              releaseWhenCertain();
+            }
+          } finally {
+            state.unlock();
+          }
+        };
+    var _ = env.after(RETRY_DELAY.multipliedBy(2), () -> env.ioWhenPossible(check));
   }
 
   @Override

@@ -120,7 +120,12 @@ public final class RestartStateRecorder {
         lastKnownDisks.save();
       }
       return new ClusterWideAttachmentLock(
-          array.shared().get().lockspace(), failover.apply(array.uuid()), env);
+          array.shared().get().lockspace(),
+          failover.apply(array.uuid()),
+          new FailedWriteDoubt(
+              () -> array.clientDevice().counts().failures(),
+              array.shared().get()::hasWritesInDoubt),
+          env);
     }
     return ExclusiveClientAttachLock.processLocal(
         lastKnownDisks.claim(array.uuid()),

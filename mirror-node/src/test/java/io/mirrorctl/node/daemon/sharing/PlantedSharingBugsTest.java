@@ -57,6 +57,20 @@ class PlantedSharingBugsTest {
               "aRevocationWaitsForTheWritesOfItsHost",
               "writes after its revocation"),
           bug(
+              "doubt: a sharer moves while its failed write can still reach a disk",
+              HOST,
+              "awaitWritesInDoubt();",
+              "",
+              "WritesInDoubtTest#theHostCanNeitherMoveNorBeFencedUntilTheDoubtEnds",
+              "to raise a throwable"),
+          bug(
+              "doubt-exclusive: an exclusive client moves while its failed write can reach a disk",
+              LOCK,
+              "hasWritesInDoubt.getAsBoolean() &&",
+              "false &&",
+              "WritesInDoubtTest#anExclusiveClientStaysOnItsNodeWhileAFailedWriteIsInDoubt",
+              "another node during the doubt"),
+          bug(
               "readmit: a revoked client is admitted again",
               GROUP,
               "if (cause.isPresent()) {",
@@ -108,7 +122,7 @@ class PlantedSharingBugsTest {
           bug(
               "own-sharer: an exclusive client's node admits a sharer",
               LOCK,
-              "if (contentionCallback.isPresent()) {",
+              "if (contentionCallback.isPresent() || retained) {",
               "if (false) {",
               "aConnectedExclusiveClientKeepsASharerOutOnEveryNode",
               EXCLUDED),

@@ -15,6 +15,7 @@ import io.mirrorctl.nbd.SharedAttachLock.RefusedException;
 import io.mirrorctl.nbd.SharedAttachLock.Revocation;
 import io.mirrorctl.node.daemon.arrays.ArrayUser;
 import io.mirrorctl.node.daemon.arrays.ClusterWideAttachmentLock;
+import io.mirrorctl.node.daemon.arrays.FailedWriteDoubt;
 import java.io.IOException;
 import java.nio.file.Path;
 import java.time.Duration;
@@ -22,6 +23,7 @@ import java.util.Optional;
 import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.concurrent.atomic.AtomicLong;
 import java.util.function.BooleanSupplier;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.Test;
@@ -66,6 +68,46 @@ class WritesInDoubtTest {
           public void probe() {}
         };
     return node.admit(H1, SHARED.orElseThrow(), reconnecting, connection, WAIT);
+  }
+
+  private ClusterWideAttachmentLock startLock(
+      EmbeddedZooKeeper zookeeper, int number, BooleanSupplier inDoubt) throws IOException {
+    var user = new ArrayUser(zookeeper, number);
+    closer.register(user::close);
+    return new ClusterWideAttachmentLock(
+        user.lockspace(),
+        () -> CompletableFuture.completedFuture(Optional.empty()),
+        inDoubt,
+        user.node().env());
+  }
+
+  private static boolean acquires(ClusterWideAttachmentLock node) throws InterruptedException {
+    return node.acquire(H1, false, WAIT, _ -> Optional.empty(), () -> {}).isEmpty();
+  }
+
+  @Test
+  void anExclusiveClientStaysOnItsNodeWhileAFailedWriteIsInDoubt() throws Exception {
+    var zookeeper = EmbeddedZooKeeper.start(EmbeddedZooKeeper.Options.in(directory));
+    closer.register(zookeeper::close);
+    var failures = new AtomicLong();
+    var disconnected = new AtomicBoolean(true);
+    var a = startLock(zookeeper, 1, new FailedWriteDoubt(failures::get, disconnected::get));
+    var b = startLock(zookeeper, 2, () -> false);
+    patiently().until(() -> acquires(a));
+    a.release(false);
+    patiently().until(() -> acquires(b)); // No request has failed yet.
+    b.release(false);
+
+    patiently().until(() -> acquires(a));
+    failures.incrementAndGet();
+    a.release(false);
+    assertThat(acquires(b)).as("another node during the doubt").isFalse();
+    patiently().until(() -> acquires(a));
+    a.release(true);
+    assertThat(a.lastClaim().wasReleased()).isTrue();
+    assertThat(acquires(b)).as("another node during the doubt").isFalse();
+    disconnected.set(false);
+    patiently().until(() -> acquires(b));
   }
 
   @Test
