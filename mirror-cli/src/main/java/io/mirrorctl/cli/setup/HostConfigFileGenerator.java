@@ -133,7 +133,7 @@ final class HostConfigFileGenerator {
         HEADER
             + """
             [Unit]
-            Description=mirrorctl pool %s
+            Description=Pool %s (mirrorctl)
             Documentation=man:mirrorctl-setup(1)
             # Units stop in reverse order, so the pool is unmounted before its disk disappears.
             After=iscsid.service open-iscsi.service iscsi.service blk-availability.service

@@ -1,5 +1,6 @@
 package io.mirrorctl.cli.command.watch;
 
+import io.mirrorctl.node.daemon.PoolOverview;
 import io.mirrorctl.cli.command.base.HealthReportFormatter;
 import io.mirrorctl.cli.command.base.NodeSubcommand;
 import io.mirrorctl.cli.command.base.WaitReasonPrinter;
@@ -34,9 +35,10 @@ public final class WhyCommand extends NodeSubcommand {
     List<BlockedOperation> waiters = node().call(new NodeRequest.Why(name.map(this::array)));
     CommandOutputReport.Builder report =
         CommandOutputReport.builder().addAll(report(console, waiters));
+    PoolOverview pools = sendIfSupported(new NodeRequest.Pools()).orElse(PoolOverview.NONE);
     sendIfSupported(new NodeRequest.Problems())
         .map(this::relevant)
-        .ifPresent(health -> report.addAll(HealthReportFormatter.of(health, console)));
+        .ifPresent(health -> report.addAll(HealthReportFormatter.of(health, pools, console)));
     console.print(report.build());
     return ExitCode.DONE;
   }

@@ -161,8 +161,8 @@ final class PoolHealthCheck {
     String message =
         pool.fault()
             .map(fault ->
-                "Pool %s is unavailable (%s)%s"
-                    .formatted(pool.name(), fault, volumes.isEmpty() ? "" : ", and " + effect))
+                "Pool %s is unavailable%s. The cause is: %s"
+                    .formatted(pool.name(), volumes.isEmpty() ? "" : ", and " + effect, fault))
             .orElse("In pool %s, %s".formatted(pool.name(), effect));
     boolean rebooting =
         rebootingNodes.stream().anyMatch(node -> pool.name().startsWith(node + ":"));
@@ -230,7 +230,7 @@ final class PoolHealthCheck {
       case NAMESAKE ->
           Optional.of(
               finding.advice(
-                  "Decide which data is current. To use the unclaimed files, run mirrorctl stop %1$s --forget and mirrorctl assemble %1$s --remember --uuid UUID. Otherwise, remove each with mirrorctl delete POOL/FILE --force."
+                  "Decide which data is current. To use the unclaimed files, run mirrorctl stop %1$s --forget and mirrorctl assemble %1$s --remember, adding --uuid with the UUID in their names. Otherwise, remove each with mirrorctl delete POOL/FILE --force."
                       .formatted(volume)));
       case CREATE ->
           Optional.of(
