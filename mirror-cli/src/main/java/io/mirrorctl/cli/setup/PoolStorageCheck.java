@@ -19,6 +19,9 @@ record PoolStorageCheck(HostSystem host) {
   /** The directories that the services see as read-only, because of {@code ProtectSystem=full}. */
   private static final List<String> READ_ONLY = List.of("/usr", "/boot", "/efi", "/etc");
 
+  /** The vendor of the LUNs that nodes serve over iSCSI. */
+  private static final String OWN_SCSI_VENDOR = "MIRRORCT";
+
   private record Mount(String type, String device, String target, String options) {}
 
   /** Checks a directory, and returns the mount point of its file system. */
@@ -76,7 +79,10 @@ record PoolStorageCheck(HostSystem host) {
     }
     Path real = device.toRealPath();
     Path whole = Files.exists(real.resolve("partition")) ? real.resolve("..").normalize() : real;
-    boolean attached = String.valueOf(whole.getFileName()).startsWith("nbd");
+    Path vendor = whole.resolve("device/vendor");
+    boolean attached =
+        String.valueOf(whole.getFileName()).startsWith("nbd")
+            || (Files.exists(vendor) && Files.readString(vendor).startsWith(OWN_SCSI_VENDOR));
     Path loop = whole.resolve("loop/backing_file");
     if (Files.exists(loop)) {
       Path backing = Path.of(Files.readString(loop).strip());

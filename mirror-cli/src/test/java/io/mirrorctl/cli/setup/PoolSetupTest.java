@@ -155,12 +155,14 @@ class PoolSetupTest {
   }
 
   @ParameterizedTest
-  @ValueSource(strings = {"loop3", "nbd3"})
+  @ValueSource(strings = {"loop3", "nbd3", "sdx"})
   void aLogicalVolumeOnAnAttachedArrayIsRefused(String disk) throws IOException {
     String partition = "/sys/block/%1$s/%1$sp1".formatted(disk);
     host.write(partition + "/partition", "1\n");
     if (disk.startsWith("loop")) {
       host.write("/sys/block/loop3/loop/backing_file", "/run/mirrorctl/attach/vol/disk\n");
+    } else if (disk.startsWith("sd")) {
+      host.write("/sys/block/sdx/device/vendor", "MIRRORCT\n");
     }
     Files.createSymbolicLink(
         Files.createDirectories(host.path("/sys/dev/block/9:9/slaves")).resolve("below"),

@@ -1,6 +1,5 @@
 package io.mirrorctl.cli.command.watch;
 
-import io.mirrorctl.node.daemon.PoolOverview;
 import io.mirrorctl.cli.command.base.HealthReportFormatter;
 import io.mirrorctl.cli.command.base.NodeSubcommand;
 import io.mirrorctl.cli.command.base.WaitReasonPrinter;
@@ -10,6 +9,7 @@ import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.BlockedOperation;
 import io.mirrorctl.node.daemon.Health;
 import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.PoolOverview;
 import java.io.IOException;
 import java.util.List;
 import java.util.Optional;
