@@ -1,5 +1,6 @@
 package io.mirrorctl.core.array.internal.integrity;
 
+import io.mirrorctl.core.array.internal.member.AlignedRangeSplitter;
 import io.mirrorctl.core.array.internal.member.Member;
 import io.mirrorctl.core.array.internal.member.ParallelMemberIo;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
@@ -23,6 +24,9 @@ import java.util.concurrent.Executor;
  * checksum label, which {@link ArrayChecksumManager} restores.
  */
 final class AddedSpaceEraser implements SuperblockWriter.ResizeListener {
+  /** The size of one request, which must end within the disk timeout however large the area is. */
+  static final long PIECE_BYTES = 16L << 20;
+
   private final MemberSetManager members;
   private final Optional<ChecksumAreaRelocator> move;
   private final Executor io;
@@ -63,7 +67,11 @@ final class AddedSpaceEraser implements SuperblockWriter.ResizeListener {
     for (long at = added.startBytes(); at < end; ) {
       for (BlockDevice.Extent extent : member.extents(at, end - at)) {
         if (!extent.zero()) {
-          member.writeZeroes(at, extent.length(), WriteOption.NONE);
+          AlignedRangeSplitter.forEach(
+              at,
+              at + extent.length(),
+              PIECE_BYTES,
+              (from, length) -> member.writeZeroes(from, length, WriteOption.NONE));
         }
         at += extent.length();
       }

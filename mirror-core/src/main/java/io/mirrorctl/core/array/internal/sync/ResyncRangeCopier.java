@@ -149,17 +149,17 @@ public final class ResyncRangeCopier {
     return true;
   }
 
-  /** Copies a large hole in one step, or in ordinary steps if it cannot be confirmed. */
+  /**
+   * Passes a large hole in one step if the targets have it too, and otherwise copies it in ordinary
+   * steps. A slow disk could not zero the whole range within its timeout.
+   */
   private boolean copyHole(
       SectorRange range, Predicate<MirrorLeg> isTarget, BooleanSupplier shouldContinue)
       throws IOException {
     try (var _ = rangeLock.acquire(range)) {
-      if (holes.confirm(range).isPresent()) {
-        boolean done = completeCopy(zeroTargets(range, isTarget), Map.of()) == Result.DONE;
-        if (done) {
-          lateWrites.markCopied(range);
-        }
-        return done;
+      if (isHoleOnTargets(range, isTarget) && holes.confirm(range).isPresent()) {
+        lateWrites.markCopied(range);
+        return true;
       }
     }
     long unit = ReadBalancingStrategy.UNIT_BYTES / SectorRange.SECTOR_BYTES;
@@ -173,18 +173,12 @@ public final class ResyncRangeCopier {
     return true;
   }
 
-  private List<ParallelMemberIo.Failure> zeroTargets(
-      SectorRange range, Predicate<MirrorLeg> isTarget) throws IOException {
+  private boolean isHoleOnTargets(SectorRange range, Predicate<MirrorLeg> isTarget)
+      throws IOException {
     gate.enter();
     try {
-      return ParallelMemberIo.run(
-          targets(members.current(), null, isTarget.and(leg -> !leg.isInSync())),
-          leg -> {
-            if (!ParallelMemberIo.isHole(leg, range)) {
-              zero(leg, range);
-            }
-          },
-          io);
+      return targets(members.current(), null, isTarget.and(leg -> !leg.isInSync())).stream()
+          .allMatch(leg -> ParallelMemberIo.isHole(leg, range));
     } finally {
       gate.exit();
     }

@@ -21,11 +21,13 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.VolumeLayout;
 import io.mirrorctl.core.resync.ScrubReport;
 import io.mirrorctl.core.simulation.SimDisk;
+import io.mirrorctl.core.simulation.SimOperation;
 import java.io.IOException;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
 import java.util.UUID;
+import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.atomic.AtomicInteger;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.Test;
@@ -152,6 +154,26 @@ class LargeHolesTest {
         .containsExactly(SectorRange.coveringBytes(DATA, EXTENT));
     assertThat(used.peek(dataStart(used) + DATA, EXTENT))
         .isEqualTo(disks.getFirst().peek(dataStart(used) + DATA, EXTENT));
+  }
+
+  @Test
+  void aTargetThatHoldsDataIsZeroedInOrdinarySteps() throws IOException {
+    SimDisk used = file("c");
+    used.corrupt(dataStart(disks.getFirst()) + 100 * MIB, bytes(9, EXTENT));
+    List<Long> lengths = new CopyOnWriteArrayList<>();
+    used.setHook(
+        request -> {
+          if (request.kind() == SimOperation.Kind.ZERO) {
+            lengths.add(request.length());
+          }
+        });
+    mirror.array().members().fail("b");
+
+    mirror.array().members().add(used, true);
+    ArrayRig.awaitInSync(mirror);
+
+    assertThat(allocated(used)).isEmpty();
+    assertThat(lengths).isNotEmpty().allMatch(length -> length <= MIB);
   }
 
   @Test

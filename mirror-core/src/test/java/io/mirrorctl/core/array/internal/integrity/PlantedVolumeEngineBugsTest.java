@@ -63,8 +63,8 @@ class PlantedVolumeEngineBugsTest {
             PlantedBug.of(
                 "hole1: a rebuild passes a large hole without zeroing the target",
                 "core/array/internal/sync/ResyncRangeCopier",
-                "if (!ParallelMemberIo.isHole(leg, range)) {",
-                "if (false) {"),
+                "isHoleOnTargets(range, isTarget) &&",
+                ""),
             "LargeHolesTest#aRebuildPreservesHolesAndErasesOldData",
             "allocated ranges"),
         Arguments.of(

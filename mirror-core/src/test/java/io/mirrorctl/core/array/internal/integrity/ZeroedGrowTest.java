@@ -223,6 +223,28 @@ class ZeroedGrowTest {
   }
 
   @Test
+  void aLargeAreaIsZeroedInPieces() throws IOException {
+    int pieceBytes = (int) AddedSpaceEraser.PIECE_BYTES;
+    int blocks = 2 * pieceBytes / BLOCK_BYTES;
+    List<SimDisk> disks = volume(1, blocks);
+    SimDisk disk = disks.getFirst();
+    disk.corrupt(ArrayRig.dataStart(disk) + (1 << 20), ArrayRig.bytes(9, pieceBytes + (1 << 20)));
+    try (MirrorArray array = assemble(disks)) {
+      disk.setHook(
+          request -> {
+            if (request.kind() == SimOperation.Kind.ZERO && request.length() > pieceBytes) {
+              throw new DeviceException(IoFailure.TIMEOUT, "the request takes too long");
+            }
+          });
+
+      grow(array, blocks);
+
+      assertThat(array.status().degraded()).isFalse();
+      assertZeroesFrom(BLOCKS, disks);
+    }
+  }
+
+  @Test
   void formerChecksumsAreZeroedWhileChecksumsAreOff() throws IOException {
     List<SimDisk> disks = volume(1, LARGEST);
     try (MirrorArray array = assemble(disks)) {
