@@ -4,9 +4,13 @@ import io.mirrorctl.cli.host.HostSystem;
 import io.mirrorctl.cli.setup.HostConfigInstaller.Step;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.pool.PoolMarker;
+import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.answer.ExitCode;
 import java.io.IOException;
+import java.nio.file.DirectoryStream;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.nio.file.attribute.PosixFilePermissions;
 import java.util.Optional;
 import java.util.OptionalDouble;
 import java.util.function.Consumer;
@@ -29,12 +33,35 @@ record PoolPreparer(HostSystem host, boolean dryRun, Consumer<Step> steps) {
           disk.format(marker);
         }
       }
-    } else if (PoolMarker.read(Path.of(pool.directory())).isEmpty()) {
+      return;
+    }
+    Path directory = Path.of(pool.directory());
+    if (!dryRun) {
+      takeOver(directory);
+    }
+    if (PoolMarker.read(directory).isEmpty()) {
       steps.accept(new Step("mark", pool.directory()));
       if (!dryRun) {
-        Path directory = Path.of(pool.directory());
         marker.write(directory);
-        Files.setOwner(directory, Files.getOwner(directory.resolve(PoolMarker.FILE_NAME)));
+      }
+    }
+  }
+
+  /**
+   * Locks the previous owner out of a directory. Links in the place of the pool's own files are
+   * refused, because {@code setup} and the server would write through them.
+   */
+  private static void takeOver(Path directory) throws IOException {
+    Files.setOwner(directory, Files.getOwner(Path.of("/proc/self")));
+    Files.setPosixFilePermissions(directory, PosixFilePermissions.fromString("rwx------"));
+    try (DirectoryStream<Path> own = Files.newDirectoryStream(directory, ".mirrorctl-*")) {
+      for (Path file : own) {
+        if (Files.isSymbolicLink(file)) {
+          throw new CommandException(
+              ExitCode.PROTECTED,
+              "%s is a symbolic link, so the pool would write to another file; remove the link"
+                  .formatted(file));
+        }
       }
     }
   }

@@ -123,6 +123,27 @@ class PoolSetupTest {
   }
 
   @Test
+  void theOwnerOfAnAdoptedDirectoryLosesAccess() throws IOException {
+    HostPrerequisites.requireRoot();
+    new PoolMarker(new UUID(1, 2), Optional.empty(), 1, false).write(pool);
+    Files.setAttribute(pool, "unix:uid", 65534);
+
+    setup(0, "--pool", pool);
+
+    assertThat(Files.getAttribute(pool, "unix:uid")).isEqualTo(0);
+  }
+
+  @Test
+  void theMarkerIsNotWrittenThroughALink() throws IOException {
+    Path other = Files.writeString(directory.resolve("other"), "data");
+    Files.createSymbolicLink(pool.resolve(PoolMarker.FILE_NAME + ".new"), other);
+
+    setupWithoutChanges(4, "--pool", pool);
+
+    assertThat(other).hasContent("data");
+  }
+
+  @Test
   void anUnmountedPoolIsNeverMarkedAgain() throws IOException {
     setup(0, "--pool", pool);
     Files.delete(pool.resolve(PoolMarker.FILE_NAME));
