@@ -1,5 +1,6 @@
 package io.mirrorctl.nbd.client;
 
+import static io.mirrorctl.core.pool.PoolContract.assertRefused;
 import static io.mirrorctl.nbd.FencedServer.node;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatExceptionOfType;
@@ -11,6 +12,11 @@ import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.StallTolerantClock;
+import io.mirrorctl.core.pool.DirectoryPool;
+import io.mirrorctl.core.pool.MemberFileName;
+import io.mirrorctl.core.pool.MemberFileSize;
+import io.mirrorctl.core.pool.PoolException.Reason;
+import io.mirrorctl.core.pool.PoolMarker;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.nbd.Certificates;
 import io.mirrorctl.nbd.NbdClientTls;
@@ -20,6 +26,7 @@ import io.mirrorctl.nbd.server.DiskFencingEnforcer;
 import io.mirrorctl.nbd.server.NbdExports;
 import io.mirrorctl.nbd.server.NbdServer;
 import io.mirrorctl.nbd.server.NbdServerConfig;
+import io.mirrorctl.nbd.server.ServedPool;
 import io.mirrorctl.net.Endpoint;
 import java.io.IOException;
 import java.nio.ByteBuffer;
@@ -29,6 +36,7 @@ import java.nio.file.attribute.PosixFilePermissions;
 import java.time.Duration;
 import java.util.Map;
 import java.util.Optional;
+import java.util.OptionalDouble;
 import java.util.OptionalInt;
 import java.util.UUID;
 import org.junit.jupiter.api.AfterEach;
@@ -59,25 +67,25 @@ class LocalDiskServerTest {
             .presenting(certificates.file("client-cert.pem"), certificates.file("client-key.pem"));
   }
 
-  private void start() throws IOException {
-    var exports = new NbdExports();
-    exports.add("disk", disk, "");
+  private static NbdServerConfig config() {
     NbdTls tls =
         NbdTls.of(
                 NbdTls.Mode.REQUIRE,
                 certificates.file("server-cert.pem"),
                 certificates.file("server-key.pem"))
             .withClientAuthority(certificates.file("ca-cert.pem"));
+    return NbdServerConfig.on(new Endpoint.Tcp("127.0.0.1", 0)).withTls(tls);
+  }
+
+  private void start() throws IOException {
+    var exports = new NbdExports();
+    exports.add("disk", disk, "");
     var fences =
         DiskFencingEnforcer.load(
             directory.resolve("fences"), new UUID(1, 1), false, env.ticker(), TestTimeout.AFTER);
     server =
         NbdServer.start(
-            NbdServerConfig.on(new Endpoint.Tcp("127.0.0.1", 0)).withTls(tls),
-            exports,
-            Optional.of(fences),
-            Optional.of(socket().getParent()),
-            env);
+            config(), exports, Optional.of(fences), Optional.of(socket().getParent()), env);
     uri = new NbdUri(true, server.addresses().getFirst(), "disk", Optional.of("localhost"));
   }
 
@@ -134,6 +142,36 @@ class LocalDiskServerTest {
         .isEqualTo(PosixFilePermissions.fromString("rwx------"));
     server.close();
     assertThat(socket()).doesNotExist();
+  }
+
+  @Test
+  void aPoolIsChangedOverTlsAndItsFilesUseTheSocket() throws Exception {
+    Path files = Files.createDirectory(directory.resolve("pool"));
+    UUID uuid = PoolMarker.adopt(files, Optional.of("c"), OptionalDouble.empty(), env).uuid();
+    var file = new MemberFileName("db", new UUID(1, 1), 1, false);
+    try (var pool = new ServedPool(DirectoryPool.served(files, uuid, env), "", one -> one, env)) {
+      server = NbdServer.start(config(), pool, Optional.of(socket().getParent()), env);
+      uri = new NbdUri(true, server.addresses().getFirst(), "" + file, Optional.of("localhost"));
+      var remote = new RemotePool(uri, uuid, trusted, Optional.of(node(1, 6)), env);
+      remote.claim("c");
+      remote.create(file, MemberFileSize.sparse(4096));
+      var stranger = new RemotePool(uri, uuid, certificates.trusting(), remote.node(), env);
+      assertRefused(Reason.UNAVAILABLE, () -> stranger.remove(file));
+
+      try (NbdDevice victim = connect(2, trusted);
+          NbdDevice survivor = connect(1, trusted)) {
+        write(victim, 1);
+        assertThat(localConnections()).isEqualTo(2);
+        remote.extend(file, MemberFileSize.sparse(8192));
+        assertThat(survivor.remeasure()).isEqualTo(8192);
+
+        assertThat(survivor.fence(Map.of(2, 7L))).isEqualTo(FenceResult.DONE);
+
+        assertThatExceptionOfType(DeviceException.class).isThrownBy(() -> write(victim, 2));
+      }
+      assertThat(Files.readAllBytes(files.resolve("" + file))).startsWith(1);
+      server.close();
+    }
   }
 
   @Test

@@ -161,12 +161,11 @@ class LargeHolesTest {
     SimDisk used = file("c");
     used.corrupt(dataStart(disks.getFirst()) + 100 * MIB, bytes(9, EXTENT));
     List<Long> lengths = new CopyOnWriteArrayList<>();
-    used.setHook(
-        request -> {
-          if (request.kind() == SimOperation.Kind.ZERO) {
-            lengths.add(request.length());
-          }
-        });
+    used.setHook(request -> {
+      if (request.kind() == SimOperation.Kind.ZERO) {
+        lengths.add(request.length());
+      }
+    });
     mirror.array().members().fail("b");
 
     mirror.array().members().add(used, true);

@@ -230,12 +230,11 @@ class ZeroedGrowTest {
     SimDisk disk = disks.getFirst();
     disk.corrupt(ArrayRig.dataStart(disk) + (1 << 20), ArrayRig.bytes(9, pieceBytes + (1 << 20)));
     try (MirrorArray array = assemble(disks)) {
-      disk.setHook(
-          request -> {
-            if (request.kind() == SimOperation.Kind.ZERO && request.length() > pieceBytes) {
-              throw new DeviceException(IoFailure.TIMEOUT, "the request takes too long");
-            }
-          });
+      disk.setHook(request -> {
+        if (request.kind() == SimOperation.Kind.ZERO && request.length() > pieceBytes) {
+          throw new DeviceException(IoFailure.TIMEOUT, "the request takes too long");
+        }
+      });
 
       grow(array, blocks);
 
