@@ -22,6 +22,9 @@ record PoolStorageCheck(HostSystem host) {
   /** The vendor of the LUNs that nodes serve over iSCSI. */
   private static final String OWN_SCSI_VENDOR = "MIRRORCT";
 
+  private static final int WRITABLE_BY_ALL = 0002;
+  private static final int STICKY = 01000;
+
   private record Mount(String type, String device, String target, String options) {}
 
   /** Checks a directory, and returns the mount point of its file system. */
@@ -33,6 +36,7 @@ record PoolStorageCheck(HostSystem host) {
           directory,
           protectedPath);
     }
+    checkParents(directory);
     Mount mount = mountOf(directory);
     checkArgument(
         List.of("xfs", "ext4").contains(mount.type),
@@ -45,6 +49,21 @@ record PoolStorageCheck(HostSystem host) {
         directory);
     checkLocal(directory, host.path("/sys/dev/block/" + mount.device));
     return mount.target;
+  }
+
+  /** Checks that no other user can put a directory of their own in the place of the pool. */
+  private static void checkParents(Path pool) throws IOException {
+    Object self = Files.getAttribute(Path.of("/proc/self"), "unix:uid");
+    for (Path parent = pool.getParent(); parent != null; parent = parent.getParent()) {
+      Object owner = Files.getAttribute(parent, "unix:uid");
+      int mode = (int) Files.getAttribute(parent, "unix:mode");
+      checkArgument(
+          (owner.equals(0) || owner.equals(self))
+              && (mode & (WRITABLE_BY_ALL | STICKY)) != WRITABLE_BY_ALL,
+          "%s cannot be a pool, because another user can replace the contents of %s; choose a directory whose parents only root can change, such as one in /srv",
+          pool,
+          parent);
+    }
   }
 
   void checkDisk(Path disk) throws IOException {

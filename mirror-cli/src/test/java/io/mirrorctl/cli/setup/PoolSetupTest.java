@@ -134,6 +134,21 @@ class PoolSetupTest {
   }
 
   @Test
+  void aDirectoryThatAnotherUserCouldReplaceIsRefused() throws IOException {
+    HostPrerequisites.requireRoot();
+    Path parent = Files.createDirectory(directory.resolve("home"));
+    Path below = Files.createDirectory(parent.resolve("pool"));
+
+    Files.setAttribute(parent, "unix:mode", 0777);
+    setupWithoutChanges(2, "--pool", below);
+    Files.setAttribute(parent, "unix:mode", 0755);
+    Files.setAttribute(parent, "unix:uid", 65534);
+    setupWithoutChanges(2, "--pool", below);
+    Files.setAttribute(parent, "unix:uid", 0);
+    setup(0, "--pool", below);
+  }
+
+  @Test
   void theMarkerIsNotWrittenThroughALink() throws IOException {
     Path other = Files.writeString(directory.resolve("other"), "data");
     Files.createSymbolicLink(pool.resolve(PoolMarker.FILE_NAME + ".new"), other);
