@@ -1,5 +1,6 @@
 package io.mirrorctl.dlm.cluster;
 
+import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.log.Slf4jLoggerBridge;
 import io.mirrorctl.dlm.member.FenceAgent;
@@ -88,8 +89,12 @@ final class StorageFenceAgent implements FenceAgent {
     }
     Answer answer = new Answer.Fenced();
     for (CompletableFuture<Answer> one : answers) {
-      if (one.join() instanceof Answer.NotYet notYet) {
-        answer = notYet;
+      try {
+        if (Await.uninterruptibly(one, "fencing " + victim) instanceof Answer.NotYet notYet) {
+          answer = notYet;
+        }
+      } catch (IOException e) {
+        answer = new Answer.NotYet(e.getMessage());
       }
     }
     return answer;
