@@ -153,7 +153,14 @@ public final class ArrayResizer {
               .formatted(access.name()));
     }
     redo.checkNotReserved();
-    checkBitmapFits(set, new BitmapGeometry(sectors, bitmap.geometry().chunkBytes()));
+    try {
+      checkBitmapFits(set, new BitmapGeometry(sectors, bitmap.geometry().chunkBytes()));
+    } catch (ArrayException e) {
+      // The usual advice is to change the bitmap, which a volume does not allow.
+      throw ArrayException.failed(
+          "%s cannot grow that far, because its bitmap would not fit; choose a smaller --size, or create a larger volume and copy the data to it"
+              .formatted(access.name()));
+    }
     cluster.checkSize(sectors);
   }
 
