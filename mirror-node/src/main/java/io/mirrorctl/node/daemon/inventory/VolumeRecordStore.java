@@ -59,6 +59,9 @@ public final class VolumeRecordStore implements VolumeStore {
    */
   private @Nullable ClusterNode holder;
 
+  /** The listener for the changes of local records, which no watch reports. */
+  private volatile Runnable onLocalChange = () -> {};
+
   VolumeRecordStore(Optional<ClusterMembership> membership, Optional<FileRecordStore> local) {
     this.membership = membership;
     if (membership.isPresent()) {
@@ -84,10 +87,13 @@ public final class VolumeRecordStore implements VolumeStore {
   }
 
   /**
-   * Makes the node's current incarnation call a listener whenever another node may have changed a
+   * Makes the node's current incarnation call a listener whenever any node may have changed a
    * record. It also repeats a release of the lock that has failed. Call it periodically.
    */
   public void maintain(Runnable listener) throws IOException {
+    if (membership.isEmpty()) {
+      onLocalChange = listener;
+    }
     for (Optional<NamedTextRecordStore> store : List.of(records, settings)) {
       if (store.orElse(null) instanceof ZooKeeperRecordStore shared) {
         shared.watch(listener);
@@ -175,6 +181,14 @@ public final class VolumeRecordStore implements VolumeStore {
 
   @Override
   public void update(String key, Change change) throws IOException {
+    try {
+      write(key, change);
+    } finally {
+      onLocalChange.run();
+    }
+  }
+
+  private void write(String key, Change change) throws IOException {
     records()
         .change(
             key,
