@@ -20,7 +20,8 @@ import java.util.UUID;
 /**
  * Removes what this node has stored about volumes that have been deleted. The record of a deleted
  * volume may be gone before this node has seen it. A volume without a record therefore counts as
- * deleted once all pools show that none of its files is left.
+ * deleted once all pools show that none of its files is left. A deleted record alone is no proof
+ * either, because it may stand for one unclaimed file, or for a create in a restored store.
  *
  * <p>Threading: one thread at a time.
  */
@@ -32,6 +33,9 @@ final class LocalStateEraser {
 
   /** The volumes of which this node may have state. */
   private final Set<UUID> known = new HashSet<>();
+
+  /** The known volumes whose last record was a deleted one. */
+  private final Set<UUID> deleted = new HashSet<>();
 
   LocalStateEraser(
       NodeConfig config,
@@ -53,8 +57,14 @@ final class LocalStateEraser {
   void run(Map<UUID, VolumeRecord> records) throws IOException {
     for (UUID volume : tracked()) {
       VolumeRecord record = records.get(volume);
-      boolean isDeleted = record != null ? record.state() == State.DELETED : hasNoFiles(volume);
-      if (isDeleted && !arrays.uses(volume)) {
+      if (record != null && record.state() != State.DELETED) {
+        deleted.remove(volume);
+        continue;
+      }
+      if (record != null) {
+        deleted.add(volume);
+      }
+      if (hasNoFiles(volume) && !arrays.uses(volume)) {
         erase(volume);
       }
     }
@@ -71,10 +81,10 @@ final class LocalStateEraser {
         && all.stream()
             .allMatch(pool ->
                 pool.status()
-                    .filter(status ->
+                    .map(status ->
                         status.files().stream()
                             .noneMatch(file -> file.name().array().equals(volume)))
-                    .isPresent());
+                    .orElse(deleted.contains(volume)));
   }
 
   private void erase(UUID volume) throws IOException {
@@ -84,6 +94,7 @@ final class LocalStateEraser {
     }
     reAdd.erase(volume);
     arrays.erase(volume);
+    deleted.remove(volume);
     synchronized (this) {
       known.remove(volume);
     }
