@@ -14,6 +14,7 @@ import io.mirrorctl.node.targets.TargetChangeRequest;
 import java.io.IOException;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.Map;
 import java.util.Optional;
 import java.util.UUID;
 
@@ -177,8 +178,11 @@ public final class VolumeRequestFilter {
   public boolean remember(String name) throws IOException {
     RunningArray array = arrays.find(name);
     if (!array.isVolume()) {
-      declarations.reload();
-      if (declarations.records().orElseThrow().values().stream()
+      // An unshared array is recorded locally, which must work without ZooKeeper.
+      if (array.isShared()) {
+        declarations.reload();
+      }
+      if (declarations.records().orElseGet(Map::of).values().stream()
           .anyMatch(record -> record.name().equals(name))) {
         volumes.releaseName(name);
       }
