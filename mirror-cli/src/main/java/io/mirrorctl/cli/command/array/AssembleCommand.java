@@ -5,15 +5,20 @@ import io.mirrorctl.cli.host.MdadmAutoAssemblyExclusion;
 import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.core.format.MdUuid;
+import io.mirrorctl.core.pool.MemberFileName;
+import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.ArrayDetail;
 import io.mirrorctl.node.daemon.DiskScanResult;
 import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.PoolOverview;
 import io.mirrorctl.node.daemon.VolumeChange;
+import io.mirrorctl.node.daemon.disks.PoolFileNames;
 import java.io.IOException;
 import java.util.List;
 import java.util.Locale;
 import java.util.Optional;
+import java.util.UUID;
 import picocli.CommandLine.Command;
 import picocli.CommandLine.Option;
 import picocli.CommandLine.ParameterException;
@@ -153,6 +158,9 @@ public final class AssembleCommand extends NodeSubcommand {
     PoolArguments pools = PoolArguments.query(node());
     boolean hasOptions = run || readOnly || force || coherent;
     if (pools.isVolume(array) && uuid.isEmpty()) {
+      if (remember && !isRunning(array)) {
+        checkNoNamesake(pools.overview(), array);
+      }
       return remember && !hasOptions && isRunning(array)
           ? new NodeRequest.Detail(array)
           : new VolumeChange.Start(array, run, readOnly, force, coherent);
@@ -167,6 +175,30 @@ public final class AssembleCommand extends NodeSubcommand {
     return uuid.isPresent() || mayBeUnclaimed
         ? new VolumeChange.Adopt(array, uuid.map(text -> parseArgument(() -> MdUuid.parse(text))))
         : new NodeRequest.Detail(array);
+  }
+
+  /** A restored record can describe old data, while the operator means to adopt the new files. */
+  private static void checkNoNamesake(PoolOverview pools, String array) throws CommandException {
+    List<UUID> recorded =
+        pools.volume(array).orElseThrow().members().stream()
+            .flatMap(member -> PoolFileNames.of(member.disk()).stream())
+            .map(MemberFileName::array)
+            .toList();
+    List<String> others =
+        pools.files().stream()
+            .filter(file -> file.state().equals(PoolOverview.UnusedFile.UNCLAIMED))
+            .flatMap(file -> MemberFileName.tryParse(file.file()).stream())
+            .filter(file -> file.volume().equals(array) && !file.temporary())
+            .filter(file -> !recorded.contains(file.array()))
+            .map(file -> MdUuid.format(file.array()))
+            .distinct()
+            .toList();
+    if (!others.isEmpty()) {
+      throw new CommandException(
+          ExitCode.PROTECTED,
+          "unclaimed files belong to another volume named %1$s, with the UUID %2$s, which may be the newer one; to use it, run mirrorctl stop %1$s --forget, and repeat the command with its --uuid; to start the recorded volume, omit --remember"
+              .formatted(array, String.join(" or ", others)));
+    }
   }
 
   private boolean isRunning(String array) throws IOException, InterruptedException {
