@@ -1,5 +1,7 @@
 package io.mirrorctl.cli.command.array;
 
+import org.apache.zookeeper.ZooKeeper;
+import org.apache.zookeeper.ZKUtil;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.awaitility.Awaitility.await;
 
@@ -93,6 +95,27 @@ final class VolumeHosts implements AutoCloseable {
                   : files.toString()));
     }
     return host;
+  }
+
+  /** Returns the files in the hosts' pools and state directories. */
+  List<String> files() throws IOException {
+    List<String> all = new ArrayList<>();
+    for (Host host : hosts) {
+      try (Stream<Path> files = Files.walk(host.home)) {
+        files.forEach(file -> all.add(directory.relativize(file).toString()));
+      }
+    }
+    return all;
+  }
+
+  /** Returns the paths of all ZooKeeper entries. */
+  List<String> entries() throws Exception {
+    var client = new ZooKeeper(zookeeper().connectString(), 30_000, _ -> {});
+    try {
+      return ZKUtil.listSubTreeBFS(client, "/");
+    } finally {
+      client.close();
+    }
   }
 
   static void eventually(ThrowingRunnable check) {

@@ -1,0 +1,196 @@
+package io.mirrorctl.cli.command.array;
+
+import java.util.concurrent.Callable;
+import io.mirrorctl.node.targets.TargetChangeRequest;
+import java.util.concurrent.atomic.AtomicReference;
+import io.mirrorctl.core.env.Await;
+import io.mirrorctl.core.block.BlockDevice;
+import java.nio.ByteBuffer;
+import java.util.concurrent.CompletableFuture;
+import java.time.Duration;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.nbd.client.FailoverClient;
+import io.mirrorctl.nbd.failover.FailoverCommands;
+import io.mirrorctl.nbd.failover.FailoverRecord;
+import io.mirrorctl.nbd.failover.FailoverRequest;
+import java.io.IOException;
+import java.util.List;
+import java.util.Map;
+import io.mirrorctl.core.format.MdUuid;
+import io.mirrorctl.nbd.client.NbdClientConfig;
+import io.mirrorctl.nbd.client.NbdDevice;
+import java.util.Optional;
+import java.nio.file.Path;
+import io.mirrorctl.nbd.SharedAccess;
+import java.util.UUID;
+import io.mirrorctl.core.block.WriteOption;
+import static io.mirrorctl.cli.command.array.VolumeHosts.eventually;
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
+
+import io.mirrorctl.cli.command.array.VolumeHosts.Host;
+import io.mirrorctl.iscsi.PlainInitiator;
+import io.mirrorctl.nbd.ExclusiveClientAttachLock.Client;
+import io.mirrorctl.nbd.failover.FailoverRequest.Intent;
+import org.apache.zookeeper.CreateMode;
+import org.apache.zookeeper.KeeperException;
+import org.apache.zookeeper.ZooDefs;
+import org.apache.zookeeper.ZooKeeper;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Tag;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
+
+/** Uses a volume in every way through one node, and tries to delete it through another. */
+class DeleteInUseTest {
+  private static final NbdClientConfig CONFIG =
+      NbdClientConfig.DEFAULT.withRetryLimit(Duration.ZERO);
+  private static final Client CLIENT = new Client(new UUID(7, 7), "client");
+
+  @TempDir Path directory;
+  private final Env env = Env.system();
+  private VolumeHosts hosts;
+  private Host deleting;
+  private Host serving;
+
+  @BeforeEach
+  void start() throws Exception {
+    hosts = VolumeHosts.cluster(directory);
+    deleting = hosts.start("h1", "p");
+    serving = hosts.start("h2", "p");
+    deleting.run(0, "create", "db", "--size=2M");
+    serving.awaitCopiesIn("db", "h1:p", "h2:p");
+  }
+
+  @AfterEach
+  void stop() throws IOException {
+    hosts.close();
+  }
+
+  private void assertRefused() throws IOException {
+    deleting.run(4, "delete", "db", "--force");
+    assertThat(serving.files("p")).hasSize(1);
+  }
+
+  /** Repeats an attempt, because a node admits clients again shortly after a refused deletion. */
+  private static <T> T admitted(Callable<T> attempt) {
+    var result = new AtomicReference<T>();
+    eventually(() -> result.set(attempt.call()));
+    return result.get();
+  }
+
+  private static void use(BlockDevice device) throws IOException {
+    device.write(0, ByteBuffer.wrap(VolumeHosts.filled(4096, 7)), WriteOption.ONLY_DURABLE);
+  }
+
+  @Test
+  void anOpenVolumeIsNotDeleted() throws Exception {
+    try (BlockDevice device = serving.node().device("db")) {
+      assertRefused();
+      use(device);
+    }
+    try (NbdDevice device = admitted(() -> NbdDevice.connect(serving.uri("db"), CONFIG, env))) {
+      assertRefused();
+      use(device);
+    }
+    eventually(() -> deleting.run(0, "delete", "db", "--force"));
+  }
+
+  @Test
+  @Tag("slow")
+  void anAttachedVolumeIsNotDeleted() throws Exception {
+    try (NbdDevice device = NbdDevice.attach(serving.uri("db"), CONFIG, CLIENT, false, env)) {
+      assertRefused();
+      use(device);
+    }
+    assertRefused(); // The volume is reserved for the disconnected host.
+    admitted(() -> NbdDevice.attach(serving.uri("db"), CONFIG, CLIENT, true, env)).detach();
+
+    var sharing = Optional.of(new SharedAccess(Duration.ofHours(1)));
+    var sharer = new Client(new UUID(8, 8), "sharer");
+    try (NbdDevice device =
+        admitted(() -> NbdDevice.attach(serving.uri("db"), CONFIG, sharer, sharing, false, env))) {
+      assertRefused();
+      use(device);
+    }
+    assertRefused();
+    admitted(() -> NbdDevice.attach(serving.uri("db"), CONFIG, sharer, sharing, true, env)).detach();
+
+    UUID array = MdUuid.parse(serving.detail("db").uuid());
+    try (var failover = new FailoverClient(serving.uri("db"), CONFIG, env)) {
+      var standby = new Client(Client.failoverId(1, env.random()), "standby");
+      FailoverRecord _ =
+          admitted(() ->
+              FailoverCommands.run(
+                      List.of(failover),
+                      new FailoverRequest.Heartbeat(
+                          new FailoverRequest.Enrollment(array, "db", standby.name(), Map.of()),
+                          standby.id(),
+                          1,
+                          1,
+                          Intent.WAIT,
+                          false,
+                          true,
+                          Optional.empty(),
+                          Optional.empty(),
+                          Optional.empty()))
+                  .record());
+      assertRefused();
+      var _ = FailoverCommands.run(List.of(failover), new FailoverRequest.Withdraw(array, "standby"));
+    }
+    eventually(() -> deleting.run(0, "delete", "db", "--force"));
+    eventually(() -> assertThat(hosts.entries()).noneMatch(path -> path.contains(array.toString())));
+  }
+
+  @Test
+  @Tag("slow")
+  void aLunIsNotDeleted() throws Exception {
+    UUID array = MdUuid.parse(serving.detail("db").uuid());
+    deleting.run(0, "target", "create", PlainInitiator.TARGET);
+    deleting.run(0, "target", "map", PlainInitiator.TARGET, "db");
+    deleting.run(0, "target", "allow", PlainInitiator.TARGET, TargetChangeRequest.ANY);
+    serving.run(4, "delete", "db", "--force");
+    try (var initiator =
+        PlainInitiator.loginWithRetries(deleting.node().iscsiAddresses().getFirst())) {
+      initiator.write(3, 'x');
+      deleting.run(0, "grow", "db", "--size=8M");
+      assertRefused();
+    }
+    try (var initiator =
+        PlainInitiator.loginWithRetries(deleting.node().iscsiAddresses().getFirst())) {
+      assertThat(initiator.read(3)).isEqualTo('x');
+    }
+    eventually(() -> deleting.run(0, "target", "unmap", PlainInitiator.TARGET, "0"));
+    eventually(() -> serving.run(0, "delete", "db", "--force"));
+    eventually(() -> assertThat(hosts.entries()).noneMatch(path -> path.contains(array.toString())));
+  }
+
+  @Test
+  void noClientIsAdmittedWhileADeletionIsInProgress() throws Exception {
+    CompletableFuture<?> deletion;
+    // The command waits for the lock of the records, after all nodes have answered.
+    var holder = new ZooKeeper(hosts.zookeeper().connectString(), 30_000, _ -> {});
+    try {
+      String locks =
+          hosts.entries().stream().filter(path -> path.endsWith("/volume-locks")).findAny().get();
+      String _ =
+          admitted(() ->
+              holder.create(
+                  locks + "/records", new byte[0], ZooDefs.Ids.OPEN_ACL_UNSAFE, CreateMode.EPHEMERAL));
+      deletion = Await.start(env.io(), () -> deleting.run(0, "delete", "db", "--force"));
+      eventually(() -> assertThat(hosts.entries()).anyMatch(path -> path.matches(".*/deleting/.*@.*")));
+
+      assertThatThrownBy(() -> serving.node().device("db").close(), "a Java program is admitted")
+          .isInstanceOf(IOException.class);
+      assertThatThrownBy(
+              () -> NbdDevice.connect(serving.uri("db"), CONFIG, env).close(), "a client is admitted")
+          .isInstanceOf(IOException.class);
+    } finally {
+      holder.close();
+    }
+    var _ = deletion.get();
+    deleting.run(0, "create", "db", "--size=2M");
+    eventually(() -> NbdDevice.connect(serving.uri("db"), CONFIG, env).close());
+  }
+}

@@ -1,0 +1,35 @@
+package io.mirrorctl.cli.command.array;
+
+import io.mirrorctl.core.SuppressLogging;
+import io.mirrorctl.planted.PlantedBug;
+import org.junit.jupiter.api.Tag;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.extension.ExtendWith;
+
+/** Verifies that a test fails when a rule that keeps a used volume from being deleted is removed. */
+@ExtendWith(SuppressLogging.class)
+@Tag("slow")
+class PlantedDeletionBugsTest {
+  private static final String TEST = "cli.command.array.DeleteInUseTest#";
+
+  @Test
+  void anObjectionIsIgnored() throws Exception {
+    PlantedBug.of(
+            "volume-delete-objection: a delete ignores the clients of other nodes",
+            "node/daemon/volumes/DeletionGuard",
+            "refuseIfUsed(request.volume(), answer.orElse(\"\"));",
+            "")
+        .assertFoundBy(TEST + "anOpenVolumeIsNotDeleted", "[delete, db, --force]");
+  }
+
+  @Test
+  void aClientIsAdmitted() throws Exception {
+    PlantedBug.of(
+            "volume-delete-bar: a node admits a client after it has agreed to a delete",
+            "node/daemon/volumes/VolumeUsers",
+            "volumes.forEach(name -> exports.refuseNewClients(name, beingDeleted(name)));",
+            "")
+        .assertFoundBy(
+            TEST + "noClientIsAdmittedWhileADeletionIsInProgress", "a client is admitted");
+  }
+}
