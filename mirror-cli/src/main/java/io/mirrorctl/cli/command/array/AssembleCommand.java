@@ -31,7 +31,8 @@ import picocli.CommandLine.Parameters;
     customSynopsis = {
       "mirrorctl assemble NAME DISK... [--run] [--readonly] [--force] [--coherent] [--socket PATH]",
       "       mirrorctl assemble NAME [DISK...] --remember [--socket PATH]",
-      "       mirrorctl assemble VOLUME [--run] [--force] [--remember [--uuid UUID]] [--socket PATH]",
+      "       mirrorctl assemble NAME [--run] [--readonly] [--force] [--socket PATH]",
+      "       mirrorctl assemble NAME --remember --uuid UUID [--socket PATH]",
       "       mirrorctl assemble --volumes [--run] [--socket PATH]",
       "       mirrorctl assemble --scan [--socket PATH]"
     })

@@ -71,7 +71,7 @@ record VolumeCreation(NodeClient node, VolumeChange.Create request, Console cons
       throw e.code() == ExitCode.NO_NODE
           ? new CommandException(
               e.code(),
-              "%s; a volume needs a node with pools, so on a new host, first run mirrorctl setup with --pool"
+              "%s; a volume needs a node with pools, so on a new host, first run mirrorctl setup --pool DIRECTORY"
                   .formatted(e.getMessage()),
               e)
           : e;

@@ -266,7 +266,7 @@ public final class VolumeRecordStore implements VolumeStore {
       if (reported.add(SETTINGS + "/" + DRAINED)) {
         LOG.log(
             Level.WARNING,
-            "cannot read the list of pools that are being emptied: {0}; repeat mirrorctl replace --pool",
+            "cannot read the list of pools that are being emptied: {0}; repeat mirrorctl replace --pool HOST:POOL",
             e.getMessage());
       }
     }

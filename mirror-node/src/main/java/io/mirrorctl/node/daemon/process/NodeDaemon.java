@@ -168,9 +168,13 @@ public final class NodeDaemon implements Closeable {
     this.iscsi = new IscsiFrontEnd(config, arrays, nbd.writeGuard(), membership, events, env);
     arrays.addFrontEnd(nbd);
     arrays.addFrontEnd(iscsi);
-    Function<UUID, Optional<FailoverView>> failoverViews =
-        array -> failover.flatMap(records -> records.view(array));
-    var users = new VolumeUsers(config.name(), arrays, nbd.exports(), iscsi, failoverViews);
+    var users =
+        new VolumeUsers(
+            config.name(),
+            arrays,
+            nbd.exports(),
+            iscsi,
+            uuid -> failover.orElseThrow().admission(uuid));
     this.volumes = new NodeVolumes(config, membership, arrays, remembered, reAdd, users, env);
     var slots = new SlotOwnerLookup(config.name(), membership);
     this.waitReports =
@@ -183,7 +187,7 @@ public final class NodeDaemon implements Closeable {
             arrays,
             iscsi,
             new ShortDiskNameReader(addressRegistry, membership),
-            new ArrayHolderMonitor(arrays, nbd.exports(), failoverViews, env),
+            new ArrayHolderMonitor(arrays, nbd.exports(), array -> failover.flatMap(records -> records.view(array)), env),
             events,
             env);
     health.watchPools(volumes::report);

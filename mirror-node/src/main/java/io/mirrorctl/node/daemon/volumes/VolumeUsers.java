@@ -1,5 +1,7 @@
 package io.mirrorctl.node.daemon.volumes;
 
+import io.mirrorctl.core.env.Await;
+import io.mirrorctl.nbd.failover.FailoverAdmission;
 import com.google.common.collect.HashMultiset;
 import com.google.common.collect.Multiset;
 import com.google.errorprone.annotations.concurrent.GuardedBy;
@@ -47,7 +49,7 @@ public final class VolumeUsers {
   private final RunningArrayRegistry arrays;
   private final NbdExports exports;
   private final IscsiFrontEnd iscsi;
-  private final Function<UUID, Optional<FailoverView>> failover;
+  private final Function<UUID, FailoverAdmission> failover;
 
   @GuardedBy("this")
   private final Multiset<Entry> entries = HashMultiset.create();
@@ -58,14 +60,14 @@ public final class VolumeUsers {
   /**
    * Creates an instance.
    *
-   * @param failover returns the failover record of an array
+   * @param failover returns the access to the failover record of a shared array
    */
   public VolumeUsers(
       String node,
       RunningArrayRegistry arrays,
       NbdExports exports,
       IscsiFrontEnd iscsi,
-      Function<UUID, Optional<FailoverView>> failover) {
+      Function<UUID, FailoverAdmission> failover) {
     this.node = node;
     this.arrays = arrays;
     this.exports = exports;
@@ -124,21 +126,25 @@ public final class VolumeUsers {
           "it is %s; first run mirrorctl target unmap %s %d"
               .formatted(lun.get(), lun.get().target(), lun.get().lun().number()));
     }
-    List<String> candidates = failover.apply(uuid).map(VolumeUsers::liveHosts).orElse(List.of());
-    if (!candidates.isEmpty()) {
-      return Optional.of(
-          "it is attached with --failover; first run mirrorctl detach %s --forget on %s"
-              .formatted(volume, String.join(", ", candidates)));
+    Optional<RunningArray> running = arrays.state(volume).running();
+    if (running.filter(other -> !other.uuid().equals(uuid)).isPresent()) {
+      return Optional.empty();
     }
-    Optional<UUID> running = arrays.state(volume).running().map(RunningArray::uuid);
-    return running.filter(other -> !other.equals(uuid)).isPresent()
-        ? Optional.empty()
-        : findClient(volume);
+    // Hosts can withdraw only from a running array, and one that cannot start must be deletable.
+    List<String> hosts =
+        running.filter(RunningArray::isShared).isPresent() ? failoverHosts(uuid) : List.of();
+    if (!hosts.isEmpty()) {
+      return Optional.of(
+          "it is attached with --failover; first run mirrorctl detach %1$s --forget on %2$s; for a host that is lost, run mirrorctl failover %1$s --forget HOST"
+              .formatted(volume, String.join(", ", hosts)));
+    }
+    return findClient(volume);
   }
 
-  private static List<String> liveHosts(FailoverView view) {
-    return view.record().hosts().stream()
-        .filter(host -> host.state() == FailoverRecord.State.ONLINE)
+  private List<String> failoverHosts(UUID array) throws IOException {
+    return Await.response(failover.apply(array).confirm(), "reading the failover record").stream()
+        .flatMap(record -> record.hosts().stream())
+        .filter(host -> host.state() != FailoverRecord.State.WITHDRAWN)
         .map(FailoverRecord.Candidate::host)
         .toList();
   }
@@ -147,7 +153,7 @@ public final class VolumeUsers {
     Optional<String> host = arrays.attachedBy(volume);
     if (host.isPresent()) {
       return Optional.of(
-          "it is attached on %1$s; first run mirrorctl detach %2$s --forget there. If %1$s is lost, attach and detach the volume on another host"
+          "it is attached on %1$s; first run mirrorctl detach %2$s --forget there; if %1$s is lost, attach and detach the volume on another host"
               .formatted(host.get(), volume));
     }
     if (!exports.clients(volume).isEmpty()) {

@@ -1,7 +1,8 @@
 /**
  * Volumes on a node: starting them from their pools, executing the commands that change them, and
- * connecting the reconciliation in {@code dlm.volume} to the node's arrays and clients. See
- * docs/protocols/volumes.md. This package is not part of the API.
+ * connecting the reconciliation in {@code dlm.volume} to the node's arrays and clients.
+ *
+ * <p>Not API: may change in any release.
  */
 @NullMarked
 package io.mirrorctl.node.daemon.volumes;
