@@ -1,39 +1,39 @@
 package io.mirrorctl.it;
 
-import io.mirrorctl.core.array.ArrayException;
-import java.util.ArrayList;
-import io.mirrorctl.core.block.BlockDevice;
-import java.nio.ByteBuffer;
-import io.mirrorctl.node.cluster.ClusterConfig;
-import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
-import io.mirrorctl.net.Endpoint;
-import io.mirrorctl.core.env.Env;
-import java.nio.file.Files;
-import java.io.IOException;
-import java.util.List;
-import java.util.regex.Matcher;
-import io.mirrorctl.core.format.MdUuid;
-import io.mirrorctl.node.MirrorNode;
-import io.mirrorctl.nbd.server.NbdServerConfig;
-import io.mirrorctl.node.daemon.NodeRequest;
-import java.util.Optional;
-import java.util.OptionalDouble;
-import java.nio.file.Path;
-import java.util.regex.Pattern;
-import io.mirrorctl.node.daemon.PoolConfig;
-import io.mirrorctl.core.pool.PoolMarker;
-import io.mirrorctl.node.daemon.process.PoolServer;
-import io.mirrorctl.node.daemon.ScanConfig;
-import java.util.UUID;
-import io.mirrorctl.node.daemon.VolumeChange;
-import io.mirrorctl.node.daemon.VolumeConfig;
-import io.mirrorctl.core.block.WriteOption;
-import io.mirrorctl.core.block.HostPrerequisites;
-import io.mirrorctl.core.TestTimeout;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
+import io.mirrorctl.core.TestTimeout;
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.HostPrerequisites;
+import io.mirrorctl.core.block.WriteOption;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.format.MdUuid;
+import io.mirrorctl.core.pool.PoolMarker;
+import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
+import io.mirrorctl.nbd.server.NbdServerConfig;
+import io.mirrorctl.net.Endpoint;
+import io.mirrorctl.node.MirrorNode;
+import io.mirrorctl.node.cluster.ClusterConfig;
 import io.mirrorctl.node.daemon.NodeConfig;
+import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.PoolConfig;
+import io.mirrorctl.node.daemon.ScanConfig;
+import io.mirrorctl.node.daemon.VolumeChange;
+import io.mirrorctl.node.daemon.VolumeConfig;
+import io.mirrorctl.node.daemon.process.PoolServer;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Optional;
+import java.util.OptionalDouble;
+import java.util.UUID;
+import java.util.regex.Matcher;
+import java.util.regex.Pattern;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
@@ -52,7 +52,8 @@ class VolumesIT {
     List<PoolConfig> pools = new ArrayList<>();
     for (String name : List.of("a", "b")) {
       pools.add(
-          PoolConfig.ofDirectory(name, Files.createDirectory(directory.resolve(name)), Env.system()));
+          PoolConfig.ofDirectory(
+              name, Files.createDirectory(directory.resolve(name)), Env.system()));
     }
     return NodeConfig.of("n1")
         .withSocket(directory.resolve("n1.sock"))

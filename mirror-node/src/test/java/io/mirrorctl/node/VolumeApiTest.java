@@ -1,23 +1,23 @@
 package io.mirrorctl.node;
 
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
+
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.block.BlockDevice;
-import java.nio.ByteBuffer;
+import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.Env;
-import java.nio.file.Files;
-import java.io.IOException;
-import java.nio.file.Path;
-import io.mirrorctl.node.daemon.PoolConfig;
 import io.mirrorctl.core.pool.PoolMarker;
+import io.mirrorctl.node.daemon.NodeConfig;
+import io.mirrorctl.node.daemon.PoolConfig;
 import io.mirrorctl.node.daemon.PoolOverview;
 import io.mirrorctl.node.daemon.ScanConfig;
 import io.mirrorctl.node.daemon.VolumeChange;
 import io.mirrorctl.node.daemon.VolumeConfig;
-import io.mirrorctl.core.block.WriteOption;
-import static org.assertj.core.api.Assertions.assertThat;
-import static org.assertj.core.api.Assertions.assertThatThrownBy;
-
-import io.mirrorctl.node.daemon.NodeConfig;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.nio.file.Files;
+import java.nio.file.Path;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
@@ -42,6 +42,7 @@ class VolumeApiTest {
     NodeConfig config = withPools().withScan(ScanConfig.NONE.withLast(directory.resolve("n.json")));
     try (MirrorNode node = MirrorNode.start(config)) {
       assertThat(node.createVolume(DB).existed()).isFalse();
+      assertThat(node.createVolume(DB).existed()).isTrue();
       try (BlockDevice device = node.openVolume("db")) {
         device.write(0, ByteBuffer.allocate(512).put(0, (byte) 7), WriteOption.ONLY_DURABLE);
         assertThat(node.growVolume("db", 4 << 20).sizeBytes()).isEqualTo(4 << 20);
@@ -49,7 +50,6 @@ class VolumeApiTest {
       }
     }
     try (MirrorNode node = MirrorNode.start(config)) {
-      assertThat(node.createVolume(DB).existed()).isTrue();
       BlockDevice first = node.openVolume("db");
       try (BlockDevice second = node.device("db")) {
         first.close();

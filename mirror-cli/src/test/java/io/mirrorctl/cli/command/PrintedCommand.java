@@ -274,6 +274,9 @@ final class PrintedCommand {
     if (type == ByteSize.class) {
       return "64M";
     }
+    if (option.paramLabel().equals("UUID")) {
+      return "447f425b:21f8c7b7:7413fd5d:9af5dfdb";
+    }
     if (type.isEnum()) {
       return type.getEnumConstants()[0].toString();
     }

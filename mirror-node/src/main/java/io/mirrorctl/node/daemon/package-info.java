@@ -19,8 +19,10 @@
  * </ul>
  *
  * <p>API: {@link Health}, {@link Problem}, {@link Severity}, {@link NodeConfig}, {@link
- * ScanConfig}, {@link TargetConfig}, {@link VolumeConfig}, {@link PoolConfig}, {@link PoolOverview}, {@link VolumeChange.Create}, {@link VolumeChange.Created}, {@link VolumeChange.Deleted}, {@link WantedArray},
- * {@link NodeRequest.Assemble}, {@link HttpAddress}, {@link ArrayDetail}, {@link SyncState}, {@link
- * DiskChange} and {@link NodeEvent}. The rest may change in any release.
+ * ScanConfig}, {@link TargetConfig}, {@link VolumeConfig}, {@link PoolConfig}, {@link
+ * PoolOverview}, {@link VolumeChange.Create}, {@link VolumeChange.Created}, {@link
+ * VolumeChange.Deleted}, {@link WantedArray}, {@link NodeRequest.Assemble}, {@link HttpAddress},
+ * {@link ArrayDetail}, {@link SyncState}, {@link DiskChange} and {@link NodeEvent}. The rest may
+ * change in any release.
  */
 package io.mirrorctl.node.daemon;

@@ -29,9 +29,8 @@ import picocli.CommandLine.Parameters;
     name = "assemble",
     description = "Start an array and export it over NBD under the same name.",
     customSynopsis = {
-      "mirrorctl assemble NAME DISK... [--run] [--readonly] [--force] [--coherent] [--socket PATH]",
+      "mirrorctl assemble NAME [DISK...] [--run] [--readonly] [--force] [--coherent] [--socket PATH]",
       "       mirrorctl assemble NAME [DISK...] --remember [--socket PATH]",
-      "       mirrorctl assemble NAME [--run] [--readonly] [--force] [--socket PATH]",
       "       mirrorctl assemble NAME --remember --uuid UUID [--socket PATH]",
       "       mirrorctl assemble --volumes [--run] [--socket PATH]",
       "       mirrorctl assemble --scan [--socket PATH]"

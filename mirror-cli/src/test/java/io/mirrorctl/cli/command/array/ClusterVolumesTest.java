@@ -1,27 +1,28 @@
 package io.mirrorctl.cli.command.array;
 
-import static io.mirrorctl.cli.command.array.VolumeHosts.eventually;
-import java.nio.file.Files;
-import java.util.List;
-import io.mirrorctl.core.format.MdUuid;
-import java.util.regex.Pattern;
-import io.mirrorctl.node.daemon.ProblemCode;
-import java.util.stream.Stream;
-import java.util.concurrent.TimeUnit;
-import java.util.UUID;
-import org.junit.jupiter.api.Timeout;
-import org.junit.jupiter.api.Tag;
 import static io.mirrorctl.cli.command.array.VolumeHosts.MIB;
+import static io.mirrorctl.cli.command.array.VolumeHosts.eventually;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.cli.command.array.VolumeHosts.Host;
+import io.mirrorctl.core.format.MdUuid;
 import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.ProblemCode;
 import java.io.IOException;
+import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
+import java.util.List;
+import java.util.Optional;
+import java.util.UUID;
+import java.util.concurrent.TimeUnit;
+import java.util.regex.Pattern;
+import java.util.stream.Stream;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
 
 /** Tests the commands for volumes with real nodes, pool servers and ZooKeeper. */
@@ -69,10 +70,10 @@ class ClusterVolumesTest {
   void aReturningPoolIsReAddedAndADrainedOneIsEmptied() throws Exception {
     h1.run(0, "create", "db", "--size=4M");
     h2.awaitCopiesIn("db", "h1:p", "h2:p");
-    eventually(() -> h2.run(0, "ok-to-stop"));
     h2.stop();
     h1.write("db", 7);
-    h1.run(1, "ok-to-stop");
+    assertThat(h1.node().execute(new NodeRequest.OkToStop()).reasons())
+        .anyMatch(reason -> reason.array().equals(Optional.of("db")));
     h1.run(1, "grow", "db", "--size=8M");
     h2.start();
     h1.awaitCopiesIn("db", "h1:p", "h2:p");
@@ -184,7 +185,8 @@ class ClusterVolumesTest {
   private void assertNothingRemainsOf(int rounds) throws Exception {
     // The first volume creates the directories and the collections.
     createAndDelete(0);
-    Pattern ofVolume = Pattern.compile("[0-9a-f]{8}-[0-9a-f]{4}-|/deleting/|/remembered/|/records$");
+    Pattern ofVolume =
+        Pattern.compile("[0-9a-f]{8}-[0-9a-f]{4}-|/deleting/|/remembered/|/records$");
     eventually(() -> {
       assertThat(hosts.files()).noneMatch(ofVolume.asPredicate());
       assertThat(hosts.entries()).noneMatch(ofVolume.asPredicate());

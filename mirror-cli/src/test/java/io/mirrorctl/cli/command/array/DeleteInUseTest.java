@@ -1,39 +1,37 @@
 package io.mirrorctl.cli.command.array;
 
-import java.util.concurrent.Callable;
-import io.mirrorctl.node.targets.TargetChangeRequest;
-import java.util.concurrent.atomic.AtomicReference;
-import io.mirrorctl.core.env.Await;
-import io.mirrorctl.core.block.BlockDevice;
-import java.nio.ByteBuffer;
-import java.util.concurrent.CompletableFuture;
-import java.time.Duration;
-import io.mirrorctl.core.env.Env;
-import io.mirrorctl.nbd.client.FailoverClient;
-import io.mirrorctl.nbd.failover.FailoverCommands;
-import io.mirrorctl.nbd.failover.FailoverRecord;
-import io.mirrorctl.nbd.failover.FailoverRequest;
-import java.io.IOException;
-import java.util.List;
-import java.util.Map;
-import io.mirrorctl.core.format.MdUuid;
-import io.mirrorctl.nbd.client.NbdClientConfig;
-import io.mirrorctl.nbd.client.NbdDevice;
-import java.util.Optional;
-import java.nio.file.Path;
-import io.mirrorctl.nbd.SharedAccess;
-import java.util.UUID;
-import io.mirrorctl.core.block.WriteOption;
 import static io.mirrorctl.cli.command.array.VolumeHosts.eventually;
+import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import io.mirrorctl.cli.command.array.VolumeHosts.Host;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.WriteOption;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.format.MdUuid;
 import io.mirrorctl.iscsi.PlainInitiator;
 import io.mirrorctl.nbd.ExclusiveClientAttachLock.Client;
+import io.mirrorctl.nbd.SharedAccess;
+import io.mirrorctl.nbd.client.FailoverClient;
+import io.mirrorctl.nbd.client.NbdClientConfig;
+import io.mirrorctl.nbd.client.NbdDevice;
+import io.mirrorctl.nbd.failover.FailoverCommands;
+import io.mirrorctl.nbd.failover.FailoverRecord;
+import io.mirrorctl.nbd.failover.FailoverRequest;
 import io.mirrorctl.nbd.failover.FailoverRequest.Intent;
+import io.mirrorctl.node.targets.TargetChangeRequest;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.nio.file.Path;
+import java.time.Duration;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.UUID;
+import java.util.concurrent.Callable;
+import java.util.concurrent.atomic.AtomicReference;
 import org.apache.zookeeper.CreateMode;
-import org.apache.zookeeper.KeeperException;
 import org.apache.zookeeper.ZooDefs;
 import org.apache.zookeeper.ZooKeeper;
 import org.junit.jupiter.api.AfterEach;
@@ -115,7 +113,8 @@ class DeleteInUseTest {
       use(device);
     }
     assertRefused();
-    admitted(() -> NbdDevice.attach(serving.uri("db"), CONFIG, sharer, sharing, true, env)).detach();
+    admitted(() -> NbdDevice.attach(serving.uri("db"), CONFIG, sharer, sharing, true, env))
+        .detach();
 
     UUID array = MdUuid.parse(serving.detail("db").uuid());
     try (var failover = new FailoverClient(serving.uri("db"), CONFIG, env)) {
@@ -137,10 +136,12 @@ class DeleteInUseTest {
                           Optional.empty()))
                   .record());
       assertRefused();
-      var _ = FailoverCommands.run(List.of(failover), new FailoverRequest.Withdraw(array, "standby"));
+      var _ =
+          FailoverCommands.run(List.of(failover), new FailoverRequest.Withdraw(array, "standby"));
     }
     eventually(() -> deleting.run(0, "delete", "db", "--force"));
-    eventually(() -> assertThat(hosts.entries()).noneMatch(path -> path.contains(array.toString())));
+    eventually(
+        () -> assertThat(hosts.entries()).noneMatch(path -> path.contains(array.toString())));
   }
 
   @Test
@@ -163,34 +164,35 @@ class DeleteInUseTest {
     }
     eventually(() -> deleting.run(0, "target", "unmap", PlainInitiator.TARGET, "0"));
     eventually(() -> serving.run(0, "delete", "db", "--force"));
-    eventually(() -> assertThat(hosts.entries()).noneMatch(path -> path.contains(array.toString())));
+    eventually(
+        () -> assertThat(hosts.entries()).noneMatch(path -> path.contains(array.toString())));
   }
 
   @Test
   void noClientIsAdmittedWhileADeletionIsInProgress() throws Exception {
-    CompletableFuture<?> deletion;
-    // The command waits for the lock of the records, after all nodes have answered.
-    var holder = new ZooKeeper(hosts.zookeeper().connectString(), 30_000, _ -> {});
+    deleting.run(0, "delete", "db", "--dry-run");
+    String requests =
+        hosts.entries().stream().filter(path -> path.endsWith("/deleting")).findAny().orElseThrow();
+    String request = requests + "/99.paused";
+    byte[] volume = (MdUuid.parse(serving.detail("db").uuid()) + " db").getBytes(UTF_8);
+    // This session plays a node that pauses after its request, and then dies.
+    var paused = new ZooKeeper(hosts.zookeeper().connectString(), 30_000, _ -> {});
     try {
-      String locks =
-          hosts.entries().stream().filter(path -> path.endsWith("/volume-locks")).findAny().get();
-      String _ =
-          admitted(() ->
-              holder.create(
-                  locks + "/records", new byte[0], ZooDefs.Ids.OPEN_ACL_UNSAFE, CreateMode.EPHEMERAL));
-      deletion = Await.start(env.io(), () -> deleting.run(0, "delete", "db", "--force"));
-      eventually(() -> assertThat(hosts.entries()).anyMatch(path -> path.matches(".*/deleting/.*@.*")));
+      paused.create(request, volume, ZooDefs.Ids.OPEN_ACL_UNSAFE, CreateMode.EPHEMERAL);
+      eventually(() ->
+          assertThat(hosts.entries())
+              .filteredOn(path -> path.startsWith(request + "@"))
+              .hasSize(2));
 
       assertThatThrownBy(() -> serving.node().device("db").close(), "a Java program is admitted")
           .isInstanceOf(IOException.class);
       assertThatThrownBy(
-              () -> NbdDevice.connect(serving.uri("db"), CONFIG, env).close(), "a client is admitted")
+              () -> NbdDevice.connect(serving.uri("db"), CONFIG, env).close(),
+              "a client is admitted")
           .isInstanceOf(IOException.class);
     } finally {
-      holder.close();
+      paused.close();
     }
-    var _ = deletion.get();
-    deleting.run(0, "create", "db", "--size=2M");
     eventually(() -> NbdDevice.connect(serving.uri("db"), CONFIG, env).close());
   }
 }

@@ -6,7 +6,9 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.ExtendWith;
 
-/** Verifies that a test fails when a rule that keeps a used volume from being deleted is removed. */
+/**
+ * Verifies that a test fails when a rule that keeps a used volume from being deleted is removed.
+ */
 @ExtendWith(SuppressLogging.class)
 @Tag("slow")
 class PlantedDeletionBugsTest {

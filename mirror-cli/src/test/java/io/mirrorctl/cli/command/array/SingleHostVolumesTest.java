@@ -1,6 +1,5 @@
 package io.mirrorctl.cli.command.array;
 
-import org.junit.jupiter.api.Tag;
 import static io.mirrorctl.cli.command.array.VolumeHosts.MIB;
 import static io.mirrorctl.cli.command.array.VolumeHosts.eventually;
 import static org.assertj.core.api.Assertions.assertThat;
@@ -14,6 +13,7 @@ import java.util.List;
 import java.util.UUID;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 import tools.jackson.databind.JsonNode;
@@ -166,6 +166,23 @@ class SingleHostVolumesTest {
     host.run(0, "delete", file, "--force");
     assertThat(host.files("a")).isEmpty();
     assertThat(host.files("b")).hasSize(1);
+  }
+
+  @Test
+  void theOperatorChoosesAmongVolumesOfTheSameName() throws Exception {
+    host.run(0, "create", "db", "--size=4M", "h:c");
+    host.run(0, "stop", "db", "--forget");
+    Path first = host.files("c").getFirst();
+    Path away = Files.move(first, directory.resolve("away"));
+    String second = create("db").get("uuid").asString();
+    host.write("db", 7);
+    host.run(0, "stop", "db", "--forget");
+    Files.move(away, first);
+
+    host.run(1, "assemble", "db", "--remember");
+    host.run(0, "assemble", "db", "--remember", "--uuid", second);
+    host.assertContents("db", 7);
+    assertThat(first).exists();
   }
 
   @Test

@@ -1,7 +1,5 @@
 package io.mirrorctl.cli.command.array;
 
-import org.apache.zookeeper.ZooKeeper;
-import org.apache.zookeeper.ZKUtil;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.awaitility.Awaitility.await;
 
@@ -42,6 +40,8 @@ import java.util.Optional;
 import java.util.OptionalDouble;
 import java.util.UUID;
 import java.util.stream.Stream;
+import org.apache.zookeeper.ZKUtil;
+import org.apache.zookeeper.ZooKeeper;
 import org.awaitility.core.ThrowingRunnable;
 
 /** A test fixture with hosts in this process. Each has a node and, in a cluster, a pool server. */

@@ -11,7 +11,6 @@ import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.HostName;
-import io.mirrorctl.nbd.failover.FailoverView;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.net.TlsKeys;
 import io.mirrorctl.node.answer.CommandFailure;
@@ -69,10 +68,8 @@ import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
-import java.util.UUID;
 import java.util.function.BooleanSupplier;
 import java.util.function.Consumer;
-import java.util.function.Function;
 
 /**
  * A running mirrorctl node. A node runs arrays, alone or together with the other nodes of its
@@ -187,7 +184,11 @@ public final class NodeDaemon implements Closeable {
             arrays,
             iscsi,
             new ShortDiskNameReader(addressRegistry, membership),
-            new ArrayHolderMonitor(arrays, nbd.exports(), array -> failover.flatMap(records -> records.view(array)), env),
+            new ArrayHolderMonitor(
+                arrays,
+                nbd.exports(),
+                array -> failover.flatMap(records -> records.view(array)),
+                env),
             events,
             env);
     health.watchPools(volumes::report);

@@ -117,7 +117,8 @@ final class NodeVolumeHost implements VolumeHost {
         state instanceof ArrayState.Offline<RunningArray> offline
             ? Optional.of(offline.last())
             : state.running();
-    if (remembered.hasOrdinaryArray(name) || instance.filter(one -> !one.isVolume()).isPresent()) {
+    if (remembered.hasOrdinaryArray(name)
+        || instance.filter(one -> !one.isVolume() || isInspection(one)).isPresent()) {
       throw ArrayException.failed(
           "the node already has an array %s, which is not a volume; choose another name"
               .formatted(name));
@@ -125,6 +126,10 @@ final class NodeVolumeHost implements VolumeHost {
     if (membership.isPresent()) {
       checkCluster(membership.get());
     }
+  }
+
+  private boolean isInspection(RunningArray array) {
+    return array.mirror().isReadOnly() && arrays.reconciler().declaration(array.name()).isEmpty();
   }
 
   private void checkCluster(ClusterMembership cluster) throws IOException {

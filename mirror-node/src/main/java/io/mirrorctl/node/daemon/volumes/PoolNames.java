@@ -33,7 +33,8 @@ record PoolNames(PoolCatalog pools, Volumes volumes, RunningArrayRegistry arrays
     List<PoolView> offered = found.isEmpty() ? pools.pools() : found;
     throw ArrayException.failed(
         offered.isEmpty()
-            ? "there is no pool %s; create one with mirrorctl setup --pool DIRECTORY".formatted(name)
+            ? "there is no pool %s; create one with mirrorctl setup --pool DIRECTORY"
+                .formatted(name)
             : "%s is not the name of one pool; specify one of %s"
                 .formatted(
                     name, String.join(", ", offered.stream().map(PoolView::label).toList())));

@@ -222,7 +222,9 @@ public final class VolumeCommands {
   private RunningArray adopt(VolumeChange.Adopt request) throws IOException, InterruptedException {
     Optional<VolumeRecord> volume = volumes.adopt(request.array(), request.uuid());
     if (volume.isPresent()) {
-      return awaitRunning(volume.get(), "is recorded");
+      return request.uuid().isPresent()
+          ? startChosen(volume.get())
+          : awaitRunning(volume.get(), "is recorded");
     }
     if (request.uuid().isPresent()) {
       throw ArrayException.failed(
@@ -230,5 +232,15 @@ public final class VolumeCommands {
               .formatted(request.array()));
     }
     return arrays.find(request.array());
+  }
+
+  /** The operator has named the array, so files of a namesake do not hold it back on this node. */
+  private RunningArray startChosen(VolumeRecord volume) throws IOException, InterruptedException {
+    try {
+      return starter.start(new VolumeChange.Start(volume.name(), false, false, false, false));
+    } catch (IOException e) {
+      // The automatic start may have come first, and otherwise it reports the same cause.
+      return awaitRunning(volume, "is recorded");
+    }
   }
 }

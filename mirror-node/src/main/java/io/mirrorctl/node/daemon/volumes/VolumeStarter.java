@@ -63,6 +63,7 @@ record VolumeStarter(
   RunningArray awaitRunning(VolumeRecord volume) throws IOException, InterruptedException {
     declarations.reload();
     String name = volume.name();
+    long start = env.millis();
     OptionalLong failedAt = OptionalLong.empty();
     for (Duration pause = POLLS.first(); ; pause = POLLS.after(pause)) {
       ArrayState<RunningArray> state = arrays.state(name);
@@ -74,7 +75,8 @@ record VolumeStarter(
       boolean isStarting =
           state instanceof ArrayState.Waiting
               ? state.failure().isEmpty()
-              : running.filter(RunningArray::isVolume).isPresent();
+              : running.filter(RunningArray::isVolume).isPresent()
+                  && env.millis() - start < Await.DEFAULT_TIMEOUT.toMillis();
       if (failedAt.isEmpty() && !isStarting) {
         failedAt = OptionalLong.of(env.millis());
       }

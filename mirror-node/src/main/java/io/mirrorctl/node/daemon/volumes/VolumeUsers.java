@@ -1,13 +1,12 @@
 package io.mirrorctl.node.daemon.volumes;
 
-import io.mirrorctl.core.env.Await;
-import io.mirrorctl.nbd.failover.FailoverAdmission;
 import com.google.common.collect.HashMultiset;
 import com.google.common.collect.Multiset;
 import com.google.errorprone.annotations.concurrent.GuardedBy;
 import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.env.Await;
+import io.mirrorctl.nbd.failover.FailoverAdmission;
 import io.mirrorctl.nbd.failover.FailoverRecord;
-import io.mirrorctl.nbd.failover.FailoverView;
 import io.mirrorctl.nbd.server.NbdExports;
 import io.mirrorctl.node.daemon.arrays.RunningArray;
 import io.mirrorctl.node.daemon.arrays.RunningArrayRegistry;
@@ -135,7 +134,7 @@ public final class VolumeUsers {
         running.filter(RunningArray::isShared).isPresent() ? failoverHosts(uuid) : List.of();
     if (!hosts.isEmpty()) {
       return Optional.of(
-          "it is attached with --failover; first run mirrorctl detach %1$s --forget on %2$s; for a host that is lost, run mirrorctl failover %1$s --forget HOST"
+          "it is attached with --failover; on %2$s, first run mirrorctl detach %1$s --forget; for a host that is lost, run mirrorctl failover %1$s --forget HOST"
               .formatted(volume, String.join(", ", hosts)));
     }
     return findClient(volume);

@@ -1,13 +1,13 @@
 package io.mirrorctl.node.daemon.inventory;
 
-import java.io.IOException;
-import java.util.stream.Stream;
-import io.mirrorctl.dlm.volume.VolumeRecord;
 import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import io.mirrorctl.core.fuzz.FuzzTests;
+import io.mirrorctl.dlm.volume.VolumeRecord;
+import java.io.IOException;
+import java.util.stream.Stream;
 import org.junit.jupiter.api.DynamicTest;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.TestFactory;
