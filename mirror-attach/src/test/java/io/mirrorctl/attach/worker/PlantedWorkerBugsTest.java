@@ -132,7 +132,7 @@ class PlantedWorkerBugsTest {
             bug(
                 "worker-fua-flag: a write is retired although it had no FUA flag",
                     "RequestForwarder",
-                "request.durable, completion", "false, completion"),
+                "length), request.durable", "length), false"),
             "WorkerKillTest#noSyncedWriteIsLostOrReverted",
             "but was"),
         Arguments.of(
@@ -151,7 +151,7 @@ class PlantedWorkerBugsTest {
             bug(
                 "worker-shrink-receiving: the log frees a partly received request",
                     "RequestForwarder",
-                "!kernel.isReceiveStarted(incoming)", "true"),
+                "|| !kernel.isReceiveStarted(incoming)", "|| true"),
             "ElasticRequestLogTest#aPartlyReceivedWriteKeepsItsMemory",
             "stream is corrupt"));
   }
