@@ -32,7 +32,6 @@ import java.util.UUID;
 import java.util.concurrent.Callable;
 import java.util.concurrent.atomic.AtomicReference;
 import org.apache.zookeeper.CreateMode;
-import org.apache.zookeeper.ZooDefs;
 import org.apache.zookeeper.ZooKeeper;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
@@ -178,7 +177,7 @@ class DeleteInUseTest {
     // This session plays a node that pauses after its request, and then dies.
     var paused = new ZooKeeper(hosts.zookeeper().connectString(), 30_000, _ -> {});
     try {
-      paused.create(request, volume, ZooDefs.Ids.OPEN_ACL_UNSAFE, CreateMode.EPHEMERAL);
+      paused.create(request, volume, paused.getACL(requests, null), CreateMode.EPHEMERAL);
       eventually(() ->
           assertThat(hosts.entries())
               .filteredOn(path -> path.startsWith(request + "@"))
