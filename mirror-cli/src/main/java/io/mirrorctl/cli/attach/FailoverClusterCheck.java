@@ -8,6 +8,7 @@ import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.nbd.client.FailoverClient;
 import io.mirrorctl.nbd.client.NbdClientConfig;
 import io.mirrorctl.nbd.client.NbdDevice;
+import io.mirrorctl.nbd.server.NbdExports;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.ArrayDetail;
@@ -30,9 +31,6 @@ import java.util.regex.Pattern;
 record FailoverClusterCheck(
     String array, AttachNodeList nodes, Optional<Path> socket, Console console, Env env) {
   private static final Pattern UUID_TEXT = Pattern.compile("UUID ([0-9a-f]{8}(:[0-9a-f]{8}){3})");
-
-  /** The beginning of the export description by which a disk server identifies itself. */
-  private static final String DISK_SERVER = "disk ";
 
   private static final int XFS_MAGIC = 0x58465342;
   private static final int LARGEST_SECTOR = 4096;
@@ -148,7 +146,7 @@ record FailoverClusterCheck(
   private boolean isOnDiskServer(String member) {
     try {
       return NbdUri.hasNbdScheme(member)
-          && description(NbdUri.parse(member)).startsWith(DISK_SERVER);
+          && description(NbdUri.parse(member)).startsWith(NbdExports.FENCED_DISK);
     } catch (IOException e) {
       return true;
     }

@@ -25,6 +25,9 @@ import java.util.function.BooleanSupplier;
  * <p>Threading: thread-safe, even while servers are running.
  */
 public final class NbdExports {
+  /** The beginning of the description by which a server that fences marks a disk or member file. */
+  public static final String FENCED_DISK = "disk ";
+
   private static final Duration DEFAULT_DRAIN_TIMEOUT = Duration.ofSeconds(30);
 
   private final ConcurrentSkipListMap<String, Export> byName = new ConcurrentSkipListMap<>();

@@ -42,7 +42,7 @@ final class PoolExports {
   /** Exports a file, and takes ownership of its device. */
   void add(MemberFileName file, BlockDevice device) {
     files.put(file, new OpenFile(device, env.millis()));
-    exports.add(file.toString(), device, "member file " + device.name());
+    exports.add(file.toString(), device, NbdExports.FENCED_DISK + device.name());
   }
 
   boolean hasSessions(MemberFileName file) {

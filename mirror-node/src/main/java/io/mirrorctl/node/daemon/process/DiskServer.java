@@ -168,7 +168,7 @@ public final class DiskServer implements Closeable {
         watcher.report();
       }
       var exports = new NbdExports();
-      exports.add(config.export(), metered, "disk " + config.disk());
+      exports.add(config.export(), metered, NbdExports.FENCED_DISK + config.disk());
       if (config.http().isPresent()) {
         http = HttpEndpoint.start(config.http().get(), metrics, env);
       }
