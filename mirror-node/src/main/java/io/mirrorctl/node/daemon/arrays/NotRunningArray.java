@@ -25,7 +25,9 @@ public record NotRunningArray(String array, String reason, Cause cause, Optional
     /** This node cannot reach the array's disks. */
     PATH_LOST("path-lost"),
     /** The array has not run since it was declared, usually because disks are missing. */
-    NEVER_IN_USE("waiting");
+    NEVER_IN_USE("waiting"),
+    /** A volume has been created while the node was running, and its first start is in progress. */
+    STARTING("waiting");
 
     private final String state;
 
@@ -60,8 +62,15 @@ public record NotRunningArray(String array, String reason, Cause cause, Optional
               "; because run: true is set, the array starts with the available disks %d s after the node starts"
                   .formatted(ReconcilerTiming.DEFAULT.gracePeriod().toSeconds());
         }
-        yield Optional.of(
-            new NotRunningArray(entry.name(), reason, Cause.NEVER_IN_USE, OptionalLong.empty()));
+        boolean isStarting =
+            failure.isEmpty()
+                && !isInGracePeriod
+                && entry
+                    .declaration()
+                    .filter(array -> array.source() == DesiredArray.Source.VOLUME)
+                    .isPresent();
+        Cause cause = isStarting ? Cause.STARTING : Cause.NEVER_IN_USE;
+        yield Optional.of(new NotRunningArray(entry.name(), reason, cause, OptionalLong.empty()));
       }
       case ArrayState.Offline<RunningArray> offline ->
           Optional.of(
@@ -98,7 +107,7 @@ public record NotRunningArray(String array, String reason, Cause cause, Optional
       case PATH_LOST ->
           "%s is offline on this node until its disks respond again (run assemble to retry now): %s"
               .formatted(array, reason);
-      case NEVER_IN_USE ->
+      case NEVER_IN_USE, STARTING ->
           "%s has not been started yet (assembly is retried until you run stop %s): %s"
               .formatted(array, array, reason);
     };

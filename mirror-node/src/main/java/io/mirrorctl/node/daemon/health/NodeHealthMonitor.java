@@ -488,6 +488,7 @@ public final class NodeHealthMonitor implements AutoCloseable {
             array.array(),
             array.array(),
             "%s is not running on node %s: %s".formatted(array.array(), name, array.reason()))
+        .planned(array.cause() == NotRunningArray.Cause.STARTING)
         .age(array.millis().orElse(0));
   }
 

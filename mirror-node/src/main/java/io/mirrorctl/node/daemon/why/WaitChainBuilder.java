@@ -162,7 +162,7 @@ final class WaitChainBuilder {
                   + " node retries automatically, and mirrorctl assemble retries immediately. Adding"
                   + " --run starts the array without an unreachable disk, and data that only that"
                   + " disk holds is lost");
-      case NEVER_IN_USE ->
+      case NEVER_IN_USE, STARTING ->
           timed.advising(
               "the node keeps retrying; run mirrorctl assemble --scan to retry immediately");
     };
