@@ -85,7 +85,7 @@ class ManPagesTest {
         run(List.of("env", "MANWIDTH=100", MAN.toString(), "-E", "ascii", "-l", page.toString()));
 
     assertThat(text.replaceAll(".\b", ""))
-        .contains("mirrorctl replace NAME OLD --with NEW [OPTIONS]")
+        .contains("mirrorctl replace NAME OLD --with NEW [--force] [--wait] [--dry-run]")
         .containsPattern("(?m)^ +--with NEW$|(?m)^ +--with NEW ");
   }
 

@@ -17,8 +17,8 @@ import picocli.CommandLine.Parameters;
 @Command(
     name = "replace",
     customSynopsis = {
-      "mirrorctl replace NAME OLD --with NEW [OPTIONS]",
-      "       mirrorctl replace --pool HOST:POOL [--wait | --cancel] [OPTIONS]"
+      "mirrorctl replace NAME OLD --with NEW [--force] [--wait] [--dry-run] [--socket PATH]",
+      "       mirrorctl replace --pool HOST:POOL [--wait | --cancel] [--dry-run] [--socket PATH]"
     },
     description = {
       "Replace a member without losing redundancy.",
