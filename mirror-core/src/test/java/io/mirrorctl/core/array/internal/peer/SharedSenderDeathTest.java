@@ -22,6 +22,7 @@ import io.mirrorctl.core.array.ArrayStatus;
 import io.mirrorctl.core.array.ClusteredArrayRig;
 import io.mirrorctl.core.array.InProcessTestCluster;
 import io.mirrorctl.core.array.MemberState;
+import io.mirrorctl.core.array.NodeLock;
 import io.mirrorctl.core.array.TestNode;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
 import io.mirrorctl.core.array.internal.sync.SyncCopyPass;
@@ -169,17 +170,16 @@ class SharedSenderDeathTest {
     assertThat(two.isDead()).as("%s at %s: %s", change, step, two).isFalse();
     assertThat(three.isDead()).as("%s at %s: %s", change, step, three).isFalse();
     assertThat(acknowledged).hasValue(40);
-    awaitThat(
-        "%s at %s: spares have taken the roles that are vacant".formatted(change, step),
-        () ->
-            hasNoAssignableSpare(two)
-                && hasNoAssignableSpare(three)
-                && two.array().status().events() == three.array().status().events());
+    awaitSpareAssignment(change + " at " + step, two, three);
     cluster.steps((_, _) -> {});
     finished.set(true);
     finish(deathHandler);
     boolean died = one.isDead();
+    // The survivors may have learned of the failure only from the recovery.
+    awaitSpareAssignment(change + " at " + step, two, three);
+    NodeLock.Ticket noChange = cluster.token().acquire(two);
     assertAgreement(change + " at " + step, cluster, two, three);
+    cluster.token().release(noChange);
     if (died && !step.equals("nothing")) {
       assertThat(cluster.superblock(0).events()).isGreaterThan(before);
     }
@@ -230,6 +230,15 @@ class SharedSenderDeathTest {
     if (node.isDead()) {
       cluster.recoverFrom(node);
     }
+  }
+
+  private static void awaitSpareAssignment(String when, TestNode one, TestNode other) {
+    awaitThat(
+        when + ": spares have taken the roles that are vacant",
+        () ->
+            hasNoAssignableSpare(one)
+                && hasNoAssignableSpare(other)
+                && one.array().status().events() == other.array().status().events());
   }
 
   private static boolean hasNoAssignableSpare(TestNode node) {
