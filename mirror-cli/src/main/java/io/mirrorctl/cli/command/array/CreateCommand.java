@@ -529,7 +529,8 @@ public final class CreateCommand extends DiskSubcommand {
         "Select the reads that are verified against checksums. The default, cached,"
             + " verifies whole 4K blocks, but skips some random reads on arrays larger than"
             + " about 65 GB. The value all verifies every read, which can halve the rate of"
-            + " those random reads. Reads from clustered arrays are never verified.";
+            + " those random reads. Reads of a clustered array are not verified while it has only"
+            + " one in-sync member.";
 
     final Checksums.Verify reads;
 
