@@ -9,6 +9,7 @@ import org.jspecify.annotations.Nullable;
  */
 public final class ArrayNameValidator {
   private static final Pattern NAME = Pattern.compile("[A-Za-z0-9][A-Za-z0-9._:-]{0,63}");
+  private static final Pattern SNAPSHOT = Pattern.compile(NAME.pattern() + "@" + NAME.pattern());
 
   private ArrayNameValidator() {}
 
@@ -23,6 +24,11 @@ public final class ArrayNameValidator {
    * @throws IllegalArgumentException if the argument is not a valid array name
    */
   public static String check(@Nullable String name) {
+    if (name != null && SNAPSHOT.matcher(name).matches()) {
+      throw new IllegalArgumentException(
+          "%1$s names a snapshot, but this command needs an array or a volume; to make a volume from a snapshot, run mirrorctl create NAME --from %1$s"
+              .formatted(name));
+    }
     if (name == null || !NAME.matcher(name).matches()) {
       throw new IllegalArgumentException(
           "\"%s\" cannot be an array's name: use 1 to 64 letters, digits and . _ : -, starting with a letter or digit"

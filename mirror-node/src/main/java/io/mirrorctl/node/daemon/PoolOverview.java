@@ -10,15 +10,26 @@ import java.util.UUID;
  * use it, because it may be some seconds old.
  *
  * @param files the member files that no volume uses
+ * @param snapshots the snapshots, including those of deleted volumes, the oldest first
  */
 @JsonIgnoreProperties(ignoreUnknown = true)
-public record PoolOverview(List<Pool> pools, List<Volume> volumes, List<UnusedFile> files) {
+public record PoolOverview(
+    List<Pool> pools,
+    List<Volume> volumes,
+    List<UnusedFile> files,
+    List<SnapshotDetail> snapshots) {
   public static final PoolOverview NONE = new PoolOverview(List.of(), List.of(), List.of());
 
   public PoolOverview {
     pools = List.copyOf(pools);
     volumes = List.copyOf(volumes);
     files = List.copyOf(files);
+    snapshots = List.copyOf(snapshots);
+  }
+
+  /** Creates an overview without snapshots. */
+  public PoolOverview(List<Pool> pools, List<Volume> volumes, List<UnusedFile> files) {
+    this(pools, volumes, files, List.of());
   }
 
   /**
@@ -142,6 +153,24 @@ public record PoolOverview(List<Pool> pools, List<Volume> volumes, List<UnusedFi
     return volumes.stream()
         .filter(volume -> volume.pools().contains(pool.name()))
         .map(Volume::name)
+        .toList();
+  }
+
+  /** Returns the finished snapshots that have a copy in a pool. */
+  public List<SnapshotDetail> snapshotsIn(Pool pool) {
+    return snapshots.stream().filter(snapshot -> snapshot.hasCopyIn(pool.name())).toList();
+  }
+
+  /** Returns the snapshots that were taken of volumes with the given name. */
+  public List<SnapshotDetail> snapshotsOf(String volume) {
+    return snapshots.stream().filter(snapshot -> snapshot.volume().equals(volume)).toList();
+  }
+
+  /** Returns the names of the snapshots that could not be read without the given pools. */
+  public List<String> snapshotsDependingOn(List<String> poolNames) {
+    return snapshots.stream()
+        .filter(snapshot -> snapshot.dependsOn(poolNames))
+        .map(SnapshotDetail::name)
         .toList();
   }
 

@@ -8,9 +8,11 @@ import io.mirrorctl.cli.command.Cli;
 import io.mirrorctl.cli.command.CommandRig;
 import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.HostPrerequisites;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.pool.MemberFileName;
+import io.mirrorctl.core.pool.MountedImage;
 import io.mirrorctl.core.pool.PoolMarker;
 import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
 import io.mirrorctl.nbd.NbdUri;
@@ -51,6 +53,7 @@ final class VolumeHosts implements AutoCloseable {
   private final Path directory;
   private final Optional<EmbeddedZooKeeper> zookeeper;
   private final List<Host> hosts = new ArrayList<>();
+  private Optional<MountedImage> xfs = Optional.empty();
 
   private VolumeHosts(Path directory, Optional<EmbeddedZooKeeper> zookeeper) {
     this.directory = directory;
@@ -68,6 +71,23 @@ final class VolumeHosts implements AutoCloseable {
             EmbeddedZooKeeper.start(EmbeddedZooKeeper.Options.in(directory.resolve("zk")))));
   }
 
+  /**
+   * Puts the pools of the hosts that are added from now on into one XFS file system of 300 MiB,
+   * which has reflinks. This requires root.
+   */
+  VolumeHosts withReflinks() throws IOException {
+    HostPrerequisites.requireRoot();
+    xfs =
+        Optional.of(
+            MountedImage.create(Files.createDirectories(directory.resolve("xfs")), "xfs", 512));
+    return this;
+  }
+
+  /** Returns the file system that {@link #withReflinks} has created. */
+  MountedImage xfs() {
+    return xfs.orElseThrow();
+  }
+
   EmbeddedZooKeeper zookeeper() {
     return zookeeper.orElseThrow();
   }
@@ -81,6 +101,8 @@ final class VolumeHosts implements AutoCloseable {
   Host add(String name, String... pools) throws IOException {
     var host = new Host(name);
     hosts.add(host);
+    Files.createDirectories(host.home);
+    Files.createDirectories(host.storage);
     for (String pool : pools) {
       Path files = Files.createDirectories(host.pool(pool));
       UUID uuid =
@@ -101,8 +123,10 @@ final class VolumeHosts implements AutoCloseable {
   List<String> files() throws IOException {
     List<String> all = new ArrayList<>();
     for (Host host : hosts) {
-      try (Stream<Path> files = Files.walk(host.home)) {
-        files.forEach(file -> all.add(directory.relativize(file).toString()));
+      for (Path root : Stream.of(host.home, host.storage).distinct().toList()) {
+        try (Stream<Path> files = Files.walk(root)) {
+          files.forEach(file -> all.add(directory.relativize(file).toString()));
+        }
       }
     }
     return all;
@@ -136,6 +160,7 @@ final class VolumeHosts implements AutoCloseable {
   @Override
   public void close() throws IOException {
     try (Closer closer = Closer.create()) {
+      xfs.ifPresent(closer::register);
       zookeeper.ifPresent(server -> closer.register(server::close));
       hosts.forEach(host -> closer.register(host::stopServers));
       hosts.forEach(host -> closer.register(host::stopNode));
@@ -146,6 +171,7 @@ final class VolumeHosts implements AutoCloseable {
   final class Host {
     private final String name;
     private final Path home;
+    private final Path storage;
     private final List<PoolConfig> pools = new ArrayList<>();
     private final List<PoolServer> servers = new ArrayList<>();
     private Optional<Duration> replaceAfter = Optional.empty();
@@ -154,6 +180,7 @@ final class VolumeHosts implements AutoCloseable {
     private Host(String name) {
       this.name = name;
       this.home = directory.resolve(name);
+      this.storage = xfs.map(image -> image.directory().resolve(name)).orElse(home);
     }
 
     Host replacingAfter(Duration time) {
@@ -227,7 +254,7 @@ final class VolumeHosts implements AutoCloseable {
     }
 
     Path pool(String pool) {
-      return home.resolve(pool);
+      return storage.resolve(pool);
     }
 
     /** Returns the member files in a pool's directory. */
