@@ -2,6 +2,7 @@ package io.mirrorctl.node.daemon.inventory;
 
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.dlm.cluster.ClusterNode;
+import io.mirrorctl.dlm.volume.SnapshotStore;
 import io.mirrorctl.dlm.volume.VolumeRecord;
 import io.mirrorctl.dlm.volume.VolumeStore;
 import io.mirrorctl.node.cluster.ClusterMembership;
@@ -33,6 +34,7 @@ public final class VolumeRecordStore implements VolumeStore {
   private static final int VERSION = 2;
   private static final String SETTINGS = "volumes";
   private static final String DRAINED = "drained";
+  private static final String SNAPSHOTS = "snapshots";
   private static final Duration LOCK_TIMEOUT = Duration.ofSeconds(60);
 
   /** The stored form of the pools that an operator is emptying. */
@@ -45,6 +47,8 @@ public final class VolumeRecordStore implements VolumeStore {
   private final Optional<ClusterMembership> membership;
   private final Optional<NamedTextRecordStore> records;
   private final Optional<NamedTextRecordStore> settings;
+  private final Optional<NamedTextRecordStore> snapshotTexts;
+  private final SnapshotStore snapshots;
   private final ReentrantLock localLock = new ReentrantLock();
 
   /** The only incarnation in which a thread may acquire the lock, if there is such a limit. */
@@ -67,10 +71,20 @@ public final class VolumeRecordStore implements VolumeStore {
     if (membership.isPresent()) {
       records = Optional.of(new ZooKeeperRecordStore(membership.get(), "remembered"));
       settings = Optional.of(new ZooKeeperRecordStore(membership.get(), SETTINGS));
+      snapshotTexts = Optional.of(new ZooKeeperRecordStore(membership.get(), SNAPSHOTS));
     } else {
       records = local.map(store -> store);
       settings = local.map(store -> new FileRecordStore(store.directory().resolve(SETTINGS)));
+      snapshotTexts = local.map(store -> new FileRecordStore(store.directory().resolve(SNAPSHOTS)));
     }
+    snapshots =
+        new SnapshotRecordStore(
+            snapshotTexts.isPresent(), () -> bound(snapshotTexts), () -> onLocalChange.run());
+  }
+
+  /** Returns the records of the snapshots, which share this store's lock and listener. */
+  public SnapshotStore snapshots() {
+    return snapshots;
   }
 
   /** Returns whether a stored text is the record of a volume. */
@@ -94,7 +108,7 @@ public final class VolumeRecordStore implements VolumeStore {
     if (membership.isEmpty()) {
       onLocalChange = listener;
     }
-    for (Optional<NamedTextRecordStore> store : List.of(records, settings)) {
+    for (Optional<NamedTextRecordStore> store : List.of(records, settings, snapshotTexts)) {
       if (store.orElse(null) instanceof ZooKeeperRecordStore shared) {
         shared.watch(listener);
       }
@@ -161,7 +175,7 @@ public final class VolumeRecordStore implements VolumeStore {
     if (records.isEmpty()) {
       return all;
     }
-    for (Map.Entry<String, String> stored : records().readAll().entrySet()) {
+    for (Map.Entry<String, String> stored : bound(records).readAll().entrySet()) {
       try {
         if (isVolume(stored.getValue())) {
           all.put(stored.getKey(), decode(stored.getValue()));
@@ -189,7 +203,7 @@ public final class VolumeRecordStore implements VolumeStore {
   }
 
   private void write(String key, Change change) throws IOException {
-    records()
+    bound(records)
         .change(
             key,
             text -> {
@@ -219,9 +233,9 @@ public final class VolumeRecordStore implements VolumeStore {
             .formatted(key));
   }
 
-  /** Returns the records. The holder of the lock keeps using the session that has acquired it. */
-  private NamedTextRecordStore records() throws ArrayException {
-    NamedTextRecordStore store = records.orElseThrow(VolumeRecordStore::noStateDirectory);
+  /** Returns a store. The holder of the lock keeps using the session that has acquired it. */
+  private NamedTextRecordStore bound(Optional<NamedTextRecordStore> texts) throws ArrayException {
+    NamedTextRecordStore store = texts.orElseThrow(VolumeRecordStore::noStateDirectory);
     ClusterNode node = localLock.isHeldByCurrentThread() ? holder : null;
     return node != null && store instanceof ZooKeeperRecordStore shared
         ? shared.boundTo(node)
