@@ -49,7 +49,7 @@ final class ArrayRules {
               + "|ClusterPort|MemberState|Mismatch|NextBitmap|PeerChecksumRequestHandler"
               + "|LateWriteImpact|LateWriteRange|SingleNodeCoordinator"
               + "|ReadPolicy|RefusedByPeerException|SearchTime|WritesInFlightException"
-              + "|Patience|RefusedElsewhere|SoleWriterControl"
+              + "|Patience|RefusedElsewhere|SnapshotHold|SoleWriterControl"
               + "|Checksums[$](Status|Verify)|SyncWork[$]Action)([$].*)?");
 
   /**

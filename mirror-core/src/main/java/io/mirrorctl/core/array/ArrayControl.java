@@ -271,6 +271,9 @@ public interface ArrayControl {
   /** Returns the handler for other nodes' requests about checksums. */
   PeerChecksumRequestHandler checksums();
 
+  /** Returns the operations that pause I/O for a snapshot. */
+  SnapshotHold snapshotHold();
+
   /** Returns the operations that make this node the sole writer, or make it yield to one. */
   default SoleWriterControl soleWriter() {
     throw new UnsupportedOperationException();

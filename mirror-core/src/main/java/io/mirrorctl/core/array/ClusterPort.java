@@ -19,6 +19,7 @@ import java.util.Optional;
 import java.util.OptionalLong;
 import java.util.Set;
 import java.util.UUID;
+import java.util.function.Supplier;
 
 /**
  * The interface through which an array coordinates with its cluster. A single-node array runs the
@@ -146,6 +147,17 @@ public interface ClusterPort {
    * leave or change the set of members.
    */
   void exclusively(Work work) throws IOException;
+
+  /**
+   * Runs a task under the array's cluster-wide lock, between {@link SnapshotHold#begin} and {@link
+   * SnapshotHold#end} on all other nodes. An exception has no effect on the array.
+   *
+   * @return the obstacle that the task or any node has reported
+   */
+  default Optional<SnapshotHold.Obstacle> whilePeersHold(
+      Supplier<Optional<SnapshotHold.Obstacle>> task) throws IOException {
+    return task.get();
+  }
 
   /**
    * Checks that the nodes can still share the array after a resize.

@@ -71,6 +71,9 @@ final class ArrayMessageHandler implements MessageListener {
   /** The sequence number of the last proposal that was passed to the array. */
   private int proposalSequence;
 
+  /** The sequence number of the last message about a snapshot's hold. */
+  private int snapshotSequence = -1;
+
   /**
    * The slot of the node that made the last proposal. If that node leaves without making the
    * proposed change, the proposal is withdrawn.
@@ -189,6 +192,9 @@ final class ArrayMessageHandler implements MessageListener {
           return Answer.refused(NewDiskFencingGuard.WRITES_IN_FLIGHT);
         }
       }
+      case ClusterMessage.Application message when SnapshotHoldCoordinator.handles(message) -> {
+        return SnapshotHoldCoordinator.answer(message, Optional.empty());
+      }
       default -> {}
     }
     return new Answer.Accepted();
@@ -225,12 +231,19 @@ final class ArrayMessageHandler implements MessageListener {
         if (sequence == proposalSequence) {
           array.withdraw();
         }
+        if (sequence == snapshotSequence) {
+          var _ = array.snapshotHold().end();
+        }
       }
       case ClusterMessage.ResyncStart _,
           ClusterMessage.BitmapNeedsSync _,
           ClusterMessage.ChangeCapacity _ -> {}
       case ClusterMessage.Application message when message.equals(ChecksumMessages.claim()) -> {
         return claimAnswer.get();
+      }
+      case ClusterMessage.Application message when SnapshotHoldCoordinator.handles(message) -> {
+        snapshotSequence = envelope.sequence();
+        return SnapshotHoldCoordinator.answer(message, Optional.of(array));
       }
       case ClusterMessage.Application message -> {
         return pathCheck

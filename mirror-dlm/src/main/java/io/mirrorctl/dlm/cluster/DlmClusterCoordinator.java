@@ -10,6 +10,7 @@ import io.mirrorctl.core.array.ClusterPort.RedoUse;
 import io.mirrorctl.core.array.ClusterPort.SetChange;
 import io.mirrorctl.core.array.ClusterPort.Work;
 import io.mirrorctl.core.array.LateWriteImpact;
+import io.mirrorctl.core.array.SnapshotHold.Obstacle;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.format.OwnershipRecord;
 import io.mirrorctl.dlm.lock.Lockspace;
@@ -20,6 +21,7 @@ import java.util.Optional;
 import java.util.OptionalLong;
 import java.util.Set;
 import java.util.UUID;
+import java.util.function.Supplier;
 
 /**
  * The {@link ClusterPort} through which a clustered array coordinates with the other nodes. The
@@ -167,6 +169,11 @@ final class DlmClusterCoordinator implements ClusterPort {
   @Override
   public void exclusively(Work work) throws IOException {
     changes.runExclusively(work);
+  }
+
+  @Override
+  public Optional<Obstacle> whilePeersHold(Supplier<Optional<Obstacle>> task) throws IOException {
+    return new SnapshotHoldCoordinator(lockspace, token, pendingTakeovers).whilePeersHold(task);
   }
 
   @Override

@@ -4,10 +4,13 @@ import com.google.common.base.Ticker;
 import io.mirrorctl.core.array.ArrayWait;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.Invariant;
 import java.io.IOException;
 import java.io.InterruptedIOException;
+import java.time.Duration;
 import java.util.Optional;
+import java.util.concurrent.Future;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.Condition;
 import java.util.concurrent.locks.ReentrantLock;
@@ -31,6 +34,9 @@ public final class MemberIoQuiesceGate {
   private final Condition drained = lock.newCondition();
   private int inFlight;
   private int pauseCount;
+
+  /** The part of {@link #pauseCount} that belongs to {@link LimitedPause}s. */
+  private int limitedPauses;
 
   /** The time at which the current suspension of I/O began. */
   private long pausedSince;
@@ -134,14 +140,83 @@ public final class MemberIoQuiesceGate {
     }
   }
 
+  /** Suspends member I/O without waiting, and resumes it after the limit at the latest. */
+  public LimitedPause pauseAtMost(Duration limit, Env env) {
+    lock.lock();
+    try {
+      var pause = new LimitedPause(limit, env);
+      if (pauseCount++ == 0) {
+        pausedSince = ticker.read();
+      }
+      limitedPauses++;
+      return pause;
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  /** A suspension of member I/O that ends automatically. */
+  public final class LimitedPause {
+    private final Env env;
+    private final Future<?> expiry;
+    private boolean ended;
+
+    private LimitedPause(Duration limit, Env env) {
+      this.env = env;
+      expiry = env.after(limit, this::expire);
+    }
+
+    private void expire() {
+      boolean _ = release();
+    }
+
+    /** Returns whether all requests complete within the timeout. If not, the suspension ends. */
+    public boolean awaitDrained(Duration timeout) {
+      Future<?> timer = env.after(timeout, this::expire);
+      lock.lock();
+      try {
+        while (inFlight > 0 && !ended) {
+          drained.awaitUninterruptibly();
+        }
+        return !ended;
+      } finally {
+        lock.unlock();
+        timer.cancel(false);
+      }
+    }
+
+    /** Ends the suspension, and returns whether it has lasted until now. */
+    public boolean end() {
+      expiry.cancel(false);
+      return release();
+    }
+
+    private boolean release() {
+      lock.lock();
+      try {
+        if (ended) {
+          return false;
+        }
+        ended = true;
+        limitedPauses--;
+        drained.signalAll();
+        resume();
+        return true;
+      } finally {
+        lock.unlock();
+      }
+    }
+  }
+
   /**
    * Returns whether I/O is suspended. The result is true as soon as a suspension is requested, even
-   * if requests are still in flight.
+   * if requests are still in flight. A {@link LimitedPause} does not count, because it keeps no
+   * other node waiting.
    */
   boolean isPaused() {
     lock.lock();
     try {
-      return pauseCount > 0;
+      return pauseCount > limitedPauses;
     } finally {
       lock.unlock();
     }

@@ -7,6 +7,7 @@ import io.mirrorctl.core.array.ArrayControl;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.PeerChecksumRequestHandler;
+import io.mirrorctl.core.array.SnapshotHold;
 import io.mirrorctl.core.array.SoleWriterControl;
 import io.mirrorctl.core.array.internal.atomic.DeadNodeAtomicWriteReplayer;
 import io.mirrorctl.core.array.internal.integrity.ArrayChecksumManager;
@@ -82,6 +83,7 @@ public final class PeerRequestHandler implements ArrayControl {
   private final ArrayChecksumManager checksums;
   private final ArrayLifecycle lifecycle;
   private final DeadNodeAtomicWriteReplayer redoReplayer;
+  private final SnapshotHold snapshotHold;
 
   /** Whether another node has paused this node's I/O through {@link #hold}. */
   private final AtomicBoolean pausedByPeer = new AtomicBoolean();
@@ -121,6 +123,7 @@ public final class PeerRequestHandler implements ArrayControl {
     this.checksums = checksums;
     this.redoReplayer = redoReplayer;
     this.lifecycle = lifecycle;
+    this.snapshotHold = new LocalSnapshotHold(members, gate, bitmap, cluster, env);
   }
 
   @Override
@@ -567,6 +570,11 @@ public final class PeerRequestHandler implements ArrayControl {
   @Override
   public PeerChecksumRequestHandler checksums() {
     return checksums;
+  }
+
+  @Override
+  public SnapshotHold snapshotHold() {
+    return snapshotHold;
   }
 
   @Override
