@@ -10,7 +10,7 @@ import java.util.concurrent.CompletableFuture;
 
 /**
  * Waits for the attached block devices on this host to write back their cached data. A node or disk
- * server uses this class just before stopping.
+ * server uses this class just before stopping, and a snapshot is preceded by it.
  */
 public final class AttachmentWritebackWaiter {
   private static final System.Logger LOG =
@@ -37,6 +37,23 @@ public final class AttachmentWritebackWaiter {
         .map(name -> CompletableFuture.runAsync(() -> awaitWriteback(name, env), env.ioOrHere()))
         .toList()
         .forEach(CompletableFuture::join);
+  }
+
+  /**
+   * Waits a limited time for one attachment on this host to write back its cached data. The
+   * attachment's process does the work, so a stuck writeback cannot block the caller.
+   *
+   * @return false if the writeback has not finished, or could not be requested
+   */
+  public static boolean writeBackWithin(String name, Duration limit, Env env)
+      throws InterruptedException {
+    Path socket = AttachmentStateRecord.directory(name).resolve(WritebackRequestSocket.NAME);
+    try {
+      return WritebackRequestSocket.requestWithin(socket, limit, env);
+    } catch (IOException e) {
+      LOG.log(Level.DEBUG, name + ": the attachment has exited, or runs an older release", e);
+      return false;
+    }
   }
 
   private static void awaitWriteback(String name, Env env) {

@@ -15,16 +15,18 @@ import java.nio.channels.SocketChannel;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Future;
 import java.util.function.BooleanSupplier;
 import java.util.function.Supplier;
 
 /**
- * The Unix socket on which a server that is shutting down requests the writeback of an attached
- * device's cached data.
+ * The Unix socket on which a server that is shutting down, or the command that takes a snapshot,
+ * requests the writeback of an attached device's cached data.
  *
  * <p>The server requests a writeback simply by connecting. The attach process sends one byte per
  * second as a heartbeat, and closes the connection when the writeback has finished or stalled. The
+ * last byte after a stall is {@link #STALLED}, which earlier releases neither send nor examine. The
  * server cannot call {@code sync} itself, because that call hangs uninterruptibly while the array
  * is stalled. Ending the stall might require restarting the server, and a server that hangs in
  * {@code sync} cannot be restarted.
@@ -36,6 +38,8 @@ final class WritebackRequestSocket implements Closeable {
   static final String NAME = "sync";
 
   private static final Duration HEARTBEAT_INTERVAL = Duration.ofSeconds(1);
+
+  private static final byte STALLED = 1;
 
   private final ListeningSocket listener;
   private final Runnable writeback;
@@ -93,8 +97,9 @@ final class WritebackRequestSocket implements Closeable {
         if (!advancing.getAsBoolean()) {
           LOG.log(
               Level.WARNING,
-              "the writeback of cached data has stalled, so the server is shutting"
-                  + " down without waiting for the writeback to finish");
+              "the writeback of cached data has stalled, so the process that requested it"
+                  + " continues without waiting for it to finish");
+          server.write(ByteBuffer.wrap(new byte[] {STALLED}));
           return;
         }
         server.write(ByteBuffer.allocate(1));
@@ -123,6 +128,32 @@ final class WritebackRequestSocket implements Closeable {
           return true;
         }
       }
+    }
+  }
+
+  /**
+   * Requests a writeback, and waits a limited time for it, whatever the attachment does.
+   *
+   * @return whether the writeback has finished
+   */
+  static boolean requestWithin(Path path, Duration limit, Env env)
+      throws IOException, InterruptedException {
+    // Closing the channel ends a blocked connect or read.
+    try (SocketChannel attachment = SocketChannel.open(StandardProtocolFamily.UNIX)) {
+      CompletableFuture<Boolean> finished =
+          Await.start(
+              env.io(),
+              () -> {
+                attachment.connect(UnixDomainSocketAddress.of(path));
+                ByteBuffer received = ByteBuffer.allocate(1);
+                while (attachment.read(received.clear()) >= 0) {
+                  if (received.get(0) == STALLED) {
+                    return false;
+                  }
+                }
+                return true;
+              });
+      return Await.completesWithin(finished, limit) && Await.join(finished);
     }
   }
 

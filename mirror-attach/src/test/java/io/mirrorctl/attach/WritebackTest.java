@@ -10,6 +10,7 @@ import java.nio.channels.ServerSocketChannel;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicInteger;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
@@ -43,6 +44,29 @@ class WritebackTest {
 
       assertThat(WritebackRequestSocket.request(socket, Duration.ofMillis(10), Env.system()))
           .isFalse();
+    }
+  }
+
+  @Test
+  void aLimitedRequestReportsWhetherTheWritebackHasFinished() throws Exception {
+    Path socket = directory.resolve("sync");
+    var writeback = new CompletableFuture<Void>();
+    var advancing = new AtomicBoolean(true);
+    Env env = Env.system();
+    try (var _ =
+        WritebackRequestSocket.listen(socket, writeback::join, () -> advancing::get, env)) {
+      assertThat(WritebackRequestSocket.requestWithin(socket, Duration.ofMillis(10), env))
+          .as("a slow writeback")
+          .isFalse();
+      advancing.set(false);
+      assertThat(WritebackRequestSocket.requestWithin(socket, Duration.ofDays(1), env))
+          .as("a stalled writeback")
+          .isFalse();
+      advancing.set(true);
+      writeback.complete(null);
+      assertThat(WritebackRequestSocket.requestWithin(socket, TestTimeout.AFTER, env)).isTrue();
+    } finally {
+      writeback.complete(null);
     }
   }
 

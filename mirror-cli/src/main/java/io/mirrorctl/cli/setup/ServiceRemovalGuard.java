@@ -116,6 +116,37 @@ record ServiceRemovalGuard(HostSystem host, HostNetwork network, NodeClient node
     }
   }
 
+  /**
+   * Checks that each snapshot in the given pools has an available copy in another pool. If the node
+   * is not running, {@link #checkPoolsUnused} decides.
+   *
+   * @param alternative text that continues the advice with another remedy
+   */
+  void checkSnapshotsSurvive(
+      HostSetupSettings settings, List<HostPools.Entry> pools, String alternative)
+      throws IOException, InterruptedException {
+    if (pools.isEmpty()
+        || !host.succeeds("systemctl", "is-active", HostConfigFileGenerator.NODE_UNIT)) {
+      return;
+    }
+    PoolOverview overview = node.call(new NodeRequest.Pools());
+    List<String> labels =
+        overview.pools().stream()
+            .filter(known -> !known.duplicate())
+            .map(PoolOverview.Pool::name)
+            .filter(label ->
+                pools.stream().anyMatch(pool -> label.equals(settings.name() + ":" + pool.name())))
+            .toList();
+    List<String> snapshots = overview.snapshotsDependingOn(labels);
+    if (!snapshots.isEmpty()) {
+      throw new CommandException(
+          ExitCode.PROTECTED,
+          "the last available copy of %s is in %s, and snapshots cannot be moved; save what you need with mirrorctl export SNAPSHOT FILE, and run mirrorctl delete SNAPSHOT --force for each%s"
+              .formatted(
+                  PoolOverview.abbreviate(snapshots), String.join(" and ", labels), alternative));
+    }
+  }
+
   private void checkUnknownPool(HostSetupSettings settings, HostPools.Entry pool, String reason)
       throws IOException {
     if (settings.cluster().isPresent()) {

@@ -50,6 +50,13 @@ public final class SetupCommand extends Subcommand {
               + " Disks and the data in /var/lib/mirrorctl/ are kept.")
   private boolean remove;
 
+  @Option(
+      names = "--force",
+      description =
+          "With --remove, continue even if this host has the last copy of a snapshot. Its files"
+              + " are kept.")
+  private boolean force;
+
   @Mixin private DryRunOption dryRun;
 
   private final HostSystem host;
@@ -75,6 +82,9 @@ public final class SetupCommand extends Subcommand {
 
   @Override
   protected ExitCode run(Console console) throws IOException, InterruptedException {
+    if (force && !remove) {
+      throw usage("--force requires --remove");
+    }
     if (!Files.isWritable(host.path("/etc"))) {
       throw new CommandException(ExitCode.FAILED, "setup cannot write to /etc; run it as root");
     }
@@ -157,13 +167,19 @@ public final class SetupCommand extends Subcommand {
     checkArgument(
         requireNonNull(spec().mixins().get("options")).options().stream()
             .noneMatch(spec().commandLine().getParseResult()::hasMatchedOption),
-        "--remove removes all services, and can be combined only with --dry-run; for one disk, use --remove-disk, and for one pool, --remove-pool");
+        "--remove removes all services, and can be combined only with --force and --dry-run; for one disk, use --remove-disk, and for one pool, --remove-pool");
     if (previous.isPresent()) {
       var guard = new ServiceRemovalGuard(host, network, node());
       guard.checkNoAttachments();
       guard.checkUnused(previous.get(), previous.get().disks());
       if (previous.get().cluster().isPresent()) {
         guard.checkPoolsUnused(previous.get(), previous.get().pools().entries());
+        if (!force) {
+          guard.checkSnapshotsSurvive(
+              previous.get(),
+              previous.get().pools().entries(),
+              "; to remove the whole cluster and keep the files, add --force");
+        }
       }
       installer.uninstall();
       exports.forgetExcept(previous.get().disks(), List.of());
@@ -193,6 +209,8 @@ public final class SetupCommand extends Subcommand {
       boolean joins = previous.get().cluster().isEmpty() && settings.cluster().isPresent();
       guard.checkPoolsUnused(
           previous.get(), previous.get().pools().notIn(joins ? HostPools.NONE : settings.pools()));
+      guard.checkSnapshotsSurvive(
+          previous.get(), previous.get().pools().notIn(settings.pools()), "");
     } else if (isNodeRunning()) {
       throw new CommandException(
           ExitCode.PROTECTED,

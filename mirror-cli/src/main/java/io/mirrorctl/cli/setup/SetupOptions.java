@@ -44,7 +44,9 @@ final class SetupOptions {
   @Option(
       names = "--remove-pool",
       paramLabel = "NAME",
-      description = "Stop using a pool, such as sdb, that no volume needs. Nothing is erased.")
+      description =
+          "Stop using a pool, such as sdb, that no volume needs and that does not have the last"
+              + " copy of a snapshot. Nothing is erased.")
   List<String> removedPools = new ArrayList<>();
 
   @Option(

@@ -136,6 +136,9 @@ public enum EventKind {
       Severity.WARNING,
       "An iSCSI session ended without a logout. `message` contains the initiator and"
           + " the reason. Rate-limited like `login-refused`."),
+  SNAPSHOT_FAILED(
+      Severity.WARNING,
+      "This node has refused or failed to take a snapshot. `message` contains its name and the reason."),
   EVENTS_LOST(
       Severity.WARNING, "This listener was too slow. `message` says how many events it missed."),
 
@@ -155,6 +158,8 @@ public enum EventKind {
       Severity.INFO,
       "A rebuild, resync, check or repair has ended. `message` contains the result.",
       "action"),
+  SNAPSHOT_CREATED(Severity.INFO, "This node has taken a snapshot. `message` contains its name."),
+  SNAPSHOT_DELETED(Severity.INFO, "This node has deleted a snapshot. `message` contains its name."),
   NODE_UP(Severity.INFO, "A node joined the cluster.", "node"),
   IO_HELD(
       Severity.INFO,

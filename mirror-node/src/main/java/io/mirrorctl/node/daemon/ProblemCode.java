@@ -243,7 +243,7 @@ public enum ProblemCode {
       Scope.NODE,
       null,
       "At least 85% of a pool is in use. When it is full, the members in it fail.",
-      "Remove foreign files from the pool, run `fstrim` in its volumes, delete a volume, or move a member with `replace VOLUME POOL --with POOL`."),
+      "Remove foreign files from the pool, run `fstrim` in its volumes, delete a snapshot or a volume, or move a member with `replace VOLUME POOL --with POOL`."),
   FILES_UNCLAIMED(
       Severity.WARNING,
       Scope.NODE,
@@ -256,6 +256,12 @@ public enum ProblemCode {
       null,
       "A replaced member file has not been removed, because it may hold the only good copy of some data.",
       "Repair the volume. When the file is not needed, remove it with `delete POOL/FILE --force`."),
+  SNAPSHOT_DEGRADED(
+      Severity.WARNING,
+      Scope.NODE,
+      null,
+      "A snapshot has lost a copy, because its file or its pool was removed. Lost copies are not rebuilt.",
+      "Save the snapshot with `export` or `create --from` if it is still needed, and remove it with `delete VOLUME@NAME --force`."),
   STATE_SPACE_LOW(
       Severity.WARNING,
       Scope.NODE,

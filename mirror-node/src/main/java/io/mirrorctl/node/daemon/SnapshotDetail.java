@@ -42,6 +42,9 @@ public record SnapshotDetail(
   /** The snapshot has been deleted, but some of its files remain. */
   public static final String DELETING = "deleting";
 
+  /** All states of a snapshot. */
+  public static final List<String> STATES = List.of(CREATING, READY, UNAVAILABLE, LOST, DELETING);
+
   public SnapshotDetail {
     copies = List.copyOf(copies);
   }
@@ -52,12 +55,15 @@ public record SnapshotDetail(
    * @param pool {@code HOST:POOL}, or the UUID of a pool that has been removed
    * @param host the pool's host, unless the pool has been removed
    * @param path the path of the raw image on that host, if the pool is available
-   * @param state {@link #PRESENT}, {@link #UNAVAILABLE} or {@link #MISSING}
+   * @param state {@link #PRESENT}, {@link #PENDING}, {@link #UNAVAILABLE} or {@link #MISSING}
    */
   @JsonIgnoreProperties(ignoreUnknown = true)
   public record Copy(String pool, Optional<String> host, Optional<String> path, String state) {
     /** The pool is available, and has the image. */
     public static final String PRESENT = "present";
+
+    /** The image is being made, or this node has not seen it yet. */
+    public static final String PENDING = "pending";
 
     /** The pool is unavailable. */
     public static final String UNAVAILABLE = "unavailable";

@@ -85,7 +85,8 @@ public final class StatusCommand extends NodeSubcommand {
                     sendIfSupported(new NodeRequest.Holders()).orElse(Map.of()),
                     pools,
                     sendIfSupported(new NodeRequest.DiskIo()).orElse(null)))
-            .addAll(PoolStatusFormatter.tables(pools, console));
+            .addAll(PoolStatusFormatter.tables(pools, console))
+            .addAll(SnapshotFormatter.summary(pools.snapshots(), console));
     health.ifPresent(known -> report.addAll(HealthReportFormatter.of(known, pools, console)));
     console.print(report.build());
     console.checkOutputWritten();

@@ -6,7 +6,9 @@ import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.PoolOverview;
 import java.io.IOException;
+import java.util.List;
 import java.util.Optional;
 import picocli.CommandLine.Command;
 import picocli.CommandLine.Mixin;
@@ -43,7 +45,22 @@ public final class ClusterCommands {
     @Override
     protected ExitCode run(Console console) throws IOException, InterruptedException {
       var eject = new NodeRequest.Eject(nodeName(victim), fenced);
-      return dryRun.isGiven() ? performDryRun(console, eject) : sendAndPrint(console, eject);
+      // The pools of a dead node are no longer listed afterwards.
+      PoolOverview pools = sendIfSupported(new NodeRequest.Pools()).orElse(PoolOverview.NONE);
+      ExitCode code =
+          dryRun.isGiven() ? performDryRun(console, eject) : sendAndPrint(console, eject);
+      List<String> snapshots =
+          pools.snapshotsDependingOn(
+              pools.pools().stream()
+                  .map(PoolOverview.Pool::name)
+                  .filter(pool -> pool.startsWith(victim + ":"))
+                  .toList());
+      if (!snapshots.isEmpty()) {
+        console.note(
+            "no other host has an available copy of %s; keep the pools of %s if you need the data",
+            PoolOverview.abbreviate(snapshots), victim);
+      }
+      return code;
     }
   }
 

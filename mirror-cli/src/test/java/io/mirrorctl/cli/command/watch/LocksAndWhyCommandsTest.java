@@ -154,6 +154,8 @@ class LocksAndWhyCommandsTest {
     documented.remove("mirrorctl_array_attached");
     // These metrics need a pool, which PoolStatusTest has.
     documented.removeAll(Http.documented("mirrorctl_pool_"));
+    // These metrics need a snapshot, which SingleHostSnapshotsTest has.
+    documented.removeAll(Http.documented("mirrorctl_snapshot_"));
     assertThat(Http.names(metrics)).isEqualTo(documented);
     assertThat(MetricQueries.missing(metrics)).isEmpty();
   }

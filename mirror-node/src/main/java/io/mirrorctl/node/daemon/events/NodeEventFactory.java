@@ -173,6 +173,11 @@ public final class NodeEventFactory {
     return new EventContext(time, array).plain(EventKind.NOT_CONFIGURED, message);
   }
 
+  /** Returns an event about a snapshot of a volume. */
+  public static NodeEvent ofSnapshot(Instant time, EventKind kind, String volume, String message) {
+    return new EventContext(time, volume).plain(kind, message);
+  }
+
   public static NodeEvent diskAnnounced(Instant time, String array, String disk, UUID device) {
     String message = "is being added by another node; its device UUID is " + MdUuid.format(device);
     return new EventContext(time, array).disk(EventKind.DISK_ANNOUNCED, disk, message);

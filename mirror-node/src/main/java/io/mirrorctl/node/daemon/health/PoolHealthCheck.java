@@ -86,6 +86,7 @@ final class PoolHealthCheck {
     }
     unclaimedFiles().ifPresent(result::add);
     keptFiles().ifPresent(result::add);
+    SnapshotHealthCheck.of(overview).ifPresent(result::add);
     return result;
   }
 
@@ -172,6 +173,7 @@ final class PoolHealthCheck {
                 symptoms.isEmpty()
                     ? rebooting
                     : symptoms.stream().allMatch(HealthFinding::isPlanned));
+    List<String> stranded = overview.snapshotsDependingOn(List.of(pool.name()));
     if (anyWaits(volumes, Obstacle.Kind.NO_POOL)) {
       return finding
           .advice(
@@ -180,6 +182,10 @@ final class PoolHealthCheck {
     } else if (pool.fault().isEmpty()) {
       return finding.advice(
           "The copies are restored automatically while the pool works and has space. Keep the other pools running until then.");
+    } else if (overview.volumesIn(pool).isEmpty() && !stranded.isEmpty()) {
+      return finding.advice(
+          "Restore the pool, because no other copy of %s is available. If the pool is lost for good, remove each of these snapshots with mirrorctl delete SNAPSHOT --force."
+              .formatted(abbreviate(stranded)));
     } else if (overview.volumesIn(pool).isEmpty()) {
       return finding.advice(
           "No volume uses the pool. Restore it, or run mirrorctl setup --remove-pool %s on its host. If that host is gone, remove it from the cluster."

@@ -209,6 +209,19 @@ public final class Metric {
           "Member files that no volume uses, by state: unclaimed, kept, trash.",
           "pool",
           "state");
+  static final Metric POOL_SNAPSHOTS =
+      gauge("pool_snapshots", "Finished snapshots that have a copy in the pool.", "pool");
+  static final Metric SNAPSHOT_COUNT =
+      gauge(
+          "snapshot_count",
+          "Snapshots of a present or deleted volume, by state: creating, ready, unavailable, lost, deleting.",
+          "array",
+          "state");
+  static final Metric SNAPSHOT_NEWEST =
+      gauge(
+          "snapshot_newest_timestamp_seconds",
+          "Time of the volume's newest ready snapshot.",
+          "array");
 
   static final Metric ISCSI_LUNS = gauge("iscsi_luns", "LUNs of the target.", "target");
   static final Metric ISCSI_HEADS =

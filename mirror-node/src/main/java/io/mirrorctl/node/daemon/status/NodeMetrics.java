@@ -14,6 +14,7 @@ import io.mirrorctl.node.daemon.Health;
 import io.mirrorctl.node.daemon.PoolOverview;
 import io.mirrorctl.node.daemon.PoolOverview.UnusedFile;
 import io.mirrorctl.node.daemon.ShortDiskNames;
+import io.mirrorctl.node.daemon.SnapshotDetail;
 import io.mirrorctl.node.daemon.arrays.ArrayStatusReportBuilder;
 import io.mirrorctl.node.daemon.arrays.RunningArray;
 import io.mirrorctl.node.daemon.arrays.RunningArrayRegistry;
@@ -90,7 +91,9 @@ final class NodeMetrics {
         .forEach(notRunning -> addState(notRunning.array(), notRunning.cause().state(), families));
     health.holders().current().forEach((array, holder) -> addHolder(array, holder, families));
     slots.membership().ifPresent(membership -> addCluster(membership, families));
-    addPools(health.pools(), families);
+    PoolOverview storage = health.pools();
+    addPools(storage, families);
+    addSnapshots(storage, families);
     Map<String, TargetTraffic> traffic = iscsi.traffic();
     for (TargetStatus target : iscsi.list()) {
       addTarget(target, traffic.getOrDefault(target.iqn(), TargetTraffic.NONE), families);
@@ -123,6 +126,7 @@ final class NodeMetrics {
       String name = pool.name();
       samples.add(Metric.POOL_AVAILABLE, pool.fault().isEmpty() ? 1 : 0, name);
       samples.add(Metric.POOL_VOLUMES, overview.volumesIn(pool).size(), name);
+      samples.add(Metric.POOL_SNAPSHOTS, overview.snapshotsIn(pool).size(), name);
       pool.space()
           .ifPresent(space -> {
             samples.add(Metric.POOL_SIZE, space.capacityBytes(), name);
@@ -137,6 +141,23 @@ final class NodeMetrics {
                 .count();
         samples.add(Metric.POOL_UNUSED_FILES, files, name, state);
       }
+    }
+  }
+
+  /** The names of snapshots are not labels, because each of them would start a new series. */
+  private static void addSnapshots(PoolOverview overview, MetricSampleCollector samples) {
+    for (String volume :
+        overview.snapshots().stream().map(SnapshotDetail::volume).distinct().sorted().toList()) {
+      List<SnapshotDetail> own = overview.snapshotsOf(volume);
+      for (String state : SnapshotDetail.STATES) {
+        long count = own.stream().filter(one -> one.state().equals(state)).count();
+        samples.add(Metric.SNAPSHOT_COUNT, count, volume, state);
+      }
+      own.stream()
+          .filter(one -> one.state().equals(SnapshotDetail.READY))
+          .mapToLong(one -> one.time().getEpochSecond())
+          .max()
+          .ifPresent(time -> samples.add(Metric.SNAPSHOT_NEWEST, time, volume));
     }
   }
 

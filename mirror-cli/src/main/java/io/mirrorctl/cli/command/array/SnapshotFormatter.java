@@ -1,0 +1,91 @@
+package io.mirrorctl.cli.command.array;
+
+import io.mirrorctl.cli.output.CommandOutputReport;
+import io.mirrorctl.cli.output.Console;
+import io.mirrorctl.node.answer.ByteSize;
+import io.mirrorctl.node.daemon.SnapshotDetail;
+import java.time.temporal.ChronoUnit;
+import java.util.List;
+
+/** Builds the reports of snapshots. A snapshot has the same keys in all of them. */
+final class SnapshotFormatter {
+  /** The number of snapshots that a human-readable report about something else lists. */
+  private static final int MAX_IN_SUMMARY = 10;
+
+  private SnapshotFormatter() {}
+
+  /** Returns the full report of one snapshot. */
+  static CommandOutputReport detail(SnapshotDetail snapshot) {
+    CommandOutputReport.Builder report =
+        fields(snapshot)
+            .text("UUID", snapshot.uuid().toString())
+            .text("Sector size", Integer.toString(snapshot.sectorBytes()));
+    if (!snapshot.recorded()) {
+      report.text("Note", "its record was lost, so only its files describe it");
+    }
+    return report
+        .line("")
+        .table("copies", snapshot.copies().stream().map(copy -> copy(copy, true)).toList())
+        .build();
+  }
+
+  /** Returns a table of all the given snapshots. */
+  static CommandOutputReport table(List<SnapshotDetail> snapshots) {
+    return CommandOutputReport.builder()
+        .table("snapshots", snapshots.stream().map(SnapshotFormatter::row).toList())
+        .build();
+  }
+
+  /**
+   * Returns the table as a part of another report. Its human-readable form has only the newest
+   * snapshots, and is empty if there are none.
+   */
+  static CommandOutputReport summary(List<SnapshotDetail> snapshots, Console console) {
+    if (!console.isHumanReadable()) {
+      return table(snapshots);
+    }
+    CommandOutputReport.Builder report = CommandOutputReport.builder();
+    int omitted = Math.max(0, snapshots.size() - MAX_IN_SUMMARY);
+    if (!snapshots.isEmpty()) {
+      report.line("").addAll(table(snapshots.subList(omitted, snapshots.size())));
+    }
+    if (omitted > 0) {
+      report.line(
+          "These are the newest of %d snapshots; mirrorctl snapshot --list shows all."
+              .formatted(snapshots.size()));
+    }
+    return report.build();
+  }
+
+  private static CommandOutputReport.Builder fields(SnapshotDetail snapshot) {
+    return CommandOutputReport.builder()
+        .field("name", "Snapshot", snapshot.name())
+        .data("volume", snapshot.volume())
+        .data("uuid", snapshot.uuid().toString())
+        .field("time", "Time", snapshot.time().truncatedTo(ChronoUnit.SECONDS).toString())
+        .field("state", "State", snapshot.state())
+        .field("sizeBytes", "Size", snapshot.sizeBytes(), ByteSize.format(snapshot.sizeBytes()))
+        .data("sectorBytes", snapshot.sectorBytes())
+        .data("recorded", snapshot.recorded());
+  }
+
+  private static CommandOutputReport row(SnapshotDetail snapshot) {
+    List<String> pools =
+        snapshot.copies().stream()
+            .map(copy -> copy.pool() + (copy.present() ? "" : " (%s)".formatted(copy.state())))
+            .toList();
+    return fields(snapshot)
+        .text("Copies", String.join(", ", pools))
+        .items("copies", snapshot.copies().stream().map(copy -> copy(copy, false)).toList())
+        .build();
+  }
+
+  private static CommandOutputReport copy(SnapshotDetail.Copy copy, boolean labelled) {
+    return CommandOutputReport.builder()
+        .field("pool", labelled ? "Pool" : "", copy.pool())
+        .field("state", labelled ? "State" : "", copy.state())
+        .field("host", labelled ? "Host" : "", copy.host(), copy.host().orElse("-"))
+        .field("path", labelled ? "Path" : "", copy.path(), copy.path().orElse("-"))
+        .build();
+  }
+}
