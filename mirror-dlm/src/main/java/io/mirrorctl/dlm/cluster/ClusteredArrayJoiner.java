@@ -445,6 +445,10 @@ final class ClusteredArrayJoiner {
               node::halt);
       node.add(array, fencer);
       pathCheck.setListener(array::abandon);
+      if (!snapshot.active().containsAll(slots.peerSlots())) {
+        // These nodes joined the lockspace before this node could react to their arrival.
+        control.expect();
+      }
     }
     node.unfinishedJoins().remove(uuid);
     array.sync().start();

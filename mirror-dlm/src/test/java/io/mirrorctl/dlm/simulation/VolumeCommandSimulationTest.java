@@ -58,6 +58,15 @@ class VolumeCommandSimulationTest {
   }
 
   @Test
+  void nodesThatStartAVolumeTogetherDoNotWaitForARegularRenewalOfAClaim() throws IOException {
+    SimulatedVolumes world = SimulatedVolumes.cluster(Seeds.first(), 2);
+    var _ = world.call(world.anyNode(), world.creating("v"));
+    Duration start = world.simulation().time();
+    world.awaitInSync("v");
+    assertThat(world.simulation().time().minus(start)).isLessThan(Duration.ofSeconds(2));
+  }
+
+  @Test
   void volumesGoToTheEmptiestPoolsUpToTheLimit() throws IOException {
     SimulatedVolumes world = SimulatedVolumes.singleHost(Seeds.first(), 3);
     world.pool("h1:p2").setCapacity(1L << 29);
