@@ -24,10 +24,10 @@ public final class CoreRules {
       List.of(
           "env",
           "block",
-          "pool",
           "format",
           "bitmap",
           "checksum",
+          "pool",
           "readd",
           "array",
           "resync",

@@ -3,12 +3,16 @@ package io.mirrorctl.nbd;
 import com.google.common.base.Ascii;
 import com.google.common.base.CharMatcher;
 import io.mirrorctl.core.env.TextRecordReader;
+import io.mirrorctl.core.pool.ImageProgress;
 import io.mirrorctl.core.pool.MemberFileName;
 import io.mirrorctl.core.pool.MemberFileSize;
 import io.mirrorctl.core.pool.PoolException;
 import io.mirrorctl.core.pool.PoolFile;
+import io.mirrorctl.core.pool.PoolImage;
 import io.mirrorctl.core.pool.PoolSpace;
 import io.mirrorctl.core.pool.PoolStatus;
+import io.mirrorctl.core.pool.SnapshotDescription;
+import io.mirrorctl.core.pool.SnapshotId;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
@@ -62,8 +66,39 @@ public final class PoolProtocol {
         text.line("operation", "claim");
         text.line("cluster", cluster);
       }
+      case PoolRequest.PrepareImage(var id, var member, long size, int sector) -> {
+        writeImageOperation(text, "prepare-image", id);
+        text.line("file", member);
+        text.line("size", size);
+        text.line("sector", sector);
+      }
+      case PoolRequest.ActivateImage(var id, var time) -> {
+        writeImageOperation(text, "activate-image", id);
+        text.line("time", time);
+      }
+      case PoolRequest.QueryProgress(var id) -> writeImageOperation(text, "image-progress", id);
+      case PoolRequest.FinishImage(var id) -> writeImageOperation(text, "finish-image", id);
+      case PoolRequest.AbandonImage(var id) -> writeImageOperation(text, "abandon-image", id);
+      case PoolRequest.RemoveImage(var id) -> writeImageOperation(text, "remove-image", id);
+      case PoolRequest.QueryUse(var id) -> writeImageOperation(text, "image-use", id);
+      case PoolRequest.CloneImage(var id, var member, long dataOffset, long from) -> {
+        writeImageOperation(text, "clone-image", id);
+        text.line("file", member);
+        text.line("offset", dataOffset);
+        text.line("from", from);
+      }
     }
     return text.toString();
+  }
+
+  private static void writeImageOperation(
+      TextRecordReader.Writer text, String operation, SnapshotId id) {
+    text.line("operation", operation);
+    writeSnapshot(text, id);
+  }
+
+  private static void writeSnapshot(TextRecordReader.Writer text, SnapshotId id) {
+    text.line("snapshot", id.volume(), id.name(), id.uuid());
   }
 
   private static void writeSized(
@@ -108,8 +143,36 @@ public final class PoolProtocol {
         yield new PoolRequest.Fence(departed);
       }
       case "claim" -> new PoolRequest.Claim(lines.value("cluster"));
+      case "prepare-image" ->
+          new PoolRequest.PrepareImage(
+              snapshot(lines),
+              file(lines, "file"),
+              amount(lines, lines.value("size")),
+              (int) lines.number("sector", 512, 1 << 16));
+      case "activate-image" ->
+          new PoolRequest.ActivateImage(
+              snapshot(lines), SnapshotDescription.parseTime(lines.value("time")));
+      case "image-progress" -> new PoolRequest.QueryProgress(snapshot(lines));
+      case "finish-image" -> new PoolRequest.FinishImage(snapshot(lines));
+      case "abandon-image" -> new PoolRequest.AbandonImage(snapshot(lines));
+      case "remove-image" -> new PoolRequest.RemoveImage(snapshot(lines));
+      case "image-use" -> new PoolRequest.QueryUse(snapshot(lines));
+      case "clone-image" ->
+          new PoolRequest.CloneImage(
+              snapshot(lines),
+              file(lines, "file"),
+              amount(lines, lines.value("offset")),
+              amount(lines, lines.value("from")));
       default -> throw lines.invalidLine("the operation is not known");
     };
+  }
+
+  private static SnapshotId snapshot(TextRecordReader lines) {
+    return snapshot(lines.words("snapshot", 3));
+  }
+
+  private static SnapshotId snapshot(List<String> words) {
+    return new SnapshotId(words.get(0), words.get(1), UUID.fromString(words.get(2)));
   }
 
   private static MemberFileName file(TextRecordReader lines, String key) {
@@ -130,23 +193,42 @@ public final class PoolProtocol {
     return lines.parseNumber(word, 0, Long.MAX_VALUE);
   }
 
-  /** Encodes the reply to a successful operation, which has a status only if one was requested. */
-  public static String encodeSuccess(Optional<PoolStatus> result) {
+  /** Encodes the reply to a successful operation. */
+  public static String encodeSuccess(PoolReply reply) {
     var text = new TextRecordReader.Writer(REPLY, 1);
-    result.ifPresent(status -> {
-      PoolSpace space = status.space();
-      text.line("sector", status.sectorBytes());
-      status.disks().forEach(disk -> text.line("disk", disk));
-      text.line(
-          "space",
-          space.capacityBytes(),
-          space.usedBytes(),
-          space.memberBytes(),
-          space.promisedBytes(),
-          space.overcommit());
-      status.files().forEach(f -> text.line("file", f.name(), f.sizeBytes(), f.allocatedBytes()));
-    });
+    switch (reply) {
+      case PoolReply.Done _ -> {}
+      case PoolReply.Status(var status) -> writeStatus(text, status);
+      case PoolReply.Progress(var progress) -> {
+        text.line("progress", progress.doneBytes(), progress.totalBytes());
+        progress.digest().ifPresent(digest -> text.line("digest", digest));
+      }
+      case PoolReply.Use(boolean isInUse) -> text.line("open", isInUse ? "yes" : "no");
+      case PoolReply.Cloned(long position) -> text.line("cloned", position);
+    }
     return text.toString();
+  }
+
+  private static void writeStatus(TextRecordReader.Writer text, PoolStatus status) {
+    PoolSpace space = status.space();
+    text.line("sector", status.sectorBytes());
+    status.disks().forEach(disk -> text.line("disk", disk));
+    text.line(
+        "space",
+        space.capacityBytes(),
+        space.usedBytes(),
+        space.memberBytes(),
+        space.promisedBytes(),
+        space.overcommit());
+    status.files().forEach(f -> text.line("file", f.name(), f.sizeBytes(), f.allocatedBytes()));
+    if (status.reflinks()) {
+      text.line("reflinks", "yes");
+    }
+    for (PoolImage image : status.images()) {
+      writeSnapshot(text, image.id());
+      text.line("image", image.temporary() ? "temporary" : "finished", image.sizeBytes());
+      text.line("path", printable(image.path()));
+    }
   }
 
   /** Encodes the reply to a failed operation. */
@@ -163,15 +245,15 @@ public final class PoolProtocol {
    * @param server the name of the server, with which the message of a failure begins
    * @throws PoolException if the reply reports a failure
    */
-  public static Optional<PoolStatus> decodeReply(String text, String server) throws PoolException {
-    record Reply(Optional<PoolException> failure, Optional<PoolStatus> status) {}
+  public static PoolReply decodeReply(String text, String server) throws PoolException {
+    record Reply(Optional<PoolException> failure, PoolReply success) {}
     Reply reply =
         TextRecordReader.read(
-            text, REPLY, 1, lines -> new Reply(readFailure(lines, server), readStatus(lines)));
+            text, REPLY, 1, lines -> new Reply(readFailure(lines, server), readSuccess(lines)));
     if (reply.failure().isPresent()) {
       throw reply.failure().get();
     }
-    return reply.status();
+    return reply.success();
   }
 
   private static Optional<PoolException> readFailure(TextRecordReader lines, String server) {
@@ -184,31 +266,58 @@ public final class PoolProtocol {
                 server + ": " + printable(lines.value("message"))));
   }
 
-  private static Optional<PoolStatus> readStatus(TextRecordReader lines) {
-    if (!lines.nextKeyIs("sector")) {
-      return Optional.empty();
+  private static PoolReply readSuccess(TextRecordReader lines) {
+    if (lines.nextKeyIs("sector")) {
+      return new PoolReply.Status(readStatus(lines));
     }
+    if (lines.nextKeyIs("progress")) {
+      List<String> words = lines.words("progress", 2);
+      return new PoolReply.Progress(
+          new ImageProgress(
+              amount(lines, words.get(0)),
+              amount(lines, words.get(1)),
+              lines.optional("digest", 1, digest -> printable(digest.getFirst()))));
+    }
+    if (lines.nextKeyIs("open")) {
+      return new PoolReply.Use(lines.parseFlag(lines.value("open"), "yes", "no"));
+    }
+    return lines.nextKeyIs("cloned")
+        ? new PoolReply.Cloned(amount(lines, lines.value("cloned")))
+        : new PoolReply.Done();
+  }
+
+  private static PoolStatus readStatus(TextRecordReader lines) {
     int sectorBytes = (int) lines.number("sector", 512, 1 << 16);
     List<String> disks = lines.all("disk", 1, words -> printable(words.getFirst()));
     List<String> space = lines.words("space", 5);
-    return Optional.of(
-        new PoolStatus(
-            sectorBytes,
-            disks,
-            new PoolSpace(
-                amount(lines, space.get(0)),
-                amount(lines, space.get(1)),
-                amount(lines, space.get(2)),
-                amount(lines, space.get(3)),
-                Double.parseDouble(space.get(4))),
-            lines.all(
-                "file",
-                3,
-                words ->
-                    new PoolFile(
-                        MemberFileName.parse(words.get(0)),
-                        amount(lines, words.get(1)),
-                        amount(lines, words.get(2))))));
+    return new PoolStatus(
+        sectorBytes,
+        disks,
+        new PoolSpace(
+            amount(lines, space.get(0)),
+            amount(lines, space.get(1)),
+            amount(lines, space.get(2)),
+            amount(lines, space.get(3)),
+            Double.parseDouble(space.get(4))),
+        lines.all(
+            "file",
+            3,
+            words ->
+                new PoolFile(
+                    MemberFileName.parse(words.get(0)),
+                    amount(lines, words.get(1)),
+                    amount(lines, words.get(2)))),
+        lines.nextKeyIs("reflinks") && lines.parseFlag(lines.value("reflinks"), "yes", "no"),
+        lines.all("snapshot", 3, words -> readImage(lines, snapshot(words))));
+  }
+
+  private static PoolImage readImage(TextRecordReader lines, SnapshotId id) {
+    List<String> words = lines.words("image", 2);
+    return new PoolImage(
+        id,
+        lines.parseFlag(words.get(0), "temporary", "finished"),
+        amount(lines, words.get(1)),
+        printable(lines.value("path")));
   }
 
   private static String printable(String text) {

@@ -3,6 +3,9 @@ package io.mirrorctl.nbd;
 import io.mirrorctl.core.pool.MemberFileName;
 import io.mirrorctl.core.pool.MemberFileSize;
 import io.mirrorctl.core.pool.Pool;
+import io.mirrorctl.core.pool.PoolImages;
+import io.mirrorctl.core.pool.SnapshotId;
+import java.time.Instant;
 import java.util.Map;
 import java.util.Optional;
 import java.util.UUID;
@@ -45,4 +48,35 @@ public record PoolRequest(UUID pool, Optional<NodeIdentity> node, Operation oper
    * @param cluster the name of that cluster, which must be the name in the pool's marker
    */
   public record Claim(String cluster) implements Operation {}
+
+  /** An operation of {@link PoolImages}. */
+  public sealed interface ImageOperation extends Operation {
+    SnapshotId id();
+  }
+
+  /** The operation {@link PoolImages#prepare}. */
+  public record PrepareImage(SnapshotId id, MemberFileName member, long sizeBytes, int sectorBytes)
+      implements ImageOperation {}
+
+  /** The operation {@link PoolImages#activate}. */
+  public record ActivateImage(SnapshotId id, Instant time) implements ImageOperation {}
+
+  /** The operation {@link PoolImages#progress}. */
+  public record QueryProgress(SnapshotId id) implements ImageOperation {}
+
+  /** The operation {@link PoolImages#finish}. */
+  public record FinishImage(SnapshotId id) implements ImageOperation {}
+
+  /** The operation {@link PoolImages#abandon}. */
+  public record AbandonImage(SnapshotId id) implements ImageOperation {}
+
+  /** The operation {@link PoolImages#remove}. */
+  public record RemoveImage(SnapshotId id) implements ImageOperation {}
+
+  /** The operation {@link PoolImages#isInUse}. */
+  public record QueryUse(SnapshotId id) implements ImageOperation {}
+
+  /** The operation {@link PoolImages#cloneInto}. */
+  public record CloneImage(SnapshotId id, MemberFileName member, long dataOffset, long from)
+      implements ImageOperation {}
 }

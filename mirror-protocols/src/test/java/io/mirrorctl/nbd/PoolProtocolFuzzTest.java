@@ -5,8 +5,6 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.fuzz.FuzzTests;
 import io.mirrorctl.core.pool.PoolException;
-import io.mirrorctl.core.pool.PoolStatus;
-import java.util.Optional;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.DynamicTest;
 import org.junit.jupiter.api.TestFactory;
@@ -29,7 +27,7 @@ class PoolProtocolFuzzTest {
   }
 
   static void poolReply(byte[] input) throws PoolException {
-    Optional<PoolStatus> status;
+    PoolReply status;
     try {
       status = PoolProtocol.decodeReply(new String(input, UTF_8), "server");
     } catch (IllegalArgumentException refused) {
@@ -39,6 +37,8 @@ class PoolProtocolFuzzTest {
       return;
     }
     assertThat(PoolProtocol.decodeReply(PoolProtocol.encodeSuccess(status), "")).isEqualTo(status);
-    status.ifPresent(found -> assertThat(found.space().unpromisedBytes()).isNotNegative());
+    if (status instanceof PoolReply.Status(var found)) {
+      assertThat(found.space().unpromisedBytes()).isNotNegative();
+    }
   }
 }

@@ -4,11 +4,15 @@ import io.mirrorctl.core.env.Env;
 import java.io.Closeable;
 import java.io.IOException;
 import java.io.InterruptedIOException;
+import java.lang.foreign.Arena;
+import java.lang.foreign.MemorySegment;
+import java.lang.foreign.ValueLayout;
 import java.nio.file.Path;
 import java.time.Duration;
 
 /**
- * A regular file of an {@link OpenDirectory}, opened in order to enlarge, rename or remove it.
+ * A regular file of an {@link OpenDirectory}, opened in order to enlarge, fill, rename or remove
+ * it.
  *
  * <p>Threading: one thread at a time.
  */
@@ -19,6 +23,8 @@ public final class DirectoryFile implements Closeable {
   private static final int LEASE_ATTEMPTS = 20;
 
   private static final Duration LEASE_RETRY_DELAY = Duration.ofMillis(10);
+
+  private static final long FICLONERANGE = 0x4020940dL;
 
   private final int descriptor;
   private final String name;
@@ -53,6 +59,16 @@ public final class DirectoryFile implements Closeable {
   public void growTo(long bytes) throws DeviceException {
     if (FileStatus.of(descriptor, name).sizeBytes() <= bytes) {
       check(Libc.truncate(descriptor, bytes), "setting a size of %d bytes for".formatted(bytes));
+    }
+  }
+
+  void cloneFrom(int source, long sourceOffset, long offset, long length) throws DeviceException {
+    try (Arena arena = Arena.ofConfined()) {
+      MemorySegment range =
+          arena.allocateFrom(ValueLayout.JAVA_LONG, source, sourceOffset, length, offset);
+      check(
+          Libc.ioctl(descriptor, FICLONERANGE, range),
+          "cloning %d bytes to offset %d of".formatted(length, offset));
     }
   }
 

@@ -400,6 +400,39 @@ public final class FileDevice implements KernelDisk {
     }
   }
 
+  /** Implements {@link Holes#nextData}. */
+  long nextData(long offset) throws IOException {
+    int fd = beginRequest("the search for data in", offset, 0, 0);
+    try {
+      long data =
+          file.local() && file.status().isRegularFile()
+              ? Libc.lseek(fd, offset, Libc.SEEK_DATA)
+              : offset;
+      if (data < 0 && !Errno.ENXIO.is(data)) {
+        throw Errno.exception(data, "lseek to the data after %d of %s".formatted(offset, name));
+      }
+      truncationDetector.check(fd);
+      return data < 0 ? sizeBytes() : Math.min(data, sizeBytes());
+    } finally {
+      descriptor.leave();
+    }
+  }
+
+  /**
+   * Makes a range of another file on the same file system share the blocks of a range of this file.
+   * All I/O to both files waits meanwhile, for a time that grows with the number of extents.
+   */
+  public void cloneTo(DirectoryFile target, long offset, long targetOffset, long length)
+      throws IOException {
+    checkArgument(length > 0, "a clone of %s bytes", length); // The kernel would clone everything.
+    int fd = beginRequest("clone", offset, length, Long.MAX_VALUE);
+    try {
+      target.cloneFrom(fd, offset, targetOffset, length);
+    } finally {
+      descriptor.leave();
+    }
+  }
+
   @Override
   public int ioctl(long request, MemorySegment argument) throws DeviceException {
     int fd = descriptor.enter();

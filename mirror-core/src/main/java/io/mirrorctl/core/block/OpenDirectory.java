@@ -3,6 +3,9 @@ package io.mirrorctl.core.block;
 import java.io.Closeable;
 import java.io.File;
 import java.io.IOException;
+import java.lang.foreign.Arena;
+import java.lang.foreign.MemorySegment;
+import java.lang.foreign.ValueLayout;
 import java.nio.file.DirectoryIteratorException;
 import java.nio.file.DirectoryStream;
 import java.nio.file.Files;
@@ -20,6 +23,11 @@ import java.util.concurrent.atomic.AtomicBoolean;
  * as the file system does.
  */
 public final class OpenDirectory implements Closeable {
+  private static final long XFS_IOC_FSGEOMETRY_V4 = 0x8070587cL;
+  private static final int XFS_GEOMETRY_BYTES = 112;
+  private static final int XFS_GEOMETRY_AT_FLAGS = 92;
+  private static final int XFS_FLAG_REFLINK = 1 << 20;
+
   private final Path name;
   private final int descriptor;
   private final FileStatus status;
@@ -41,13 +49,22 @@ public final class OpenDirectory implements Closeable {
 
   /** Opens a directory. */
   public static OpenDirectory open(Path path) throws DeviceException {
+    return open(path, path);
+  }
+
+  /** Returns another instance for the same directory, which does not share this one's lock. */
+  public OpenDirectory reopen() throws DeviceException {
+    return open(name, handle);
+  }
+
+  private static OpenDirectory open(Path name, Path path) throws DeviceException {
     // With the final dot, only a directory can be opened.
     int fd = Libc.open(path.resolve("."), Libc.O_RDONLY);
     if (fd < 0) {
-      throw Errno.exception(fd, path.toString());
+      throw Errno.exception(fd, name.toString());
     }
     try {
-      return new OpenDirectory(path, fd, FileStatus.of(fd, path.toString()));
+      return new OpenDirectory(name, fd, FileStatus.of(fd, name.toString()));
     } catch (DeviceException e) {
       Libc.close(fd);
       throw e;
@@ -136,6 +153,18 @@ public final class OpenDirectory implements Closeable {
       throw new IOException("the size of the file system of %s is unknown".formatted(name));
     }
     return new Usage(Math.max(0, total - directory.getFreeSpace()), directory.getUsableSpace());
+  }
+
+  /** Returns whether the file system is XFS, and lets files share any range of 4096-byte blocks. */
+  public boolean supportsReflinks() {
+    try (Arena arena = Arena.ofConfined()) {
+      MemorySegment geometry = arena.allocate(XFS_GEOMETRY_BYTES, Long.BYTES);
+      return DeviceFileHandle.FileSystem.of(Libc.fileSystemMagic(descriptor))
+              == DeviceFileHandle.FileSystem.XFS
+          && Libc.ioctl(descriptor, XFS_IOC_FSGEOMETRY_V4, geometry) == 0
+          && geometry.get(ValueLayout.JAVA_INT, 0) <= 4096
+          && (geometry.get(ValueLayout.JAVA_INT, XFS_GEOMETRY_AT_FLAGS) & XFS_FLAG_REFLINK) != 0;
+    }
   }
 
   /** Returns the disks that store the directory. */

@@ -4,10 +4,10 @@ import static java.nio.file.attribute.PosixFilePermissions.asFileAttribute;
 
 import com.google.common.math.LongMath;
 import io.mirrorctl.core.block.BackingDisks;
+import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceAccess;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.DirectoryFile;
-import io.mirrorctl.core.block.FileDevice;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.OpenDirectory;
 import io.mirrorctl.core.env.Env;
@@ -32,21 +32,23 @@ import java.util.UUID;
  * <p>Each operation opens the directory, checks its {@link PoolMarker}, and then works only through
  * the open directory. An operation therefore never reaches a directory other than the one that it
  * has checked. Changes hold a lock on the directory, so that two processes cannot promise the same
- * space. Entries that are not regular files with a {@link MemberFileName} are never touched.
+ * space. Entries that are not regular files with a {@link MemberFileName} or an {@link
+ * ImageFileName} are never touched.
  */
 public final class DirectoryPool implements Pool {
   private final Path path;
   private final UUID uuid;
   private final boolean served;
   private final Env env;
+  private final DirectoryImages images;
 
   /** The body of an operation, which runs after the marker has been checked. */
-  private interface Operation<T> {
+  interface Operation<T> {
     T run(OpenDirectory directory, PoolMarker marker) throws IOException;
   }
 
   /** The body of a change, which also runs under the directory's lock. */
-  private interface Change {
+  interface Change {
     void run(OpenDirectory directory, PoolMarker marker) throws IOException;
   }
 
@@ -55,6 +57,7 @@ public final class DirectoryPool implements Pool {
     this.uuid = uuid;
     this.served = served;
     this.env = env;
+    this.images = new DirectoryImages(this, env);
   }
 
   /** Returns the pool of a standalone node, which is unavailable while a cluster owns it. */
@@ -124,10 +127,17 @@ public final class DirectoryPool implements Pool {
     return run(
         Reason.UNAVAILABLE,
         (directory, marker) -> {
+          images.discardLeftovers(directory);
           List<PoolFile> files = files(directory);
+          DirectoryImages.Listing snapshots = images.list(directory);
           BackingDisks disks = directory.disks();
           return new PoolStatus(
-              disks.sectorBytes(), disks.names(), space(directory, marker, files), files);
+              disks.sectorBytes(),
+              disks.names(),
+              space(directory, marker, files, snapshots),
+              files,
+              directory.supportsReflinks(),
+              snapshots.images());
         });
   }
 
@@ -146,14 +156,20 @@ public final class DirectoryPool implements Pool {
     return files;
   }
 
-  private static PoolSpace space(OpenDirectory directory, PoolMarker marker, List<PoolFile> files)
+  private static PoolSpace space(
+      OpenDirectory directory,
+      PoolMarker marker,
+      List<PoolFile> files,
+      DirectoryImages.Listing snapshots)
       throws IOException {
     OpenDirectory.Usage usage = directory.usage();
     return new PoolSpace(
         usage.usedBytes() + usage.usableBytes(),
         usage.usedBytes(),
-        files.stream().mapToLong(PoolFile::allocatedBytes).sum(),
-        files.stream().mapToLong(PoolFile::sizeBytes).reduce(0, LongMath::saturatedAdd),
+        files.stream().mapToLong(PoolFile::allocatedBytes).sum() + snapshots.allocatedBytes(),
+        files.stream()
+            .mapToLong(PoolFile::sizeBytes)
+            .reduce(snapshots.promisedBytes(), LongMath::saturatedAdd),
         marker.overcommit());
   }
 
@@ -165,10 +181,7 @@ public final class DirectoryPool implements Pool {
         return;
       }
       checkSpace(directory, marker, size.bytes());
-      Path created =
-          Files.createFile(
-              directory.resolve(file.toString()),
-              asFileAttribute(PosixFilePermissions.fromString("rw-------")));
+      Path created = createFile(directory, file.toString());
       try {
         allocate(directory, file, 0, size);
       } catch (IOException e) {
@@ -177,6 +190,11 @@ public final class DirectoryPool implements Pool {
         throw e;
       }
     });
+  }
+
+  static Path createFile(OpenDirectory directory, String name) throws IOException {
+    return Files.createFile(
+        directory.resolve(name), asFileAttribute(PosixFilePermissions.fromString("rw-------")));
   }
 
   @Override
@@ -213,18 +231,18 @@ public final class DirectoryPool implements Pool {
     }
   }
 
-  private void checkSpace(OpenDirectory directory, PoolMarker marker, long additionalBytes)
+  void checkSpace(OpenDirectory directory, PoolMarker marker, long additionalBytes)
       throws IOException {
-    PoolSpace space = space(directory, marker, files(directory));
+    PoolSpace space = space(directory, marker, files(directory), images.list(directory));
     if (!space.canPromise(additionalBytes)) {
       throw new PoolException(
           Reason.NO_SPACE,
           space.isFull()
               ? ("pool %s accepts no new or larger files, because at least 90%% of its space is in"
-                      + " use; delete or trim volumes, or remove other files from its file system")
+                      + " use; delete snapshots or volumes, trim volumes, or remove other files from its file system")
                   .formatted(path)
               : ("pool %s cannot promise %d MiB more, but only %d MiB; choose a smaller size,"
-                      + " delete volumes, or raise the limit with mirrorctl setup --overcommit N")
+                      + " delete snapshots or volumes, or raise the limit with mirrorctl setup --overcommit N")
                   .formatted(
                       path, Math.ceilDiv(additionalBytes, 1 << 20), space.unpromisedBytes() >> 20));
     }
@@ -263,27 +281,36 @@ public final class DirectoryPool implements Pool {
   }
 
   @Override
-  public FileDevice open(MemberFileName file, DeviceAccess access) throws IOException {
+  public BlockDevice open(MemberFileName file, DeviceAccess access) throws IOException {
     try (OpenDirectory directory = openDirectory()) {
       var _ = checkMarker(directory);
       if (!exists(directory, file)) {
         throw noSuchFile(file);
       }
-      // The device uses the pool's path, which is its name and which it keeps checking.
-      FileDevice device = FileDevice.open(Path.of(location(file)), access);
-      boolean unchanged = false;
-      try {
-        unchanged = directory.isAtItsPath();
-      } finally {
-        if (!unchanged) {
-          device.close();
-        }
-      }
-      if (!unchanged) {
-        throw unavailable("the directory was replaced while a file was being opened; try again");
-      }
-      return device;
+      return open(directory, file.toString(), access);
     }
+  }
+
+  BlockDevice open(OpenDirectory directory, String file, DeviceAccess access) throws IOException {
+    // The device uses the pool's path, which is its name and which it keeps checking.
+    BlockDevice device = OpenMembers.open(path.resolve(file), access);
+    boolean unchanged = false;
+    try {
+      unchanged = directory.isAtItsPath();
+    } finally {
+      if (!unchanged) {
+        device.close();
+      }
+    }
+    if (!unchanged) {
+      throw unavailable("the directory was replaced while a file was being opened; try again");
+    }
+    return device;
+  }
+
+  @Override
+  public PoolImages images() {
+    return images;
   }
 
   @Override
@@ -296,7 +323,7 @@ public final class DirectoryPool implements Pool {
   }
 
   /** Flushes the directory even if nothing changes, because an earlier attempt may not have. */
-  private void change(Change change) throws PoolException {
+  void change(Change change) throws PoolException {
     var _ =
         run(
             Reason.FAILED,
@@ -308,7 +335,7 @@ public final class DirectoryPool implements Pool {
             });
   }
 
-  private <T> T run(Reason onError, Operation<T> operation) throws PoolException {
+  <T> T run(Reason onError, Operation<T> operation) throws PoolException {
     try (OpenDirectory directory = openDirectory()) {
       return operation.run(directory, checkMarker(directory));
     } catch (PoolException e) {
@@ -344,6 +371,10 @@ public final class DirectoryPool implements Pool {
   }
 
   private PoolException noSuchFile(MemberFileName file) {
+    return noSuchFile(file.toString());
+  }
+
+  PoolException noSuchFile(String file) {
     return new PoolException(Reason.NO_SUCH_FILE, "pool %s has no file %s".formatted(path, file));
   }
 

@@ -22,12 +22,11 @@ import java.util.regex.Pattern;
 public record MemberFileName(String volume, UUID array, long fileId, boolean temporary)
     implements Comparable<MemberFileName> {
   private static final String TEMPORARY_SUFFIX = ".tmp";
-  private static final Pattern VOLUME = Pattern.compile("[A-Za-z0-9][A-Za-z0-9._:-]{0,63}");
+  static final String UUID_PATTERN = "[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}";
+  static final Pattern VOLUME = Pattern.compile("[A-Za-z0-9][A-Za-z0-9._:-]{0,63}");
   private static final Pattern NAME =
       Pattern.compile(
-          "("
-              + VOLUME.pattern()
-              + ")\\.([0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12})\\.([0-9a-f]{16})(\\.tmp)?");
+          "(" + VOLUME.pattern() + ")\\.(" + UUID_PATTERN + ")\\.([0-9a-f]{16})(\\.tmp)?");
 
   public MemberFileName {
     checkArgument(VOLUME.matcher(volume).matches(), "\"%s\" cannot be a volume's name", volume);

@@ -82,6 +82,11 @@ public interface Pool {
    */
   BlockDevice open(MemberFileName file, DeviceAccess access) throws IOException;
 
+  /** Returns the operations on the pool's snapshots. This method does not block. */
+  default PoolImages images() {
+    throw new UnsupportedOperationException("this pool has no images");
+  }
+
   /**
    * Fences nodes of the caller's cluster. When this method returns, none of their changes or writes
    * is in progress in this pool, and the pool refuses all later ones. A pool that is not served has

@@ -22,7 +22,7 @@ public final class PoolException extends DeviceException {
     NO_SUCH_FILE(IoFailure.GONE),
     /** The new name of a file belongs to another file. */
     EXISTS(IoFailure.INVALID),
-    /** The file is open. */
+    /** The file is open, or the pool is taking another snapshot. */
     IN_USE(IoFailure.BUSY),
     /** The pool cannot promise the space, or its file system cannot hold a file of that size. */
     NO_SPACE(IoFailure.NO_SPACE),
@@ -32,6 +32,8 @@ public final class PoolException extends DeviceException {
     NOT_OWNER(IoFailure.READ_ONLY),
     /** Another pool shows the same UUID, so that nothing is created or removed in either. */
     DUPLICATE(IoFailure.READ_ONLY),
+    /** The pool's file system has no reflinks. */
+    NOT_SUPPORTED(IoFailure.NOT_SUPPORTED),
     /** The request is malformed. */
     INVALID(IoFailure.INVALID),
     /** The storage reported an error. The operation may have taken effect in part. */

@@ -4,11 +4,13 @@ import static com.google.common.base.Preconditions.checkArgument;
 
 /**
  * The space of a pool, and the rules that decide whether it accepts a new or larger file. Member
- * files are sparse, so a pool counts each at its full size, which it has <em>promised</em>.
+ * files are sparse, so a pool counts each at its full size, which it has <em>promised</em>. The
+ * files of snapshots count as member files.
  *
  * @param capacityBytes the size of the file system, without what it reserves for other users
  * @param usedBytes the storage that member files and all other files occupy
- * @param memberBytes the part of {@code usedBytes} that member files occupy
+ * @param memberBytes the part of {@code usedBytes} that member files occupy; a shared block counts
+ *     for each of its files
  * @param promisedBytes the sum of the sizes of all member files
  * @param overcommit the factor by which the operator has raised the limit for promises, at least 1
  */

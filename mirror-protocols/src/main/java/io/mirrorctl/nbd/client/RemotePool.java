@@ -10,14 +10,17 @@ import io.mirrorctl.core.pool.MemberFileSize;
 import io.mirrorctl.core.pool.Pool;
 import io.mirrorctl.core.pool.PoolException;
 import io.mirrorctl.core.pool.PoolException.Reason;
+import io.mirrorctl.core.pool.PoolImages;
 import io.mirrorctl.core.pool.PoolStatus;
 import io.mirrorctl.nbd.NbdClientTls;
 import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.nbd.NodeIdentity;
 import io.mirrorctl.nbd.PoolProtocol;
+import io.mirrorctl.nbd.PoolReply;
 import io.mirrorctl.nbd.PoolRequest;
 import io.mirrorctl.net.ProtocolViolation;
 import java.io.IOException;
+import java.time.Duration;
 import java.util.Map;
 import java.util.Optional;
 import java.util.UUID;
@@ -34,6 +37,9 @@ import org.jspecify.annotations.Nullable;
 public record RemotePool(
     NbdUri server, UUID uuid, NbdClientTls tls, Optional<NodeIdentity> node, Env env)
     implements Pool {
+  /** How long a reader waits for a lost server. It can usually read another copy instead. */
+  private static final Duration READER_RETRY_LIMIT = Duration.ofSeconds(5);
+
   @Override
   public String location(MemberFileName file) {
     return uri(file.toString()).toString();
@@ -45,7 +51,7 @@ public record RemotePool(
 
   @Override
   public PoolStatus status() throws PoolException {
-    return require(call(new PoolRequest.Status()));
+    return require(call(new PoolRequest.Status()), PoolReply.Status.class).status();
   }
 
   @Override
@@ -88,14 +94,30 @@ public record RemotePool(
   public BlockDevice open(MemberFileName file, DeviceAccess access) throws IOException {
     // The refusal of an export would not say whether the file or the whole pool is missing.
     if (status().file(file).isEmpty()) {
-      throw new PoolException(
-          Reason.NO_SUCH_FILE, "the pool at %s has no file %s".formatted(uri(""), file));
+      throw noSuchFile(file.toString());
     }
+    return connect(file.toString(), access);
+  }
+
+  PoolException noSuchFile(String file) {
+    return new PoolException(
+        Reason.NO_SUCH_FILE, "the pool at %s has no file %s".formatted(uri(""), file));
+  }
+
+  @Override
+  public PoolImages images() {
+    return new RemoteImages(this);
+  }
+
+  BlockDevice connect(String file, DeviceAccess access) throws IOException {
     NbdClientConfig config = NbdClientConfig.DEFAULT.withTls(tls);
     return NbdDevice.connect(
-        uri(file.toString()),
+        uri(file),
         access instanceof DeviceAccess.ReadOnly
-            ? config.withReadOnly(true).withUser("a reader of the pool")
+            ? config
+                .withReadOnly(true)
+                .withUser("a reader of the pool")
+                .withRetryLimit(READER_RETRY_LIMIT)
             : config.withNode(node.orElseThrow(this::notANode)),
         env);
   }
@@ -105,7 +127,7 @@ public record RemotePool(
         Reason.NOT_OWNER, "only the nodes of its cluster may write to the pool at " + uri(""));
   }
 
-  private Optional<PoolStatus> call(PoolRequest.Operation operation) throws PoolException {
+  PoolReply call(PoolRequest.Operation operation) throws PoolException {
     String reply;
     try (PoolConnection connection = PoolConnection.open(uri(""), tls, env)) {
       reply = connection.exchange(encode(operation));
@@ -119,7 +141,7 @@ public record RemotePool(
     return PoolProtocol.encode(new PoolRequest(uuid, node, operation));
   }
 
-  private Optional<PoolStatus> decode(String reply) throws PoolException {
+  private PoolReply decode(String reply) throws PoolException {
     try {
       return PoolProtocol.decodeReply(reply, uri("").toString());
     } catch (IllegalArgumentException e) {
@@ -127,8 +149,11 @@ public record RemotePool(
     }
   }
 
-  private PoolStatus require(Optional<PoolStatus> status) throws PoolException {
-    return status.orElseThrow(() -> unavailable(new ProtocolViolation("the reply has no status")));
+  <T extends PoolReply> T require(PoolReply reply, Class<T> kind) throws PoolException {
+    if (!kind.isInstance(reply)) {
+      throw unavailable(new ProtocolViolation("the reply lacks the result"));
+    }
+    return kind.cast(reply);
   }
 
   /**
@@ -142,7 +167,7 @@ public record RemotePool(
 
     /** Acts like {@link RemotePool#status}. */
     public PoolStatus status(RemotePool pool) throws PoolException {
-      return pool.require(pool.decode(exchange(pool)));
+      return pool.require(pool.decode(exchange(pool)), PoolReply.Status.class).status();
     }
 
     private String exchange(RemotePool pool) throws PoolException {

@@ -2,7 +2,6 @@ package io.mirrorctl.nbd.server;
 
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.core.pool.MemberFileName;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.time.Duration;
@@ -26,7 +25,7 @@ final class PoolExports {
   private record OpenFile(BlockDevice device, long requestedMillis) {}
 
   private final NbdExports exports = new NbdExports();
-  private final Map<MemberFileName, OpenFile> files = new ConcurrentHashMap<>();
+  private final Map<String, OpenFile> files = new ConcurrentHashMap<>();
   private final Env env;
 
   PoolExports(Env env) {
@@ -34,19 +33,19 @@ final class PoolExports {
   }
 
   /** Returns the export of a file if the file is open, and postpones closing it. */
-  Optional<Export> find(MemberFileName file) {
+  Optional<Export> find(String file) {
     files.computeIfPresent(file, (_, open) -> new OpenFile(open.device(), env.millis()));
-    return exports.find(file.toString());
+    return exports.find(file);
   }
 
   /** Exports a file, and takes ownership of its device. */
-  void add(MemberFileName file, BlockDevice device) {
+  void add(String file, BlockDevice device) {
     files.put(file, new OpenFile(device, env.millis()));
-    exports.add(file.toString(), device, NbdExports.FENCED_DISK + device.name());
+    exports.add(file, device, NbdExports.FENCED_DISK + device.name());
   }
 
-  boolean hasSessions(MemberFileName file) {
-    return !exports.clients(file.toString()).isEmpty();
+  boolean hasSessions(String file) {
+    return !exports.clients(file).isEmpty();
   }
 
   boolean hasSessions() {
@@ -54,14 +53,14 @@ final class PoolExports {
   }
 
   /** Waits briefly for the sessions of clients that have already closed the file. */
-  void awaitDisconnected(MemberFileName file) {
-    exports.awaitDisconnectedSessions(file.toString());
+  void awaitDisconnected(String file) {
+    exports.awaitDisconnectedSessions(file);
   }
 
   /** Closes a file, unless it has a writer. Returns whether the file is closed. */
-  boolean closeUnlessWritten(MemberFileName file) throws InterruptedException {
+  boolean closeUnlessWritten(String file) throws InterruptedException {
     // This step excludes new writers atomically.
-    if (!exports.allowWrites(file.toString(), false).isEmpty()) {
+    if (!exports.allowWrites(file, false).isEmpty()) {
       return false;
     }
     close(file);
@@ -70,7 +69,7 @@ final class PoolExports {
 
   /** Closes the files that no client has used recently. */
   void closeIdle() throws InterruptedException {
-    for (Map.Entry<MemberFileName, OpenFile> file : files.entrySet()) {
+    for (Map.Entry<String, OpenFile> file : files.entrySet()) {
       if (env.millis() - file.getValue().requestedMillis() >= IDLE_TIMEOUT.toMillis()
           && !hasSessions(file.getKey())) {
         var _ = closeUnlessWritten(file.getKey());
@@ -80,13 +79,13 @@ final class PoolExports {
 
   /** Ends all sessions, and closes all files. */
   void closeAll() throws InterruptedException {
-    for (MemberFileName file : List.copyOf(files.keySet())) {
+    for (String file : List.copyOf(files.keySet())) {
       close(file);
     }
   }
 
-  private void close(MemberFileName file) throws InterruptedException {
-    var _ = exports.remove(file.toString(), Duration.ZERO);
+  private void close(String file) throws InterruptedException {
+    var _ = exports.remove(file, Duration.ZERO);
     OpenFile open = files.remove(file);
     if (open != null) {
       try (BlockDevice device = open.device()) {

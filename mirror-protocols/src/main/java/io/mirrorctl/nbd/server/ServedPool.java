@@ -7,12 +7,13 @@ import io.mirrorctl.core.block.DeviceAccess;
 import io.mirrorctl.core.block.OpenDirectory;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.pool.DirectoryPool;
+import io.mirrorctl.core.pool.ImageFileName;
 import io.mirrorctl.core.pool.MemberFileName;
 import io.mirrorctl.core.pool.PoolException;
 import io.mirrorctl.core.pool.PoolException.Reason;
 import io.mirrorctl.core.pool.PoolMarker;
-import io.mirrorctl.core.pool.PoolStatus;
 import io.mirrorctl.nbd.NodeIdentity;
+import io.mirrorctl.nbd.PoolReply;
 import io.mirrorctl.nbd.PoolRequest;
 import java.io.Closeable;
 import java.io.IOException;
@@ -22,7 +23,9 @@ import java.time.Duration;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
+import java.util.Set;
 import java.util.UUID;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.UnaryOperator;
@@ -30,8 +33,8 @@ import org.jspecify.annotations.Nullable;
 
 /**
  * The pool that an {@link NbdServer} serves. This class executes the requests of nodes, and exports
- * each member file under its name. Only unfenced nodes of the owning cluster may change anything;
- * all other clients can read.
+ * each member file and each finished file of a snapshot under its name. Only unfenced nodes of the
+ * owning cluster may change anything; all other clients can read.
  *
  * <p>The server keeps running while the pool is unavailable, and resumes when the marker returns.
  * Files that clients have open stay in use even if the directory is hidden or lazily unmounted, as
@@ -47,6 +50,7 @@ public final class ServedPool implements Closeable {
   static final Duration WAIT_TIMEOUT = Duration.ofSeconds(5);
 
   private final DirectoryPool pool;
+  private final ServedImages images;
   private final String boot;
   private final UnaryOperator<BlockDevice> wrapper;
   private final Env env;
@@ -60,8 +64,8 @@ public final class ServedPool implements Closeable {
 
   private volatile @Nullable PoolMount mount;
 
-  /** The file that is being renamed or removed, and must not be opened. */
-  private volatile @Nullable MemberFileName withdrawn;
+  /** The files that are being renamed or removed, and must not be opened. */
+  private final Set<String> withdrawn = ConcurrentHashMap.newKeySet();
 
   private volatile Runnable abortHandshakes = () -> {};
   private volatile Optional<String> unavailability = Optional.empty();
@@ -82,6 +86,7 @@ public final class ServedPool implements Closeable {
    */
   public ServedPool(DirectoryPool pool, String boot, UnaryOperator<BlockDevice> wrapper, Env env) {
     this.pool = pool;
+    this.images = new ServedImages(pool.images());
     this.boot = boot;
     this.wrapper = wrapper;
     this.env = env;
@@ -187,16 +192,15 @@ public final class ServedPool implements Closeable {
 
   /** Returns the export of a file. The result is empty if the file cannot be opened. */
   Optional<Export> find(String name) {
-    Optional<MemberFileName> file = MemberFileName.tryParse(name);
-    if (file.isEmpty()) {
+    if (MemberFileName.tryParse(name).isEmpty() && ServedImages.exportedFile(name).isEmpty()) {
       return Optional.empty();
     }
     PoolMount current = mount;
-    if (current != null && current.exports().hasSessions(file.get())) {
-      return current.exports().find(file.get());
+    if (current != null && current.exports().hasSessions(name)) {
+      return current.exports().find(name);
     }
     try {
-      return holding(mountLock, () -> open(check().mount().exports(), file.get()));
+      return holding(mountLock, () -> open(check().mount().exports(), name));
     } catch (PoolException e) {
       LOG.log(
           e.reason() == Reason.FAILED ? Level.WARNING : Level.DEBUG,
@@ -209,15 +213,20 @@ public final class ServedPool implements Closeable {
     return Optional.empty();
   }
 
-  private Optional<Export> open(PoolExports exports, MemberFileName file)
+  private Optional<Export> open(PoolExports exports, String file)
       throws IOException, InterruptedException {
     Optional<Export> open = exports.find(file);
-    if (file.equals(withdrawn)
+    if (withdrawn.contains(file)
         || (open.isPresent()
             && (open.get().device().checkPath().isEmpty() || !exports.closeUnlessWritten(file)))) {
       return open;
     }
-    exports.add(file, wrapper.apply(pool.open(file, new DeviceAccess.Exclusive())));
+    Optional<ImageFileName> image = ServedImages.exportedFile(file);
+    BlockDevice device =
+        image.isPresent()
+            ? images.open(image.get())
+            : pool.open(MemberFileName.parse(file), new DeviceAccess.Exclusive());
+    exports.add(file, wrapper.apply(device));
     return exports.find(file);
   }
 
@@ -235,8 +244,8 @@ public final class ServedPool implements Closeable {
     return List.of();
   }
 
-  /** Executes a request, and returns the status if that was requested. */
-  Optional<PoolStatus> execute(PoolRequest request) throws PoolException, InterruptedException {
+  /** Executes a request. */
+  PoolReply execute(PoolRequest request) throws PoolException, InterruptedException {
     if (!request.pool().equals(pool.uuid())) {
       throw unavailable(
           "this server serves pool %s instead of %s; check the address"
@@ -246,7 +255,7 @@ public final class ServedPool implements Closeable {
       if (request.node().isPresent()) {
         checkNode(check(), request.node().get());
       }
-      return Optional.of(holding(mountLock, pool::status));
+      return new PoolReply.Status(holding(mountLock, pool::status));
     }
     NodeIdentity node =
         request
@@ -257,7 +266,12 @@ public final class ServedPool implements Closeable {
                     "only the nodes of its cluster may change pool " + pool.path()));
     if (request.operation() instanceof PoolRequest.Claim(String cluster)) {
       claim(node, cluster);
-      return Optional.empty();
+      return new PoolReply.Done();
+    }
+    if (request.operation() instanceof PoolRequest.ImageOperation operation
+        && ServedImages.isInMemory(operation)) {
+      checkNode(check(), node);
+      return images.execute(operation, _ -> false);
     }
     fence(node, request.operation() instanceof PoolRequest.Fence(var all) ? all : Map.of());
     return holding(
@@ -266,8 +280,7 @@ public final class ServedPool implements Closeable {
           // The node may have been fenced while it waited for the lock.
           Checked checked = check();
           checkNode(checked, node);
-          change(checked.mount().exports(), request.operation());
-          return Optional.empty();
+          return change(checked.mount().exports(), request.operation());
         });
   }
 
@@ -318,7 +331,7 @@ public final class ServedPool implements Closeable {
     return checked;
   }
 
-  private void change(PoolExports exports, PoolRequest.Operation operation)
+  private PoolReply change(PoolExports exports, PoolRequest.Operation operation)
       throws IOException, InterruptedException {
     try {
       switch (operation) {
@@ -338,10 +351,14 @@ public final class ServedPool implements Closeable {
           withdraw(exports, file, true);
           pool.remove(file);
         }
+        case PoolRequest.ImageOperation image -> {
+          return images.execute(image, file -> tryWithdraw(exports, file, true));
+        }
         case PoolRequest.Fence _, PoolRequest.Status _, PoolRequest.Claim _ -> {}
       }
+      return new PoolReply.Done();
     } finally {
-      withdrawn = null;
+      withdrawn.clear();
     }
   }
 
@@ -351,24 +368,26 @@ public final class ServedPool implements Closeable {
         holding(
             mountLock,
             () -> {
-              Optional<Export> export = exports.find(file);
+              Optional<Export> export = exports.find(file.toString());
               return export.isPresent() ? export.get().device().remeasure() : 0;
             });
   }
 
   /** Closes a file, and keeps it closed until the end of the change. */
-  private void withdraw(PoolExports exports, MemberFileName file, boolean respectReaders)
+  private boolean tryWithdraw(PoolExports exports, String file, boolean respectReaders)
       throws PoolException, InterruptedException {
     exports.awaitDisconnected(file);
-    boolean isClosed =
-        holding(
-            mountLock,
-            () -> {
-              withdrawn = file;
-              return !(respectReaders && exports.hasSessions(file))
-                  && exports.closeUnlessWritten(file);
-            });
-    if (!isClosed) {
+    return holding(
+        mountLock,
+        () -> {
+          withdrawn.add(file);
+          return !(respectReaders && exports.hasSessions(file)) && exports.closeUnlessWritten(file);
+        });
+  }
+
+  private void withdraw(PoolExports exports, MemberFileName file, boolean respectReaders)
+      throws PoolException, InterruptedException {
+    if (!tryWithdraw(exports, file.toString(), respectReaders)) {
       throw new PoolException(
           Reason.IN_USE,
           "a client has %s open; stop the array that uses it".formatted(pool.location(file)));

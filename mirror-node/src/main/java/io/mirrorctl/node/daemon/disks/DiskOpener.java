@@ -12,6 +12,7 @@ import io.mirrorctl.core.env.HostName;
 import io.mirrorctl.core.format.MemberMetadata;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.core.format.SuperblockReadResult;
+import io.mirrorctl.core.pool.OpenMembers;
 import io.mirrorctl.nbd.NbdClientTls;
 import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.nbd.NodeIdentity;
@@ -98,7 +99,7 @@ public final class DiskOpener {
     if (NbdUri.hasNbdScheme(disk)) {
       return connect(disk, config().withReadOnly(access instanceof DeviceAccess.ReadOnly));
     }
-    return FileDevice.open(path(disk), access);
+    return OpenMembers.open(path(disk), access);
   }
 
   /**

@@ -17,6 +17,7 @@ import io.mirrorctl.node.daemon.PoolConfig;
 import java.lang.System.Logger.Level;
 import java.nio.file.Path;
 import java.time.Duration;
+import java.util.List;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.function.Supplier;
@@ -43,7 +44,9 @@ final class PoolProbe {
     /** Returns the part of the result whose changes are reported to listeners. */
     private Object summary() {
       return status.map(found ->
-          found.files().stream().map(file -> file.name() + " " + file.sizeBytes()).toList());
+          List.of(
+              found.files().stream().map(file -> file.name() + " " + file.sizeBytes()).toList(),
+              found.images()));
     }
   }
 

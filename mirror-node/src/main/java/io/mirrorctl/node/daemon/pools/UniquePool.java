@@ -2,12 +2,16 @@ package io.mirrorctl.node.daemon.pools;
 
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceAccess;
+import io.mirrorctl.core.pool.ImageProgress;
 import io.mirrorctl.core.pool.MemberFileName;
 import io.mirrorctl.core.pool.MemberFileSize;
 import io.mirrorctl.core.pool.Pool;
 import io.mirrorctl.core.pool.PoolException;
+import io.mirrorctl.core.pool.PoolImages;
 import io.mirrorctl.core.pool.PoolStatus;
+import io.mirrorctl.core.pool.SnapshotId;
 import java.io.IOException;
+import java.time.Instant;
 import java.util.Map;
 import java.util.Optional;
 import java.util.UUID;
@@ -75,5 +79,62 @@ record UniquePool(Pool pool, String label, Supplier<Optional<String>> twin) impl
   @Override
   public void fence(Map<Integer, Long> departed) throws PoolException {
     pool.fence(departed);
+  }
+
+  @Override
+  public PoolImages images() {
+    return new PoolImages() {
+      @Override
+      public void prepare(SnapshotId id, MemberFileName member, long sizeBytes, int sectorBytes)
+          throws PoolException {
+        unique().images().prepare(id, member, sizeBytes, sectorBytes);
+      }
+
+      @Override
+      public void activate(SnapshotId id, Instant time) throws PoolException {
+        pool.images().activate(id, time);
+      }
+
+      @Override
+      public ImageProgress progress(SnapshotId id) throws PoolException {
+        return pool.images().progress(id);
+      }
+
+      @Override
+      public void finish(SnapshotId id) throws PoolException {
+        unique().images().finish(id);
+      }
+
+      @Override
+      public void abandon(SnapshotId id) throws PoolException {
+        pool.images().abandon(id); // Temporary files are worthless in both pools.
+      }
+
+      @Override
+      public void remove(SnapshotId id) throws PoolException {
+        unique().images().remove(id);
+      }
+
+      @Override
+      public boolean isInUse(SnapshotId id) throws PoolException {
+        return pool.images().isInUse(id);
+      }
+
+      @Override
+      public BlockDevice openImage(SnapshotId id) throws IOException {
+        return pool.images().openImage(id);
+      }
+
+      @Override
+      public BlockDevice openManifest(SnapshotId id) throws IOException {
+        return pool.images().openManifest(id);
+      }
+
+      @Override
+      public long cloneInto(SnapshotId id, MemberFileName member, long dataOffset, long from)
+          throws PoolException {
+        return unique().images().cloneInto(id, member, dataOffset, from);
+      }
+    };
   }
 }

@@ -1,0 +1,326 @@
+package io.mirrorctl.core.pool;
+
+import static io.mirrorctl.core.format.ChecksumArea.BLOCK_BYTES;
+import static io.mirrorctl.core.pool.PieceScheduler.PIECE_BYTES;
+
+import com.google.common.io.Closer;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.DeviceAccess;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.DirectoryFile;
+import io.mirrorctl.core.block.FileDevice;
+import io.mirrorctl.core.block.Holes;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.OpenDirectory;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.format.VolumeLayout;
+import io.mirrorctl.core.pool.ImageFileName.Kind;
+import io.mirrorctl.core.pool.PoolException.Reason;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.nio.file.Files;
+import java.time.Duration;
+import java.time.Instant;
+import java.util.ArrayList;
+import java.util.Comparator;
+import java.util.List;
+import java.util.Optional;
+
+/**
+ * The images of a {@link DirectoryPool}. The manifest gets its final name before the image and is
+ * removed before it, so an interruption never leaves a file that the pool neither lists nor
+ * discards.
+ */
+final class DirectoryImages implements PoolImages {
+  private static final System.Logger LOG = System.getLogger(DirectoryImages.class.getName());
+
+  /** How long one call of {@link #cloneInto} keeps other changes of the pool waiting. */
+  private static final Duration CLONE_STEP = Duration.ofMillis(500);
+
+  private final DirectoryPool pool;
+  private final Env env;
+
+  /** The images of a directory, and the storage that all files of snapshots occupy. */
+  record Listing(List<PoolImage> images, long allocatedBytes) {
+    long promisedBytes() {
+      return images.stream()
+          .mapToLong(i -> PoolImages.promisedBytes(Math.min(i.sizeBytes(), VolumeLayout.MAX_BYTES)))
+          .sum();
+    }
+  }
+
+  DirectoryImages(DirectoryPool pool, Env env) {
+    this.pool = pool;
+    this.env = env;
+  }
+
+  Listing list(OpenDirectory directory) throws IOException {
+    List<PoolImage> images = new ArrayList<>();
+    long allocated = 0;
+    for (ImageFileName name : names(directory)) {
+      Optional<OpenDirectory.FileSize> size = directory.sizeOf(name.toString());
+      if (size.isPresent()) {
+        allocated += size.get().allocatedBytes();
+        if (name.kind() == Kind.IMAGE) {
+          String path = pool.path().resolve(name.toString()).toString();
+          images.add(new PoolImage(name.snapshot(), name.temporary(), size.get().bytes(), path));
+        }
+      }
+    }
+    images.sort(Comparator.comparing(PoolImage::path));
+    return new Listing(images, allocated);
+  }
+
+  private static List<ImageFileName> names(OpenDirectory directory) throws IOException {
+    return directory.entries().stream().flatMap(e -> ImageFileName.tryParse(e).stream()).toList();
+  }
+
+  private static OpenMembers members(OpenDirectory directory) throws IOException {
+    return OpenMembers.of(directory.resolve("."));
+  }
+
+  /** Removes the temporary files that a stopped process has left. A failure is only logged. */
+  void discardLeftovers(OpenDirectory directory) {
+    try {
+      if (!leftovers(directory).isEmpty()) {
+        pool.change((locked, _) -> removeLeftovers(locked));
+      }
+    } catch (IOException e) {
+      LOG.log(Level.DEBUG, "cannot remove an unfinished snapshot: {0}", e.getMessage());
+    }
+  }
+
+  private static List<ImageFileName> leftovers(OpenDirectory directory) throws IOException {
+    ImageBuilder running = members(directory).slot().running();
+    return names(directory).stream()
+        .filter(
+            name -> name.temporary() && (running == null || !running.id().equals(name.snapshot())))
+        .toList();
+  }
+
+  private void removeLeftovers(OpenDirectory directory) throws IOException {
+    for (ImageFileName name : leftovers(directory)) {
+      if (!exists(directory, name)) {
+        continue;
+      }
+      try (DirectoryFile file = directory.openFile(name.toString())) {
+        file.excludeWriters();
+        ImageFileName manifest = ImageFileName.manifest(name.snapshot());
+        if (name.kind() == Kind.IMAGE
+            && !exists(directory, ImageFileName.image(name.snapshot()))
+            && exists(directory, manifest)) {
+          Files.delete(directory.resolve(manifest.toString()));
+        }
+        Files.deleteIfExists(directory.resolve(name.toString()));
+      } catch (DeviceException e) {
+        // A file that is busy belongs to a snapshot that another process is taking.
+        if (e.failure() != IoFailure.BUSY && !e.isNoSuchFile()) {
+          throw e;
+        }
+      }
+    }
+  }
+
+  @Override
+  public void prepare(SnapshotId id, MemberFileName member, long sizeBytes, int sectorBytes)
+      throws PoolException {
+    pool.change((directory, marker) -> {
+      checkReflinks(directory);
+      if (exists(directory, ImageFileName.image(id))) {
+        throw new PoolException(
+            Reason.EXISTS, "pool %s already has %s".formatted(pool.path(), id.imageFileName()));
+      }
+      removeLeftovers(directory);
+      OpenMembers open = members(directory);
+      PreservingDevice device =
+          open.find(member)
+              .orElseThrow(() ->
+                  new PoolException(
+                      Reason.NO_SUCH_FILE,
+                      "no array is using %s; start its volume, and try again"
+                          .formatted(pool.location(member))));
+      ImageStorage.Factory files =
+          () -> {
+            pool.checkSpace(directory, marker, PoolImages.promisedBytes(sizeBytes));
+            return new FileImageStorage(
+                pool, directory.reopen(), id, (FileDevice) device.file(), sizeBytes);
+          };
+      open.slot().prepare(id, device, sizeBytes, sectorBytes, files, env);
+    });
+  }
+
+  private void checkReflinks(OpenDirectory directory) throws PoolException {
+    if (!directory.supportsReflinks()) {
+      throw new PoolException(
+          Reason.NOT_SUPPORTED,
+          ("pool %s cannot hold snapshots, because its file system is not XFS with reflinks; give"
+                  + " mirrorctl setup --pool a blank disk, and move the volume there with mirrorctl"
+                  + " replace")
+              .formatted(pool.path()));
+    }
+  }
+
+  private ImageSlot slot() throws PoolException {
+    return pool.run(Reason.UNAVAILABLE, (directory, _) -> members(directory).slot());
+  }
+
+  @Override
+  public void activate(SnapshotId id, Instant time) throws PoolException {
+    slot().activate(id, time);
+  }
+
+  @Override
+  public ImageProgress progress(SnapshotId id) throws PoolException {
+    return slot().progress(id);
+  }
+
+  @Override
+  public void finish(SnapshotId id) throws PoolException {
+    pool.change((directory, _) -> {
+      if (exists(directory, ImageFileName.image(id))) {
+        return;
+      }
+      members(directory).slot().keep(id);
+      for (ImageFileName name : finishedFiles(id)) {
+        if (!exists(directory, name)) {
+          ImageFileName temporary = ImageFileName.temporary(id, name.kind());
+          if (!exists(directory, temporary)) {
+            throw pool.noSuchFile(temporary.toString());
+          }
+          Files.move(directory.resolve(temporary.toString()), directory.resolve(name.toString()));
+          directory.flush();
+        }
+      }
+    });
+  }
+
+  private static List<ImageFileName> finishedFiles(SnapshotId id) {
+    return List.of(ImageFileName.manifest(id), ImageFileName.image(id));
+  }
+
+  @Override
+  public void abandon(SnapshotId id) throws PoolException {
+    pool.change((directory, _) -> {
+      members(directory).slot().abandon(id);
+      removeLeftovers(directory);
+    });
+  }
+
+  @Override
+  public void remove(SnapshotId id) throws PoolException {
+    abandon(id);
+    pool.change((directory, _) -> {
+      try (Closer open = Closer.create()) {
+        for (ImageFileName name : excludeReaders(directory, id, open)) {
+          Files.delete(directory.resolve(name.toString()));
+        }
+      }
+    });
+  }
+
+  /**
+   * Returns the finished files that exist, which no other program can open until they are closed.
+   */
+  private List<ImageFileName> excludeReaders(OpenDirectory directory, SnapshotId id, Closer open)
+      throws IOException {
+    List<ImageFileName> found = new ArrayList<>();
+    for (ImageFileName name : finishedFiles(id)) {
+      if (exists(directory, name)) {
+        open.register(directory.openFile(name.toString())).excludeAll(env);
+        found.add(name);
+      }
+    }
+    return found;
+  }
+
+  @Override
+  public boolean isInUse(SnapshotId id) throws PoolException {
+    try {
+      pool.change((directory, _) -> {
+        try (Closer open = Closer.create()) {
+          var _ = excludeReaders(directory, id, open);
+        }
+      });
+      return false;
+    } catch (PoolException e) {
+      if (e.reason() == Reason.IN_USE) {
+        return true;
+      }
+      throw e;
+    }
+  }
+
+  @Override
+  public BlockDevice openImage(SnapshotId id) throws IOException {
+    return open(ImageFileName.image(id));
+  }
+
+  @Override
+  public BlockDevice openManifest(SnapshotId id) throws IOException {
+    return open(ImageFileName.manifest(id));
+  }
+
+  private BlockDevice open(ImageFileName name) throws IOException {
+    try (OpenDirectory directory = pool.openDirectory()) {
+      var _ = pool.checkMarker(directory);
+      return open(directory, name);
+    }
+  }
+
+  private BlockDevice open(OpenDirectory directory, ImageFileName name) throws IOException {
+    if (!exists(directory, name)) {
+      throw pool.noSuchFile(name.toString());
+    }
+    return pool.open(directory, name.toString(), new DeviceAccess.ReadOnly());
+  }
+
+  @Override
+  public long cloneInto(SnapshotId id, MemberFileName member, long dataOffset, long from)
+      throws PoolException {
+    return pool.run(
+        Reason.FAILED,
+        (directory, _) -> {
+          directory.lock();
+          checkReflinks(directory);
+          String name = member.toString();
+          long memberBytes =
+              directory.sizeOf(name).orElseThrow(() -> pool.noSuchFile(name)).bytes();
+          try (var image = (FileDevice) open(directory, ImageFileName.image(id))) {
+            if (!member.temporary()
+                || (dataOffset | from) < 0
+                || (dataOffset | from) % BLOCK_BYTES != 0
+                || from > image.sizeBytes()
+                || dataOffset > memberBytes - image.sizeBytes()) {
+              throw new PoolException(
+                  Reason.INVALID,
+                  "%s cannot be cloned to byte %d of %s, which must be a new member that is large enough"
+                      .formatted(image.name(), dataOffset, name));
+            }
+            try (DirectoryFile target = directory.openFile(name)) {
+              return cloneStep(image, target, dataOffset, from);
+            }
+          }
+        });
+  }
+
+  private long cloneStep(FileDevice image, DirectoryFile target, long dataOffset, long from)
+      throws IOException {
+    long deadline = env.millis() + CLONE_STEP.toMillis();
+    long at = Holes.nextData(image, from);
+    while (at < image.sizeBytes()) {
+      long start = Math.max(from, at - at % PIECE_BYTES);
+      long end = Math.min(image.sizeBytes(), at - at % PIECE_BYTES + PIECE_BYTES);
+      image.cloneTo(target, start, dataOffset + start, end - start);
+      at = Holes.nextData(image, end);
+      if (env.millis() >= deadline) {
+        break;
+      }
+    }
+    target.flush();
+    return at == image.sizeBytes() ? at : at - at % BLOCK_BYTES;
+  }
+
+  private static boolean exists(OpenDirectory directory, ImageFileName file) throws IOException {
+    return directory.sizeOf(file.toString()).isPresent();
+  }
+}

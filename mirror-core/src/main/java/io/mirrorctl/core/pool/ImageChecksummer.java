@@ -1,0 +1,67 @@
+package io.mirrorctl.core.pool;
+
+import static io.mirrorctl.core.format.ChecksumArea.BLOCK_BYTES;
+
+import io.mirrorctl.core.block.AlignedBuffers;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.Holes;
+import io.mirrorctl.core.checksum.BlockChecksums;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+
+/**
+ * Computes from an image the checksums that its member did not have. A block with a valid checksum
+ * keeps it even if its data differs, so that earlier corruption is found when the image is read.
+ *
+ * <p>Threading: one thread at a time.
+ */
+final class ImageChecksummer {
+  private static final int BLOCKS_PER_READ = 256;
+
+  private final BlockDevice image;
+
+  /** The end of the last hole that was found. */
+  private long nextData;
+
+  ImageChecksummer(BlockDevice image) {
+    this.image = image;
+  }
+
+  /** Adds the missing checksums. The ranges of successive calls must ascend. */
+  void complete(BlockChecksums checksums) throws IOException {
+    for (long block = checksums.firstBlock(); block < checksums.endBlock(); ) {
+      long end = block;
+      long limit = Math.min(checksums.endBlock(), block + BLOCKS_PER_READ);
+      while (end < limit && checksums.get(end) == BlockChecksums.NONE) {
+        end++;
+      }
+      if (end > block) {
+        compute(checksums, block, end);
+      }
+      block = Math.max(end, block + 1);
+    }
+  }
+
+  private void compute(BlockChecksums into, long first, long end) throws IOException {
+    long offset = first * BLOCK_BYTES;
+    if (nextData <= offset) {
+      nextData = Holes.nextData(image, offset);
+    }
+    if (nextData >= end * BLOCK_BYTES) {
+      for (long block = first; block < end; block++) {
+        into.set(block, ManifestLayout.ZERO_BLOCK);
+      }
+      return;
+    }
+    ByteBuffer data = AlignedBuffers.shared().acquire((int) (end - first) * BLOCK_BYTES);
+    try {
+      image.read(offset, data.duplicate());
+      BlockChecksums computed = BlockChecksums.of(offset, data);
+      for (long block = first; block < end; block++) {
+        into.set(block, computed.get(block));
+      }
+    } finally {
+      AlignedBuffers.shared().release(data);
+    }
+  }
+}

@@ -1,0 +1,137 @@
+package io.mirrorctl.core.pool;
+
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.format.ChecksumArea;
+import io.mirrorctl.core.format.MemberMetadata;
+import io.mirrorctl.core.pool.PoolException.Reason;
+import java.io.IOException;
+import java.time.Instant;
+import java.util.Optional;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * The one snapshot that a pool can take at a time. This class implements the steps of {@link
+ * PoolImages} that do not depend on how files are stored. Its state is only in memory.
+ *
+ * <p>Threading: thread-safe, but calls of {@link #prepare} must not overlap.
+ */
+public final class ImageSlot {
+  /** The snapshot whose temporary files exist. Every request to a member reads this field. */
+  private volatile @Nullable ImageBuilder running;
+
+  /** The latest snapshot, which is remembered so that the cause of its failure can be reported. */
+  private volatile @Nullable ImageBuilder latest;
+
+  /** Creates a slot in which no snapshot runs. */
+  public ImageSlot() {}
+
+  @Nullable ImageBuilder running() {
+    return running;
+  }
+
+  /**
+   * Implements {@link PoolImages#prepare}.
+   *
+   * @param member a device that was created with this slot
+   * @param files checks the pool's space and creates the files, if no other snapshot runs
+   */
+  public void prepare(
+      SnapshotId id,
+      PreservingDevice member,
+      long sizeBytes,
+      int sectorBytes,
+      ImageStorage.Factory files,
+      Env env)
+      throws IOException {
+    ImageBuilder other = running;
+    if (other != null) {
+      if (other.id().equals(id) && other.isOf(member)) {
+        var _ = other.progress();
+        return;
+      }
+      throw new PoolException(
+          Reason.IN_USE,
+          "the pool of %s is still taking snapshot %s; try again when that has finished"
+              .formatted(member.name(), other.id().label()));
+    }
+    Optional<PreservedMetadata.Geometry> geometry =
+        PreservedMetadata.Geometry.of(MemberMetadata.read(member.file()))
+            .filter(found ->
+                SnapshotDescription.isValidGeometry(sizeBytes, sectorBytes)
+                    && found.sizeBytes() == sizeBytes
+                    && found.dataEnd() <= member.sizeBytes()
+                    && (found.dataOffset() | member.sizeBytes()) % ChecksumArea.BLOCK_BYTES == 0);
+    if (geometry.isEmpty()) {
+      throw new PoolException(
+          Reason.INVALID,
+          "%s is not a member of a volume of %d bytes with sectors of %d bytes"
+              .formatted(member.name(), sizeBytes, sectorBytes));
+    }
+    var builder = new ImageBuilder(id, member, geometry.get(), sectorBytes, files.create(), env);
+    latest = builder;
+    running = builder;
+    if (member.isClosed()) {
+      onClosed(member);
+    }
+    env.ioWhenPossible(() -> builder.run(() -> running = null));
+  }
+
+  /** Implements {@link PoolImages#activate}. */
+  public void activate(SnapshotId id, Instant time) throws PoolException {
+    find(id).activate(time);
+  }
+
+  /** Implements {@link PoolImages#progress}. */
+  public ImageProgress progress(SnapshotId id) throws PoolException {
+    return find(id).progress();
+  }
+
+  /** Closes the files of a complete image, which the caller then renames. */
+  public void keep(SnapshotId id) throws PoolException {
+    ImageBuilder builder = find(id);
+    builder.keep();
+    awaitReleased(builder);
+  }
+
+  /** Abandons a snapshot if it is running, and waits until its files have been removed. */
+  public void abandon(SnapshotId id) throws PoolException {
+    ImageBuilder builder = running;
+    if (builder != null && builder.id().equals(id)) {
+      builder.abandon(Reason.FAILED, "a node has cancelled it");
+      awaitReleased(builder);
+    }
+  }
+
+  /** Abandons the snapshot of a member, whose file other programs can change from now on. */
+  void onClosed(PreservingDevice member) {
+    ImageBuilder builder = running;
+    if (builder != null && builder.isOf(member)) {
+      builder.abandon(Reason.FAILED, "the member has failed or was stopped; try again");
+    }
+  }
+
+  private static void awaitReleased(ImageBuilder builder) throws PoolException {
+    String message =
+        "the files of snapshot %s are still busy; check the pool's disk"
+            .formatted(builder.id().label());
+    try {
+      if (builder.awaitReleased()) {
+        return;
+      }
+    } catch (IOException e) {
+      throw new PoolException(Reason.UNAVAILABLE, message, e);
+    }
+    throw new PoolException(Reason.UNAVAILABLE, message);
+  }
+
+  private ImageBuilder find(SnapshotId id) throws PoolException {
+    ImageBuilder builder = latest;
+    if (builder == null || !builder.id().equals(id)) {
+      throw new PoolException(
+          Reason.NO_SUCH_FILE,
+          "the pool is not taking snapshot %s, and may have restarted; try again"
+              .formatted(id.label()));
+    }
+    return builder;
+  }
+}

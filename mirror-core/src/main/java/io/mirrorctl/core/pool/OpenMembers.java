@@ -1,0 +1,64 @@
+package io.mirrorctl.core.pool;
+
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.DeviceAccess;
+import io.mirrorctl.core.block.FileDevice;
+import java.io.IOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.nio.file.attribute.BasicFileAttributes;
+import java.util.Map;
+import java.util.Optional;
+import java.util.concurrent.ConcurrentHashMap;
+
+/**
+ * The member files of one directory that this process has open for writing. A single host opens its
+ * members by their paths, like any other disk, so the pool finds them here when it takes a
+ * snapshot. Each is open exclusively, so no write can bypass its {@link PreservingDevice}.
+ *
+ * <p>Threading: thread-safe.
+ */
+public final class OpenMembers {
+  /** The instances, by the device and inode numbers of their directories. */
+  private static final Map<Object, OpenMembers> DIRECTORIES = new ConcurrentHashMap<>();
+
+  private final ImageSlot slot = new ImageSlot();
+  private final Map<MemberFileName, PreservingDevice> members = new ConcurrentHashMap<>();
+
+  private OpenMembers() {}
+
+  static OpenMembers of(Path directory) throws IOException {
+    Object key = Files.readAttributes(directory, BasicFileAttributes.class).fileKey();
+    return DIRECTORIES.computeIfAbsent(key, _ -> new OpenMembers());
+  }
+
+  /** Opens a disk like {@link FileDevice#open}. If it is a member file, it supports snapshots. */
+  public static BlockDevice open(Path path, DeviceAccess access) throws IOException {
+    FileDevice file = FileDevice.open(path, access);
+    Optional<MemberFileName> name = MemberFileName.tryParse(String.valueOf(path.getFileName()));
+    if (name.isEmpty() || !(access instanceof DeviceAccess.Exclusive)) {
+      return file;
+    }
+    try {
+      return of(path.toAbsolutePath().resolveSibling(".")).add(name.get(), file);
+    } catch (IOException e) {
+      file.close();
+      throw e;
+    }
+  }
+
+  private PreservingDevice add(MemberFileName name, FileDevice file) {
+    var member = new PreservingDevice(file, slot);
+    members.values().removeIf(PreservingDevice::isClosed);
+    members.put(name, member);
+    return member;
+  }
+
+  Optional<PreservingDevice> find(MemberFileName name) {
+    return Optional.ofNullable(members.get(name)).filter(member -> !member.isClosed());
+  }
+
+  ImageSlot slot() {
+    return slot;
+  }
+}

@@ -1,0 +1,22 @@
+package io.mirrorctl.nbd;
+
+import io.mirrorctl.core.pool.ImageProgress;
+import io.mirrorctl.core.pool.PoolStatus;
+
+/** The result of a successful {@link PoolRequest}. */
+public sealed interface PoolReply {
+  /** The reply to an operation that has no result. */
+  record Done() implements PoolReply {}
+
+  /** The reply to {@link PoolRequest.Status}. */
+  record Status(PoolStatus status) implements PoolReply {}
+
+  /** The reply to {@link PoolRequest.QueryProgress}. */
+  record Progress(ImageProgress progress) implements PoolReply {}
+
+  /** The reply to {@link PoolRequest.QueryUse}. */
+  record Use(boolean isInUse) implements PoolReply {}
+
+  /** The reply to {@link PoolRequest.CloneImage}. */
+  record Cloned(long position) implements PoolReply {}
+}

@@ -1,0 +1,78 @@
+package io.mirrorctl.nbd.client;
+
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.DeviceAccess;
+import io.mirrorctl.core.pool.ImageProgress;
+import io.mirrorctl.core.pool.MemberFileName;
+import io.mirrorctl.core.pool.PoolException;
+import io.mirrorctl.core.pool.PoolImages;
+import io.mirrorctl.core.pool.SnapshotId;
+import io.mirrorctl.nbd.PoolReply;
+import io.mirrorctl.nbd.PoolRequest;
+import java.io.IOException;
+import java.time.Instant;
+
+/** The images of a {@link RemotePool}, whose server exports each finished file under its name. */
+record RemoteImages(RemotePool pool) implements PoolImages {
+  @Override
+  public void prepare(SnapshotId id, MemberFileName member, long sizeBytes, int sectorBytes)
+      throws PoolException {
+    var _ = pool.call(new PoolRequest.PrepareImage(id, member, sizeBytes, sectorBytes));
+  }
+
+  @Override
+  public void activate(SnapshotId id, Instant time) throws PoolException {
+    var _ = pool.call(new PoolRequest.ActivateImage(id, time));
+  }
+
+  @Override
+  public ImageProgress progress(SnapshotId id) throws PoolException {
+    return pool.require(pool.call(new PoolRequest.QueryProgress(id)), PoolReply.Progress.class)
+        .progress();
+  }
+
+  @Override
+  public void finish(SnapshotId id) throws PoolException {
+    var _ = pool.call(new PoolRequest.FinishImage(id));
+  }
+
+  @Override
+  public void abandon(SnapshotId id) throws PoolException {
+    var _ = pool.call(new PoolRequest.AbandonImage(id));
+  }
+
+  @Override
+  public void remove(SnapshotId id) throws PoolException {
+    var _ = pool.call(new PoolRequest.RemoveImage(id));
+  }
+
+  @Override
+  public boolean isInUse(SnapshotId id) throws PoolException {
+    return pool.require(pool.call(new PoolRequest.QueryUse(id)), PoolReply.Use.class).isInUse();
+  }
+
+  @Override
+  public BlockDevice openImage(SnapshotId id) throws IOException {
+    return open(id, id.imageFileName());
+  }
+
+  @Override
+  public BlockDevice openManifest(SnapshotId id) throws IOException {
+    return open(id, id.manifestFileName());
+  }
+
+  private BlockDevice open(SnapshotId id, String file) throws IOException {
+    // The refusal of an export would not say whether the file or the whole pool is missing.
+    if (pool.status().image(id).isEmpty()) {
+      throw pool.noSuchFile(file);
+    }
+    return pool.connect(file, new DeviceAccess.ReadOnly());
+  }
+
+  @Override
+  public long cloneInto(SnapshotId id, MemberFileName member, long dataOffset, long from)
+      throws PoolException {
+    var request = new PoolRequest.CloneImage(id, member, dataOffset, from);
+    return pool.require(pool.call(request), PoolReply.Cloned.class).position();
+  }
+}
