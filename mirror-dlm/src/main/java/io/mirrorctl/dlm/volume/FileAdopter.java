@@ -63,6 +63,12 @@ final class FileAdopter {
     }
     if (automatic) {
       NamesakeRule.checkStart(record, survey.unclaimed(current), survey.pools());
+      NamesakeRule.checkUnavailablePools(
+          context,
+          name,
+          array,
+          survey,
+          "if the recorded volume is the current one, run mirrorctl assemble " + name);
     }
     VolumeRecord complete = finishRenames(claimUnlisted(record, survey));
     PoolListings listings = complete.equals(record) ? survey.pools() : pools.refresh();

@@ -104,7 +104,8 @@ final class MemberReplacer {
     boolean isOutdated = !rules.updated(seen).equals(seen);
     if (!isOutdated) {
       removeDiscarded(seen, running, rules.members());
-      if (nextStep(seen, running, rules).filter(step -> tryStart(seen, step, rules)).isEmpty()) {
+      Optional<ReplacementRules.Step> step = nextStep(seen, running, rules);
+      if (step.isEmpty() || !tryStart(seen, step.get(), rules)) {
         return;
       }
     }
@@ -135,17 +136,24 @@ final class MemberReplacer {
     records.readDrainedPools();
     PoolListings pools = context.pools().refresh();
     Optional<ReplacementRules.Step> step = nextStep(record, running, rules);
-    if (step.isPresent()) {
-      Copy copy =
-          switch (step.get()) {
-            case ReplacementRules.Step.Join(Copy recorded) -> recorded;
-            case ReplacementRules.Step.Replace(VolumeFile old) ->
-                recordNew(
-                    ownership,
-                    Optional.of(old),
-                    current -> choosePool(record, old, running.array(), pools, current));
-          };
-      joinAutomatically(ownership, copy, running);
+    if (step.isEmpty()) {
+      return;
+    }
+    Optional<Copy> copy =
+        switch (step.get()) {
+          case ReplacementRules.Step.Join(Copy recorded) -> Optional.of(recorded);
+          case ReplacementRules.Step.Replace(VolumeFile old) ->
+              records.locked(current -> {
+                // Another maintainer may have taken the turn in the meantime.
+                if (!hasTurn(record, step.get(), current)) {
+                  return Optional.empty();
+                }
+                PoolState pool = choosePool(record, old, running.array(), pools, current);
+                return Optional.of(recordNew(ownership, Optional.of(old), pool, current));
+              });
+        };
+    if (copy.isPresent()) {
+      joinAutomatically(ownership, copy.get(), running);
     }
   }
 
@@ -167,8 +175,8 @@ final class MemberReplacer {
   }
 
   /** Reserves one of the rebuilds that may run at the same time. */
-  private boolean tryStart(
-      VolumeRecord record, ReplacementRules.Step step, ReplacementRules rules) {
+  private boolean tryStart(VolumeRecord record, ReplacementRules.Step step, ReplacementRules rules)
+      throws IOException {
     startLock.lock();
     try {
       return tryStartLocked(record, step, rules);
@@ -178,7 +186,7 @@ final class MemberReplacer {
   }
 
   private boolean tryStartLocked(
-      VolumeRecord record, ReplacementRules.Step step, ReplacementRules rules) {
+      VolumeRecord record, ReplacementRules.Step step, ReplacementRules rules) throws IOException {
     long now = context.env().millis();
     boolean isMove =
         step instanceof ReplacementRules.Step.Replace(VolumeFile old)
@@ -186,12 +194,7 @@ final class MemberReplacer {
     if (isMove && now < movesYieldUntil) {
       return false;
     }
-    long rebuilds =
-        records.cached().all().stream()
-            .filter(other -> other.exists() && !other.uuid().equals(record.uuid()))
-            .filter(other -> isRebuilding(other, now))
-            .count();
-    if (rebuilds >= MAX_REBUILDS) {
+    if (!hasTurn(record, step, records.cached())) {
       movesYieldUntil = isMove ? movesYieldUntil : now + PRECEDENCE_TIME.toMillis();
       return false;
     }
@@ -199,7 +202,42 @@ final class MemberReplacer {
     return true;
   }
 
-  /** Returns whether a volume has a rebuild that can make progress. */
+  private boolean hasTurn(
+      VolumeRecord record, ReplacementRules.Step step, VolumeRecords.Snapshot current)
+      throws IOException {
+    long now = context.env().millis();
+    // Recorded files must not wait for each other, because none of them would ever be added.
+    boolean isNew = step instanceof ReplacementRules.Step.Replace;
+    int rebuilds = 0;
+    for (VolumeRecord other : current.all()) {
+      if (other.exists()
+          && !other.uuid().equals(record.uuid())
+          && (isRebuilding(other, now) || (isNew && isRebuildingElsewhere(other)))) {
+        rebuilds++;
+      }
+    }
+    return rebuilds < MAX_REBUILDS;
+  }
+
+  /** Returns whether a record shows a rebuild of another node that this node cannot observe. */
+  private boolean isRebuildingElsewhere(VolumeRecord record) throws IOException {
+    if (record.files().stream().allMatch(copy -> copy.replaces().isEmpty())) {
+      return false;
+    }
+    if (context.host().running(record.uuid()).isPresent()) {
+      return !context.isMaintainer(record.uuid()) && records.isBusy(record);
+    }
+    PoolListings pools = context.pools().cached();
+    List<Copy> usable =
+        record.files().stream()
+            .filter(copy -> !copy.excluded() && pools.usable(copy.file().pool()).isPresent())
+            .toList();
+    return usable.stream().anyMatch(copy -> copy.replaces().isPresent())
+        && usable.stream().anyMatch(copy -> copy.replaces().isEmpty())
+        && context.host().isRunningAnywhere(record.uuid());
+  }
+
+  /** Returns whether this node sees a rebuild of a volume that can make progress. */
   private boolean isRebuilding(VolumeRecord record, long now) {
     Long since = startingSince.get(record.uuid());
     return (since != null && now - since < START_TIMEOUT.toMillis())
@@ -230,15 +268,14 @@ final class MemberReplacer {
   private Copy recordNew(
       VolumeRecords.Ownership ownership,
       Optional<VolumeFile> old,
-      VolumeRecords.Locked<PoolState> choice)
+      PoolState pool,
+      VolumeRecords.Snapshot current)
       throws IOException {
     VolumeRecord record = ownership.record();
-    return records.locked(current -> {
-      UUID pool = choice.run(current).pool().uuid();
-      Copy copy = Copy.of(context.newFile(record.name(), record.uuid(), pool)).withReplaces(old);
-      var _ = ownership.change(current, now -> now.plus(copy));
-      return copy;
-    });
+    VolumeFile file = context.newFile(record.name(), record.uuid(), pool.pool().uuid());
+    Copy copy = Copy.of(file).withReplaces(old);
+    var _ = ownership.change(current, now -> now.plus(copy));
+    return copy;
   }
 
   private void joinAutomatically(
@@ -313,10 +350,12 @@ final class MemberReplacer {
       VolumeRecord record = ownership.record();
       Optional<VolumeFile> old = replacedByCommand(record, oldDisk, running);
       Copy copy =
-          recordNew(
-              ownership,
-              old,
-              current -> poolByCommand(record, old, label, running, pools, current));
+          records.locked(current ->
+              recordNew(
+                  ownership,
+                  old,
+                  poolByCommand(record, old, label, running, pools, current),
+                  current));
       try {
         createFile(ownership, copy.file(), running);
         join(ownership, copy, running);

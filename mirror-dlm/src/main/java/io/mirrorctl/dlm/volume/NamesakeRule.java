@@ -2,13 +2,18 @@ package io.mirrorctl.dlm.volume;
 
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.pool.MemberFileName;
+import java.io.IOException;
 import java.util.List;
+import java.util.Set;
 import java.util.UUID;
 
 /**
  * The rule that a volume is neither created nor started automatically while unclaimed files of
  * another array have its name. After a delete, a new create and a restore of the store, the record
  * describes the old data, and those files hold the current data.
+ *
+ * <p>An unavailable pool cannot be listed, so it is assumed to still hold the files that this node
+ * has used last under the name.
  */
 final class NamesakeRule {
   private NamesakeRule() {}
@@ -30,6 +35,30 @@ final class NamesakeRule {
       throw ArrayException.refused(
           "the pools hold unclaimed files of an earlier volume named %1$s; use another name, adopt them with mirrorctl assemble %1$s --remember, or delete each of them: mirrorctl delete %2$s --force"
               .formatted(name, pools.describe(files.getFirst())));
+    }
+  }
+
+  /**
+   * Refuses to create or start a volume if unavailable pools may hold namesakes.
+   *
+   * @param advice what the operator can do besides restoring or removing the pool
+   */
+  static void checkUnavailablePools(
+      VolumeContext context, String name, UUID array, PoolSurvey survey, String advice)
+      throws IOException {
+    PoolListings pools = survey.pools();
+    Set<VolumeFile> claimed = context.records().current().claimedFiles();
+    List<VolumeFile> hidden =
+        context.host().lastUsedFiles(name).stream()
+            .filter(file -> !claimed.contains(file))
+            .filter(
+                file -> pools.find(file.pool()).filter(pool -> pool.status().isEmpty()).isPresent())
+            .toList();
+    List<VolumeFile> files = namesakes(name, array, hidden);
+    if (!files.isEmpty()) {
+      throw ArrayException.refused(
+          "this node has last used another volume named %s, whose file may still be in the unavailable pool %s; restore or remove that pool, or %s"
+              .formatted(name, pools.label(files.getFirst().pool()), advice));
     }
   }
 

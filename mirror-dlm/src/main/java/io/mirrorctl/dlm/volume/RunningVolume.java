@@ -4,10 +4,14 @@ import io.mirrorctl.core.array.MirrorArray;
 import io.mirrorctl.core.pool.MemberFileName;
 import io.mirrorctl.core.pool.Pool;
 import java.io.IOException;
+import java.util.List;
 
-/** The array of a volume that is running on this node. Only {@link #array} does not block. */
+/** The array of a volume that is running on this node. Only the changes block. */
 public interface RunningVolume {
   MirrorArray array();
+
+  /** Returns the incarnations that run the array, or an empty list on a single host. */
+  List<Long> incarnations();
 
   /** Opens an existing file, and adds it to the array without force. */
   void add(Pool pool, MemberFileName file) throws IOException;

@@ -4,6 +4,7 @@ import io.mirrorctl.core.pool.Pool;
 import io.mirrorctl.core.pool.PoolException;
 import io.mirrorctl.dlm.log.Slf4jLoggerBridge;
 import io.mirrorctl.dlm.volume.VolumeRecord.Reason;
+import io.mirrorctl.dlm.volume.VolumeRecord.State;
 import io.mirrorctl.dlm.volume.VolumeRecord.Trash;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
@@ -15,7 +16,7 @@ import java.util.concurrent.ConcurrentHashMap;
  * Empties the trash. This is the only class that removes files, and it removes only those that a
  * trash entry identifies by the UUID of their pool and their full name.
  *
- * <p>Threading: any thread; only the node that runs the reconciliation loop removes anything.
+ * <p>Threading: any thread; only the coordinator or a volume's maintainer removes anything.
  */
 final class TrashCollector {
   private static final System.Logger LOG = Slf4jLoggerBridge.of(TrashCollector.class);
@@ -95,10 +96,13 @@ final class TrashCollector {
             .find(entry.file().fileName().array())
             .filter(record -> record.trash().contains(entry) && !records.isBusy(record))
             .isPresent();
+    if (isUnconditional(entry.reason())) {
+      return isListed && context.host().isCoordinator();
+    }
     return isListed
-        && (isUnconditional(entry.reason())
-            || (entry.reason() == Reason.REPLACED && isDispensable(entry)))
-        && context.host().isCoordinator();
+        && entry.reason() == Reason.REPLACED
+        && isDispensable(entry)
+        && context.isMaintainer(entry.file().fileName().array());
   }
 
   /** Checks whether a replaced file can be removed now, and remembers why not for the report. */
@@ -131,7 +135,7 @@ final class TrashCollector {
   }
 
   /**
-   * Removes the last traces of a deleted volume whose trash is empty.
+   * Removes the last traces of a deleted or forgotten volume whose trash is empty.
    *
    * @return false if a node still has the volume
    */
@@ -140,18 +144,17 @@ final class TrashCollector {
       return false;
     }
     // Unclaimed files of the array can be adopted, and then need the proof of which are current.
-    boolean hasFiles =
-        context
-            .pools()
-            .refresh()
-            .files()
-            .anyMatch(file -> file.fileName().array().equals(record.uuid()));
-    if (!hasFiles) {
+    PoolListings pools = context.pools().refresh();
+    boolean listedAllFiles = record.state() == State.DELETED && record.sizeBytes() > 0;
+    if (pools.files().noneMatch(file -> file.fileName().array().equals(record.uuid()))
+        && (listedAllFiles || pools.all().stream().allMatch(pool -> pool.status().isPresent()))) {
       context.host().purge(record);
     }
     return records.locked(current -> {
       boolean isUnchanged = current.find(record.uuid()).equals(Optional.of(record));
-      if (isUnchanged) {
+      if (isUnchanged && record.state() == State.FORGOTTEN) {
+        records.releaseName(current, record.name());
+      } else if (isUnchanged) {
         records.removeDeleted(current, record.uuid());
       }
       return isUnchanged;

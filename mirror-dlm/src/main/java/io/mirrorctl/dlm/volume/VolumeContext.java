@@ -21,6 +21,21 @@ record VolumeContext(VolumeRecords records, PoolInventory pools, VolumeHost host
                     .formatted(record.name())));
   }
 
+  /**
+   * Returns whether this node is a volume's <em>maintainer</em>, which performs the automatic steps
+   * that need the running array. That is the oldest incarnation among those that run it. The
+   * ownership in the record keeps two nodes apart while the role moves.
+   */
+  boolean isMaintainer(UUID array) {
+    long self = host.incarnation();
+    return host.mayAct()
+        && host.running(array)
+            .filter(running ->
+                running.incarnations().stream()
+                    .allMatch(other -> other >= self || host.hasDeparted(other)))
+            .isPresent();
+  }
+
   /** Returns a new name for a file of a volume. */
   VolumeFile newFile(String volume, UUID array, UUID pool) {
     return VolumeFile.of(pool, MemberFileName.random(volume, array, env.random()));

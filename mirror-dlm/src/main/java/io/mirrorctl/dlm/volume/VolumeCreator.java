@@ -126,6 +126,7 @@ final class VolumeCreator {
       throw e;
     }
     UUID uuid = context.env().randomUuid();
+    NamesakeRule.checkUnavailablePools(context, request.name(), uuid, survey, "use another name");
     try (var ownership = records.ownNew(uuid)) {
       Optional<VolumeRecord> planned =
           records.locked(current -> {

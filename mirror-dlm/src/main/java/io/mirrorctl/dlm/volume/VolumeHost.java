@@ -39,6 +39,9 @@ public interface VolumeHost {
    */
   boolean isCoordinator();
 
+  /** Returns whether this node has a valid lease and knows all pools, as a coordinator does. */
+  boolean mayAct();
+
   /**
    * Throws unless a volume may be added under this name: all nodes support volumes, they are at
    * most {@link Volumes#MAX_NODES}, and no ordinary array has the name.
@@ -47,6 +50,15 @@ public interface VolumeHost {
 
   /** Returns the array with this UUID, if it is running on this node. */
   Optional<RunningVolume> running(UUID array);
+
+  /** Returns whether a node of the cluster is running the array with this UUID. */
+  boolean isRunningAnywhere(UUID array) throws IOException;
+
+  /**
+   * Returns the files in known pools of the array that has run last under a name on this node. The
+   * node's state directory holds them, so a restore of the cluster's store does not change them.
+   */
+  List<VolumeFile> lastUsedFiles(String name) throws IOException;
 
   /** Returns whether no live node is running or starting a deleted volume any longer. */
   boolean isDroppedEverywhere(VolumeRecord deleted) throws IOException;

@@ -23,8 +23,10 @@ import java.util.concurrent.locks.ReentrantLock;
 
 /**
  * The loop that finishes interrupted work, replaces lost copies and empties the trash. Every node
- * runs it to keep its view current, but only the {@linkplain VolumeHost#isCoordinator coordinator}
- * acts. A pass only compares values in memory, and leaves all I/O to {@link BackgroundSteps}.
+ * runs it to keep its view current. A volume's {@linkplain VolumeContext#isMaintainer maintainer}
+ * performs the steps that need the running array, and the {@linkplain VolumeHost#isCoordinator
+ * coordinator} all others. A pass only compares values in memory, and leaves all I/O to {@link
+ * BackgroundSteps}.
  *
  * <p>Threading: one pass at a time, on {@link Env#io}.
  */
@@ -41,6 +43,9 @@ final class VolumeReconciler {
   /** How long no host must have had a pool before it counts as removed. */
   private static final Duration POOL_REMOVAL_TIME = Duration.ofMinutes(1);
 
+  /** How long a forgotten volume's record remains, because a missing record stops no array. */
+  private static final Duration FORGOTTEN_TIME = Duration.ofMinutes(1);
+
   private final VolumeContext context;
   private final VolumeRecords records;
   private final VolumeCreator creator;
@@ -52,7 +57,7 @@ final class VolumeReconciler {
   private final BackgroundSteps steps;
   private final ReentrantLock passLock = new ReentrantLock();
   private Map<UUID, Long> unknownSince = Map.of();
-  private boolean wasCoordinator;
+  private final Map<UUID, Long> forgottenSince = new HashMap<>();
   private long seenChanges = -1;
   private long listedMillis;
   private volatile long changedMillis;
@@ -124,10 +129,10 @@ final class VolumeReconciler {
   private void pass() throws IOException {
     VolumeRecords.Snapshot current = refresh();
     boolean isCoordinator = context.host().isCoordinator();
-    if (isCoordinator && !wasCoordinator) {
-      replacer.setLost(List.of());
-    }
-    wasCoordinator = isCoordinator;
+    forgottenSince
+        .keySet()
+        .removeIf(
+            array -> current.find(array).filter(one -> one.state() == State.FORGOTTEN).isEmpty());
     PoolListings pools = context.pools().cached();
     List<VolumeFile> lost = new ArrayList<>();
     for (VolumeRecord record : current.all()) {
@@ -136,12 +141,17 @@ final class VolumeReconciler {
       Optional<MemberSnapshot> members = running.map(volume -> MemberSnapshot.of(volume.array()));
       members.ifPresent(snapshot ->
           record.memberFiles().stream().filter(file -> !snapshot.isInUse(file)).forEach(lost::add));
-      if (isCoordinator && !records.isBusy(record)) {
-        requestStep(record, current, running, members, pools);
-      } else if (record.owner() == context.host().incarnation() && !records.isBusy(record)) {
-        request(record, () -> whileOwning(record, _ -> {}));
-      } else if (isCoordinator) {
+      if (records.isBusy(record)) {
         steps.keep(record.uuid().toString());
+      } else if (members.isPresent() && record.owner() == VolumeRecord.NO_OWNER) {
+        if (!replacer.rules(members.get()).isSettled(record)
+            && context.isMaintainer(record.uuid())) {
+          request(record, () -> reconcileRunning(record, running.orElseThrow(), pools));
+        }
+      } else if (isCoordinator) {
+        requestStep(record, current);
+      } else if (record.owner() == context.host().incarnation()) {
+        request(record, () -> whileOwning(record, _ -> {}));
       }
     }
     replacer.setLost(lost);
@@ -173,12 +183,7 @@ final class VolumeReconciler {
     }
   }
 
-  private void requestStep(
-      VolumeRecord record,
-      VolumeRecords.Snapshot current,
-      Optional<RunningVolume> running,
-      Optional<MemberSnapshot> members,
-      PoolListings pools) {
+  private void requestStep(VolumeRecord record, VolumeRecords.Snapshot current) {
     if (record.state() == State.CREATING) {
       request(record, () -> whileOwning(record, creator::resolve));
     } else if (record.owner() != VolumeRecord.NO_OWNER) {
@@ -194,10 +199,12 @@ final class VolumeReconciler {
       } else if (record.trash().isEmpty()) {
         request(record, () -> collector.finishDelete(record));
       }
-    } else if (members
-        .filter(snapshot -> !replacer.rules(snapshot).isSettled(record))
-        .isPresent()) {
-      request(record, () -> reconcileRunning(record, running.orElseThrow(), pools));
+    } else if (record.state() == State.FORGOTTEN && record.trash().isEmpty()) {
+      long now = context.env().millis();
+      long since = forgottenSince.computeIfAbsent(record.uuid(), _ -> now);
+      if (now - since >= FORGOTTEN_TIME.toMillis()) {
+        request(record, () -> collector.finishDelete(record));
+      }
     }
   }
 
@@ -255,12 +262,15 @@ final class VolumeReconciler {
     for (VolumeRecord record : current.all()) {
       for (Trash entry : records.isBusy(record) ? List.<Trash>of() : record.trash()) {
         VolumeFile file = entry.file();
-        boolean isUsable = pools.usable(file.pool()).isPresent();
-        if (!isCoordinator) {
-          if (entry.reason() == Reason.REPLACED && pools.listed(file).isPresent()) {
+        boolean mayCollect = isCoordinator && pools.usable(file.pool()).isPresent();
+        if (entry.reason() == Reason.REPLACED && pools.listed(file).isPresent()) {
+          if (!context.isMaintainer(record.uuid())) {
             steps.request(file.name(), record.name(), () -> explain(entry));
+          } else if (ReplacedFileRule.obstacle(file, context.host().running(record.uuid()))
+              .isEmpty()) {
+            steps.request(file.name(), record.name(), () -> collector.collect(entry));
           }
-        } else if (isRemoved(file.pool(), pools, unknown)) {
+        } else if (isCoordinator && isRemoved(file.pool(), pools, unknown)) {
           steps.request(
               file.name(),
               record.name(),
@@ -268,9 +278,9 @@ final class VolumeReconciler {
                 collector.drop(entry);
                 return true;
               });
-        } else if (isUsable && TrashCollector.isUnconditional(entry.reason())) {
+        } else if (mayCollect && TrashCollector.isUnconditional(entry.reason())) {
           unconditional.computeIfAbsent(file.pool(), _ -> new ArrayList<>()).add(entry);
-        } else if (isUsable && mayBeCollectable(entry, pools)) {
+        } else if (mayCollect && pools.listed(file).isEmpty()) {
           steps.request(file.name(), record.name(), () -> collector.collect(entry));
         }
       }
@@ -289,14 +299,6 @@ final class VolumeReconciler {
       }
     }
     unknownSince = unknown;
-  }
-
-  private boolean mayBeCollectable(Trash entry, PoolListings pools) {
-    VolumeFile file = entry.file();
-    return pools.listed(file).isEmpty()
-        || (entry.reason() == Reason.REPLACED
-            && ReplacedFileRule.obstacle(file, context.host().running(file.fileName().array()))
-                .isEmpty());
   }
 
   /** Finds out whether a replaced file is kept, so that this node's report can say so too. */

@@ -30,6 +30,7 @@ import io.mirrorctl.dlm.cluster.DegradedStartSafetyCheck;
 import io.mirrorctl.dlm.cluster.LocalInSyncRecordStore;
 import io.mirrorctl.dlm.cluster.PeerAddedDiskFinder;
 import io.mirrorctl.dlm.cluster.WriteCoherenceMode;
+import io.mirrorctl.dlm.lock.SlotState;
 import io.mirrorctl.dlm.reconcile.ArrayHost;
 import io.mirrorctl.dlm.reconcile.ArrayReconciler;
 import io.mirrorctl.dlm.reconcile.ArrayState;
@@ -38,6 +39,7 @@ import io.mirrorctl.dlm.reconcile.ReconcilerTiming;
 import io.mirrorctl.dlm.reconcile.StartPermission;
 import io.mirrorctl.dlm.reconcile.StartedArray;
 import io.mirrorctl.dlm.volume.RunningVolume;
+import io.mirrorctl.dlm.volume.VolumeFile;
 import io.mirrorctl.dlm.volume.VolumeRecord;
 import io.mirrorctl.dlm.volume.VolumeRecord.State;
 import java.io.IOException;
@@ -69,9 +71,10 @@ final class SimulatedVolumeArrays implements ArrayHost<SimulatedVolumeArrays.Sta
   record StateDirectory(
       LocalInSyncRecordStore inSync,
       Map<UUID, Set<SuperblockVersion>> currentDisks,
-      Map<UUID, DiskFailureRecord> failures) {
+      Map<UUID, DiskFailureRecord> failures,
+      Map<String, List<VolumeFile>> lastUsed) {
     StateDirectory() {
-      this(new SimulatedInSyncRecordStore(), new HashMap<>(), new HashMap<>());
+      this(new SimulatedInSyncRecordStore(), new HashMap<>(), new HashMap<>(), new HashMap<>());
     }
   }
 
@@ -111,6 +114,15 @@ final class SimulatedVolumeArrays implements ArrayHost<SimulatedVolumeArrays.Sta
     records.stream()
         .filter(record -> record.state() == State.READY)
         .forEach(record -> ready.put(record.name(), record.uuid()));
+    for (VolumeRecord record : records) {
+      if (record.state() == State.DELETED) {
+        state
+            .lastUsed()
+            .values()
+            .removeIf(files ->
+                files.stream().anyMatch(file -> file.fileName().array().equals(record.uuid())));
+      }
+    }
     declared.keySet().stream().filter(name -> !ready.containsKey(name)).forEach(reconciler::forget);
     ready.forEach(
         (name, uuid) -> reconciler.declare(desired(name, uuid, DesiredArray.Source.REMEMBERED)));
@@ -136,6 +148,15 @@ final class SimulatedVolumeArrays implements ArrayHost<SimulatedVolumeArrays.Sta
 
   boolean has(UUID array) {
     return open.contains(array) || declared.containsValue(array);
+  }
+
+  boolean isOpen(UUID array) {
+    return open.contains(array);
+  }
+
+  /** Stops a volume on this node, as {@code stop} does. */
+  void stopByOperator(String name) throws IOException, InterruptedException {
+    boolean _ = reconciler.stop(name);
   }
 
   /** Starts a volume from its available files, as {@code assemble --run} does. */
@@ -254,6 +275,9 @@ final class SimulatedVolumeArrays implements ArrayHost<SimulatedVolumeArrays.Sta
   @Override
   public void offer(Started started) {
     world.onServed(started.name, started.uuid);
+    node.volumes().records().stream()
+        .filter(record -> record.uuid().equals(started.uuid))
+        .forEach(record -> state.lastUsed().put(started.name, record.memberFiles()));
     DiskFailureRecordStore failures =
         started.mirror instanceof ClusterArray shared
             ? shared.failureStore()
@@ -373,6 +397,15 @@ final class SimulatedVolumeArrays implements ArrayHost<SimulatedVolumeArrays.Sta
     @Override
     public MirrorArray array() {
       return mirror.array();
+    }
+
+    @Override
+    public List<Long> incarnations() {
+      return mirror instanceof ClusterArray shared
+          ? shared.lockspace().view().slotsIn(SlotState.Member.class).values().stream()
+              .map(SlotState.Member::incarnation)
+              .toList()
+          : List.of();
     }
 
     @Override

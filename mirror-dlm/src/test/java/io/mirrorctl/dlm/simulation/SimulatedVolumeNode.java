@@ -13,6 +13,7 @@ import io.mirrorctl.dlm.member.PastIncarnationIoTracker;
 import io.mirrorctl.dlm.record.ClusterTextRecordStore;
 import io.mirrorctl.dlm.volume.KnownPool;
 import io.mirrorctl.dlm.volume.RunningVolume;
+import io.mirrorctl.dlm.volume.VolumeFile;
 import io.mirrorctl.dlm.volume.VolumeHost;
 import io.mirrorctl.dlm.volume.VolumeRecord;
 import io.mirrorctl.dlm.volume.Volumes;
@@ -184,6 +185,22 @@ final class SimulatedVolumeNode implements VolumeHost {
                     standing.hasLease()
                         && standing.view().stream().allMatch(other -> other >= incarnation()))
                 .isPresent());
+  }
+
+  @Override
+  public boolean mayAct() {
+    return isMember()
+        && current.cluster().map(node -> node.membership().standing().hasLease()).orElse(true);
+  }
+
+  @Override
+  public boolean isRunningAnywhere(UUID array) {
+    return world.nodes().stream().anyMatch(node -> node.isMember() && node.arrays.isOpen(array));
+  }
+
+  @Override
+  public List<VolumeFile> lastUsedFiles(String name) {
+    return arrays.state().lastUsed().getOrDefault(name, List.of());
   }
 
   @Override

@@ -130,6 +130,12 @@ final class NodeArrayHost implements ArrayHost<RunningArray> {
     return catalog.lastKnownDisks().volumes();
   }
 
+  List<String> lastKnownDisks(String name) {
+    return catalog.lastKnownDisks().of(name).stream()
+        .flatMap(last -> last.disks().stream())
+        .toList();
+  }
+
   /** Removes what this node has recorded about the disks of an array that no longer exists. */
   void erase(UUID array) throws IOException {
     diskLocks.keySet().removeIf(disk -> disk.contains(array.toString()));

@@ -96,6 +96,11 @@ public final class RunningArrayRegistry implements ClusterMembership.MembershipL
     return host.lastKnownVolumes();
   }
 
+  /** Returns the disks of the array that has run last under a name. This method may block. */
+  public List<String> lastKnownDisks(String name) {
+    return host.lastKnownDisks(name);
+  }
+
   /** Removes what this node has recorded about the disks of an array that no longer exists. */
   public void erase(UUID array) throws IOException {
     host.erase(array);

@@ -9,9 +9,11 @@ import io.mirrorctl.core.pool.MemberFileName;
 import io.mirrorctl.core.pool.Pool;
 import io.mirrorctl.dlm.cluster.ClusterArray;
 import io.mirrorctl.dlm.cluster.ClusterNode;
+import io.mirrorctl.dlm.lock.SlotState;
 import io.mirrorctl.dlm.reconcile.ArrayState;
 import io.mirrorctl.dlm.volume.KnownPool;
 import io.mirrorctl.dlm.volume.RunningVolume;
+import io.mirrorctl.dlm.volume.VolumeFile;
 import io.mirrorctl.dlm.volume.VolumeHost;
 import io.mirrorctl.dlm.volume.VolumeRecord;
 import io.mirrorctl.dlm.volume.Volumes;
@@ -111,6 +113,15 @@ final class NodeVolumeHost implements VolumeHost {
   }
 
   @Override
+  public boolean mayAct() {
+    return pools.isLoaded()
+        && (membership.isEmpty()
+            || node()
+                .filter(node -> node.endReason().isEmpty() && node.remainingLease().isPositive())
+                .isPresent());
+  }
+
+  @Override
   public void checkNewVolume(String name) throws IOException {
     ArrayState<RunningArray> state = arrays.state(name);
     Optional<RunningArray> instance =
@@ -159,6 +170,19 @@ final class NodeVolumeHost implements VolumeHost {
   }
 
   @Override
+  public boolean isRunningAnywhere(UUID array) throws IOException {
+    return membership.isPresent() ? eraser().isInUse(array) : running(array).isPresent();
+  }
+
+  @Override
+  public List<VolumeFile> lastUsedFiles(String name) {
+    return arrays.lastKnownDisks(name).stream()
+        .flatMap(disk -> pools.locate(disk).stream())
+        .map(found -> VolumeFile.of(found.pool().uuid(), found.file()))
+        .toList();
+  }
+
+  @Override
   public boolean isDroppedEverywhere(VolumeRecord deleted) throws IOException {
     return !arrays.uses(deleted.uuid())
         && (membership.isEmpty() || !eraser().isInUse(deleted.uuid()));
@@ -186,6 +210,15 @@ final class NodeVolumeHost implements VolumeHost {
     @Override
     public MirrorArray array() {
       return array.mirror();
+    }
+
+    @Override
+    public List<Long> incarnations() {
+      return array.shared().stream()
+          .flatMap(
+              shared -> shared.lockspace().view().slotsIn(SlotState.Member.class).values().stream())
+          .map(SlotState.Member::incarnation)
+          .toList();
     }
 
     @Override
