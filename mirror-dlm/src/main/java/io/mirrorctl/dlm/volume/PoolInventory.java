@@ -62,6 +62,8 @@ final class PoolInventory {
     /** The records at the time when the listing in {@link #status} was requested. */
     VolumeRecords.Snapshot recordsBefore = new VolumeRecords.Snapshot(Map.of());
 
+    Map<UUID, SnapshotRecord> snapshotsBefore = Map.of();
+
     boolean inFlight;
     long startMillis;
 
@@ -75,18 +77,46 @@ final class PoolInventory {
 
   private final VolumeHost host;
   private final VolumeRecords records;
+  private final SnapshotRecords snapshots;
   private final Env env;
   private final Map<Key, Listing> listings = new LinkedHashMap<>();
 
-  PoolInventory(VolumeHost host, VolumeRecords records, Env env) {
+  PoolInventory(VolumeHost host, VolumeRecords records, SnapshotRecords snapshots, Env env) {
     this.host = host;
     this.records = records;
+    this.snapshots = snapshots;
     this.env = env;
   }
 
   /** Returns the latest listings without waiting. */
   PoolListings cached() {
+    return cached(host.pools());
+  }
+
+  /**
+   * The latest listings, and the records of the snapshots when each listing was requested.
+   *
+   * @param before the records, by the UUID of the pool and then of the snapshot
+   */
+  record SnapshotListings(PoolListings pools, Map<UUID, Map<UUID, SnapshotRecord>> before) {
+    Map<UUID, SnapshotRecord> recordsBefore(UUID pool) {
+      return before.getOrDefault(pool, Map.of());
+    }
+  }
+
+  /** Works like {@link #cached()}, for a caller that compares the listings with snapshots. */
+  SnapshotListings cachedForSnapshots() {
     List<KnownPool> known = host.pools();
+    synchronized (this) {
+      Map<UUID, Map<UUID, SnapshotRecord>> before = new LinkedHashMap<>();
+      track(known).stream()
+          .filter(listing -> listing.status.isPresent())
+          .forEach(listing -> before.put(listing.pool.uuid(), listing.snapshotsBefore));
+      return new SnapshotListings(cached(known), before);
+    }
+  }
+
+  private PoolListings cached(List<KnownPool> known) {
     synchronized (this) {
       List<Listing> all = track(known);
       List<PoolState> states = new ArrayList<>();
@@ -190,6 +220,7 @@ final class PoolInventory {
 
   private void list(Listing listing, Pool pool, CompletableFuture<Void> done) {
     VolumeRecords.Snapshot before = records.cached();
+    Map<UUID, SnapshotRecord> snapshotsBefore = snapshots.cached();
     Optional<PoolStatus> status = Optional.empty();
     Optional<String> failure = Optional.of("its listing failed");
     try {
@@ -202,6 +233,7 @@ final class PoolInventory {
         listing.status = status;
         listing.failure = failure;
         listing.recordsBefore = before;
+        listing.snapshotsBefore = snapshotsBefore;
         listing.inFlight = false;
         if (listing.next != null) {
           var _ = request(listing);

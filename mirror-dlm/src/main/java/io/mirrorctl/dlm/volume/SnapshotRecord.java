@@ -2,6 +2,8 @@ package io.mirrorctl.dlm.volume;
 
 import static java.util.Objects.requireNonNull;
 
+import io.mirrorctl.core.pool.SnapshotId;
+import java.time.Instant;
 import java.util.List;
 import java.util.UUID;
 
@@ -40,9 +42,7 @@ public record SnapshotRecord(
   }
 
   public SnapshotRecord {
-    requireNonNull(volume);
-    requireNonNull(name);
-    requireNonNull(uuid);
+    var _ = new SnapshotId(volume, name, requireNonNull(uuid));
     requireNonNull(array);
     requireNonNull(state);
     pools = List.copyOf(pools);
@@ -51,6 +51,14 @@ public record SnapshotRecord(
   /** Returns {@code VOLUME@NAME}, which is how operators name the snapshot. */
   public String label() {
     return volume + "@" + name;
+  }
+
+  public SnapshotId id() {
+    return new SnapshotId(volume, name, uuid);
+  }
+
+  public Instant time() {
+    return Instant.ofEpochMilli(timeMillis);
   }
 
   /** Returns the record in another state, in which no node owns it. */

@@ -15,9 +15,11 @@ import java.util.Optional;
  */
 final class VolumeGrower {
   private final VolumeContext context;
+  private final Snapshots snapshots;
 
-  VolumeGrower(VolumeContext context) {
+  VolumeGrower(VolumeContext context, Snapshots snapshots) {
     this.context = context;
+    this.snapshots = snapshots;
   }
 
   /** Implements {@link Volumes#grow}. */
@@ -26,15 +28,28 @@ final class VolumeGrower {
     VolumeRecord record = context.records().latest().ready(name);
     if (dryRun) {
       var _ = check(record, size);
-    } else {
+      return size;
+    }
+    while (true) {
+      snapshots.awaitIdle(record.uuid());
       try (var ownership = context.records().own(record, VolumeRecords.COMMAND_TIMEOUT)) {
-        grow(ownership, size);
+        if (!snapshots.isBeingTaken(record.uuid())) {
+          growNow(ownership, size);
+          return size;
+        }
       }
     }
-    return size;
   }
 
+  /** Repeats an interrupted grow, unless a snapshot of the volume is being taken. */
   void grow(VolumeRecords.Ownership ownership, long size) throws IOException {
+    if (snapshots.isBeingTaken(ownership.record().uuid())) {
+      throw ArrayException.failed("the grow waits for a snapshot of the volume");
+    }
+    growNow(ownership, size);
+  }
+
+  private void growNow(VolumeRecords.Ownership ownership, long size) throws IOException {
     List<VolumeFile> files = check(ownership.record(), size);
     MirrorArray array = context.running(ownership.record()).array();
     MemberFileSize fileSize = VolumeSizes.ofFile(size, array.status().slots());

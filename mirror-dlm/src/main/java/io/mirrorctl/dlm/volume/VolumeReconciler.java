@@ -54,6 +54,7 @@ final class VolumeReconciler {
   private final FileAdopter adopter;
   private final MemberReplacer replacer;
   private final TrashCollector collector;
+  private final SnapshotReconciler snapshots;
   private final BackgroundSteps steps;
   private final ReentrantLock passLock = new ReentrantLock();
   private Map<UUID, Long> unknownSince = Map.of();
@@ -71,7 +72,8 @@ final class VolumeReconciler {
       VolumeGrower grower,
       FileAdopter adopter,
       MemberReplacer replacer,
-      TrashCollector collector) {
+      TrashCollector collector,
+      SnapshotReconciler snapshots) {
     this.context = context;
     this.records = context.records();
     this.creator = creator;
@@ -80,6 +82,7 @@ final class VolumeReconciler {
     this.adopter = adopter;
     this.replacer = replacer;
     this.collector = collector;
+    this.snapshots = snapshots;
     this.steps = new BackgroundSteps(context.env());
   }
 
@@ -255,7 +258,8 @@ final class VolumeReconciler {
   }
 
   private void requestTrashSteps(
-      VolumeRecords.Snapshot current, PoolListings pools, boolean isCoordinator) {
+      VolumeRecords.Snapshot current, PoolListings pools, boolean isCoordinator)
+      throws IOException {
     collector.retain(current);
     Map<UUID, Long> unknown = new HashMap<>();
     Map<UUID, List<Trash>> unconditional = new TreeMap<>();
@@ -298,6 +302,7 @@ final class VolumeReconciler {
             });
       }
     }
+    snapshots.requestSteps(steps, pool -> isRemoved(pool, pools, unknown));
     unknownSince = unknown;
   }
 

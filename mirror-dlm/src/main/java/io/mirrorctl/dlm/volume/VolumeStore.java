@@ -44,6 +44,9 @@ public interface VolumeStore {
    */
   void update(String key, Change change) throws IOException;
 
+  /** Returns the records of the snapshots, which the same lock guards. Does not block. */
+  SnapshotStore snapshots();
+
   /** Returns the pools that an operator is emptying. */
   Set<UUID> readDrainedPools() throws IOException;
 

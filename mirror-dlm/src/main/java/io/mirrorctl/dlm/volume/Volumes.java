@@ -38,6 +38,7 @@ public final class Volumes implements AutoCloseable {
 
   private final VolumeRecords records;
   private final PoolInventory pools;
+  private final Snapshots snapshots;
   private final VolumeCreator creator;
   private final VolumeDeleter deleter;
   private final VolumeGrower grower;
@@ -55,16 +56,26 @@ public final class Volumes implements AutoCloseable {
   public Volumes(
       VolumeStore store, VolumeHost host, Supplier<Optional<Duration>> replaceAfter, Env env) {
     records = new VolumeRecords(store, host, env);
-    pools = new PoolInventory(host, records, env);
+    var snapshotRecords = new SnapshotRecords(store.snapshots(), records, host);
+    pools = new PoolInventory(host, records, snapshotRecords, env);
     var context = new VolumeContext(records, pools, host, env);
+    snapshots = new Snapshots(context, snapshotRecords);
     var collector = new TrashCollector(context);
     deleter = new VolumeDeleter(context);
     creator = new VolumeCreator(context, deleter);
-    grower = new VolumeGrower(context);
+    grower = new VolumeGrower(context, snapshots);
     adopter = new FileAdopter(context);
     replacer = new MemberReplacer(context, replaceAfter);
     reconciler =
-        new VolumeReconciler(context, creator, deleter, grower, adopter, replacer, collector);
+        new VolumeReconciler(
+            context,
+            creator,
+            deleter,
+            grower,
+            adopter,
+            replacer,
+            collector,
+            snapshots.reconciler());
     reporter = new VolumeReporter(context, replacer, collector, reconciler);
   }
 
@@ -95,6 +106,10 @@ public final class Volumes implements AutoCloseable {
     return records.latest().named(name);
   }
 
+  public Snapshots snapshots() {
+    return snapshots;
+  }
+
   /** Returns what this node knows about the pools and volumes, without any I/O. */
   public VolumeReport report() {
     return reporter.report();
@@ -119,11 +134,13 @@ public final class Volumes implements AutoCloseable {
 
   /**
    * Frees the name of a volume and moves its files to the trash. The caller ensures that the volume
-   * has no clients, and gets none until it has stopped.
+   * has no clients, and gets none until it has stopped. Its snapshots remain, and one that is being
+   * taken is finished first.
    *
    * @param array the UUID of the volume for which the caller has ensured that
    */
   public VolumeRecord delete(String name, UUID array) throws IOException {
+    snapshots.awaitIdle(array);
     return deleter.delete(name, array);
   }
 

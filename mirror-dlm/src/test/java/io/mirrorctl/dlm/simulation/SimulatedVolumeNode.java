@@ -40,6 +40,7 @@ final class SimulatedVolumeNode implements VolumeHost {
   private final SimulatedNode process;
   private final Env env;
   private final SimulatedVolumeArrays arrays;
+  private final SimulatedSnapshotStore snapshotStore;
   private final Volumes volumes;
   private Incarnation current = new Incarnation(null);
 
@@ -49,12 +50,9 @@ final class SimulatedVolumeNode implements VolumeHost {
     this.world = world;
     process = world.simulation().node("n" + number);
     env = process.threadedEnv();
-    volumes =
-        new Volumes(
-            new SimulatedVolumeStore(world.store(), world, () -> current),
-            this,
-            world::replaceAfter,
-            env);
+    var store = new SimulatedVolumeStore(world.store(), world, () -> current);
+    snapshotStore = store.snapshots();
+    volumes = new Volumes(store, this, world::replaceAfter, env);
     arrays = new SimulatedVolumeArrays(this, world, state);
     env.io().execute(this::run);
   }
@@ -132,6 +130,7 @@ final class SimulatedVolumeNode implements VolumeHost {
     var _ =
         Await.uninterruptibly(
             current.records().orElseThrow().watch(volumes::onRecordsChanged), "watching");
+    snapshotStore.watch(volumes::onRecordsChanged);
     volumes.onRecordsChanged();
   }
 

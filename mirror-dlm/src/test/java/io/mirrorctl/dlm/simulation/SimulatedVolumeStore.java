@@ -33,6 +33,7 @@ record SimulatedVolumeStore(
     private final Set<UUID> drained = new TreeSet<>();
     private Optional<SimulatedVolumeNode.Incarnation> lockHolder = Optional.empty();
     private long lockCount;
+    private final SimulatedSnapshotStore.Shared snapshots = new SimulatedSnapshotStore.Shared();
 
     boolean isEmpty() {
       return local.isEmpty();
@@ -100,6 +101,11 @@ record SimulatedVolumeStore(
     }
     world.onRecordStored();
     self.onStep("after update", Optional.empty());
+  }
+
+  @Override
+  public SimulatedSnapshotStore snapshots() {
+    return new SimulatedSnapshotStore(shared.snapshots, world, caller);
   }
 
   @Override

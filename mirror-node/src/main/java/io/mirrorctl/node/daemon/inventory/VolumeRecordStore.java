@@ -83,6 +83,7 @@ public final class VolumeRecordStore implements VolumeStore {
   }
 
   /** Returns the records of the snapshots, which share this store's lock and listener. */
+  @Override
   public SnapshotStore snapshots() {
     return snapshots;
   }

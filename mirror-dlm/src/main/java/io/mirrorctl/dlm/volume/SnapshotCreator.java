@@ -1,0 +1,181 @@
+package io.mirrorctl.dlm.volume;
+
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.array.MirrorArray;
+import io.mirrorctl.core.pool.SnapshotId;
+import io.mirrorctl.dlm.volume.SnapshotRecord.State;
+import io.mirrorctl.dlm.volume.VolumeReport.PoolState;
+import java.io.IOException;
+import java.time.Duration;
+import java.util.Collections;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.UUID;
+
+/**
+ * Checks and records a new snapshot when it is its turn, and passes it to a {@link SnapshotTaker}.
+ */
+record SnapshotCreator(
+    VolumeContext context,
+    SnapshotRecords records,
+    SnapshotCatalog catalog,
+    SnapshotCleaner cleaner) {
+  private static final Duration TURN_POLL_INTERVAL = Duration.ofMillis(100);
+
+  /** The outcome of an attempt to record a snapshot. */
+  private sealed interface Plan {}
+
+  private record Recorded(SnapshotRecord record, MirrorArray array, List<VolumeFile> sources)
+      implements Plan {}
+
+  /** Another snapshot is using one of the pools. */
+  private record Queued(UUID other) implements Plan {}
+
+  /** A condition that should end soon prevents the snapshot. */
+  private record Blocked(String because) implements Plan {}
+
+  /** Implements {@link Snapshots#create}. */
+  SnapshotInfo create(String volume, String name, boolean dryRun) throws IOException {
+    SnapshotRules.checkName(name);
+    var id =
+        new SnapshotId(
+            context.records().latest().ready(volume).name(), name, context.env().randomUuid());
+    Recorded plan;
+    records.setOwned(id.uuid(), true);
+    try {
+      plan = awaitTurn(id, dryRun);
+      if (dryRun) {
+        return infoOf(id, catalog.combine(Map.of(id.uuid(), plan.record())));
+      }
+      take(plan);
+    } finally {
+      records.setOwned(id.uuid(), false);
+    }
+    return infoOf(id, catalog.refresh());
+  }
+
+  private static SnapshotInfo infoOf(SnapshotId id, List<SnapshotInfo> all) throws ArrayException {
+    return SnapshotCatalog.named(all, id.volume(), id.uuid().toString()).stream()
+        .findFirst()
+        .orElseThrow(() -> SnapshotRules.refusal(id, "another command has deleted it"));
+  }
+
+  private void take(Recorded plan) throws IOException {
+    try {
+      new SnapshotTaker(context, records, plan.record(), plan.array(), plan.sources()).run();
+    } catch (IOException e) {
+      try {
+        if (cleaner.resolve(plan.record())) {
+          return; // Only a response was lost.
+        }
+      } catch (IOException cleanupFailure) {
+        e.addSuppressed(cleanupFailure);
+      }
+      throw e;
+    }
+  }
+
+  private Recorded awaitTurn(SnapshotId id, boolean dryRun) throws IOException {
+    Duration delay = Duration.ZERO;
+    long deadline = context.env().millis() + SnapshotTaker.RETRY_TIME.toMillis();
+    while (true) {
+      for (SnapshotRecord other : records.latest().values()) {
+        if (!dryRun && other.state() == State.CREATING && !records.isInProgress(other)) {
+          boolean _ = cleaner.resolve(other);
+        }
+      }
+      var _ = context.pools().refresh();
+      switch (records.locked((volumes, snapshots) -> plan(id, volumes, snapshots, dryRun))) {
+        case Recorded recorded -> {
+          return recorded;
+        }
+        case Queued(UUID other) -> {
+          while (Optional.ofNullable(records.current().get(other))
+              .filter(records::isInProgress)
+              .isPresent()) {
+            Waits.sleep(TURN_POLL_INTERVAL, context.env());
+          }
+          deadline = context.env().millis() + SnapshotTaker.RETRY_TIME.toMillis();
+        }
+        case Blocked(String because) -> {
+          if (dryRun || context.env().millis() >= deadline) {
+            throw SnapshotRules.refusal(id, because);
+          }
+          delay = SnapshotTaker.RETRY.after(delay);
+          Waits.sleep(delay, context.env());
+        }
+      }
+    }
+  }
+
+  /** Runs under the lock of the records. */
+  private Plan plan(
+      SnapshotId id,
+      VolumeRecords.Snapshot volumes,
+      Map<UUID, SnapshotRecord> snapshots,
+      boolean dryRun)
+      throws IOException {
+    VolumeRecord volume = volumes.ready(id.volume());
+    SnapshotRules.checkNew(id, catalog.combine(snapshots));
+    if (volume.readOnly()) {
+      throw SnapshotRules.refusal(
+          id,
+          "the volume was started with --readonly; start it without that option, or copy it with nbdcopy");
+    }
+    MirrorArray array = context.running(volume).array();
+    SnapshotRules.checkContent(id, array);
+    MemberSnapshot members = MemberSnapshot.of(array);
+    List<VolumeFile> sources = onePerPool(SnapshotRules.sources(volume.memberFiles(), members));
+    if (sources.isEmpty()) {
+      throw SnapshotRules.refusal(
+          id,
+          "every in-sync member has bad blocks; overwrite those sectors, or restore the volume from an earlier snapshot");
+    }
+    List<UUID> holders = sources.stream().map(VolumeFile::pool).toList();
+    for (SnapshotRecord other : snapshots.values()) {
+      if (!dryRun && records.isInProgress(other) && !Collections.disjoint(other.pools(), holders)) {
+        return new Queued(other.uuid());
+      }
+    }
+    if (context.records().isBusy(volume)) {
+      return new Blocked("another operation on the volume is in progress; try again later");
+    }
+    PoolListings pools = context.pools().cached();
+    var placement = new Placement(pools, volumes, context.host().cluster().isPresent());
+    for (UUID holder : holders) {
+      Optional<PoolState> pool = pools.find(holder);
+      Optional<String> unusable =
+          pool.isEmpty()
+              ? Optional.of("no host has the pool " + holder)
+              : PoolListings.obstacle(pool.get());
+      if (unusable.isPresent()) {
+        return new Blocked(
+            unusable.get() + "; try again when the pool is back or its member has failed");
+      }
+      SnapshotRules.checkPool(id, pool.orElseThrow(), members.sizeBytes(), placement);
+    }
+    var record =
+        new SnapshotRecord(
+            id.volume(),
+            id.name(),
+            id.uuid(),
+            volume.uuid(),
+            State.CREATING,
+            context.env().wallClock().millis(),
+            members.sizeBytes(),
+            array.sectorBytes(),
+            context.host().incarnation(),
+            holders);
+    if (!dryRun) {
+      records.write(id.uuid(), Optional.empty(), Optional.of(record));
+    }
+    return new Recorded(record, array, sources);
+  }
+
+  /** Keeps the first file of each pool, because a member and its replacement can share one. */
+  private static List<VolumeFile> onePerPool(List<VolumeFile> files) {
+    List<UUID> pools = files.stream().map(VolumeFile::pool).toList();
+    return pools.stream().distinct().map(pool -> files.get(pools.indexOf(pool))).toList();
+  }
+}

@@ -1,0 +1,86 @@
+package io.mirrorctl.dlm.volume;
+
+import io.mirrorctl.core.pool.PoolImage;
+import io.mirrorctl.core.pool.SnapshotId;
+import io.mirrorctl.dlm.volume.SnapshotInfo.Copy;
+import io.mirrorctl.dlm.volume.SnapshotRecord.State;
+import io.mirrorctl.dlm.volume.VolumeReport.PoolState;
+import java.io.IOException;
+import java.util.Map;
+import java.util.UUID;
+import java.util.function.Predicate;
+
+/**
+ * The part of a {@link VolumeReconciler} pass that concerns snapshots. It compares values in
+ * memory, and requests the steps of the {@link SnapshotCleaner}.
+ */
+record SnapshotReconciler(
+    VolumeContext context,
+    SnapshotRecords records,
+    SnapshotCatalog catalog,
+    SnapshotCleaner cleaner) {
+
+  /** A step that is complete unless it throws. */
+  @FunctionalInterface
+  private interface Action {
+    void run() throws IOException;
+  }
+
+  /**
+   * Requests the steps that are due.
+   *
+   * @param isRemoved whether no host has had a pool for so long that its trash is dropped
+   */
+  void requestSteps(BackgroundSteps steps, Predicate<UUID> isRemoved) throws IOException {
+    Map<UUID, SnapshotRecord> current = records.current();
+    boolean isCoordinator = context.host().isCoordinator();
+    for (SnapshotInfo snapshot : catalog.combine(current)) {
+      SnapshotRecord record = snapshot.record();
+      SnapshotId id = record.id();
+      if (catalog.isUndescribed(snapshot)) {
+        request(steps, id, "describe", () -> catalog.describe(snapshot));
+      } else if (isCoordinator
+          && record.state() == State.CREATING
+          && !records.isInProgress(record)) {
+        request(steps, id, "resolve", () -> cleaner.resolve(record));
+      } else if (isCoordinator && record.state() == State.DELETED) {
+        for (Copy copy : snapshot.copies()) {
+          if (isRemoved.test(copy.pool())) {
+            request(steps, id, copy.pool(), () -> cleaner.drop(id, copy.pool()));
+          } else if (context.pools().cached().usable(copy.pool()).isPresent()) {
+            steps.request(key(id, copy.pool()), id.label(), () -> cleaner.collect(id, copy.pool()));
+          }
+        }
+      }
+    }
+    if (isCoordinator) {
+      context.pools().cached().all().forEach(pool -> requestSettling(steps, pool, current));
+    }
+  }
+
+  private void requestSettling(
+      BackgroundSteps steps, PoolState pool, Map<UUID, SnapshotRecord> current) {
+    UUID holder = pool.pool().uuid();
+    for (PoolImage image : pool.status().stream().flatMap(one -> one.images().stream()).toList()) {
+      SnapshotRecord record = current.get(image.id().uuid());
+      if (image.temporary() && (record == null || record.state() == State.READY)) {
+        request(steps, image.id(), holder, () -> cleaner.settleTemporary(image.id(), holder));
+      }
+    }
+  }
+
+  /** Requests a step, which is repeated with a backoff for as long as the listings call for it. */
+  private static void request(BackgroundSteps steps, SnapshotId id, Object part, Action action) {
+    steps.request(
+        key(id, part),
+        id.label(),
+        () -> {
+          action.run();
+          return false;
+        });
+  }
+
+  private static String key(SnapshotId id, Object part) {
+    return id.uuid() + "/" + part;
+  }
+}
