@@ -23,6 +23,7 @@ import io.mirrorctl.nbd.failover.FailoverRequest.Intent;
 import io.mirrorctl.node.targets.TargetChangeRequest;
 import java.io.IOException;
 import java.nio.ByteBuffer;
+import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.List;
@@ -135,12 +136,49 @@ class DeleteInUseTest {
                           Optional.empty()))
                   .record());
       assertRefused();
+      stopEverywhere();
+      assertRefused();
+      serving.run(0, "assemble", "db");
       var _ =
           FailoverCommands.run(List.of(failover), new FailoverRequest.Withdraw(array, "standby"));
     }
     eventually(() -> deleting.run(0, "delete", "db", "--force"));
     eventually(
         () -> assertThat(hosts.entries()).noneMatch(path -> path.contains(array.toString())));
+  }
+
+  @Test
+  void aReservedVolumeThatRunsNowhereIsNotDeleted() throws Exception {
+    NbdDevice.attach(serving.uri("db"), CONFIG, CLIENT, false, env).close();
+    stopEverywhere();
+    assertRefused();
+
+    serving.run(0, "assemble", "db");
+    admitted(() -> NbdDevice.attach(serving.uri("db"), CONFIG, CLIENT, true, env)).detach();
+    eventually(() -> serving.run(0, "stop", "db"));
+    deleting.run(0, "delete", "db", "--force");
+  }
+
+  @Test
+  void aReservedVolumeThatCannotStartIsGivenUpThroughItsFiles() throws Exception {
+    try (VolumeHosts single = VolumeHosts.standalone(directory.resolve("single"))) {
+      Host host = single.start("h", "a", "b");
+      host.run(0, "create", "db", "--size=2M", "a", "b");
+      NbdDevice.attach(host.uri("db"), CONFIG, CLIENT, false, env).close();
+      host.stop();
+      Files.move(host.pool("b"), directory.resolve("away"));
+      host.start();
+
+      host.run(4, "delete", "db", "--force");
+      host.run(0, "stop", "db", "--forget");
+      host.run(0, "delete", "h:a/" + host.files("a").getFirst().getFileName(), "--force");
+      assertThat(host.files("a")).isEmpty();
+    }
+  }
+
+  private void stopEverywhere() {
+    eventually(() -> deleting.run(0, "stop", "db"));
+    eventually(() -> serving.run(0, "stop", "db"));
   }
 
   @Test

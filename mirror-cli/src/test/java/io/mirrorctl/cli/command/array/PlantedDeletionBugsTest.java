@@ -25,6 +25,17 @@ class PlantedDeletionBugsTest {
   }
 
   @Test
+  void aReservationIsIgnored() throws Exception {
+    PlantedBug.of(
+            "volume-delete-reserved: a delete ignores the claim of a volume that runs on no node",
+            "node/daemon/volumes/VolumeUsers",
+            "claim.hasActiveHolder()",
+            "false")
+        .assertFoundBy(
+            TEST + "aReservedVolumeThatRunsNowhereIsNotDeleted", "[delete, db, --force]");
+  }
+
+  @Test
   void aClientIsAdmitted() throws Exception {
     PlantedBug.of(
             "volume-delete-bar: a node admits a client after it has agreed to a delete",

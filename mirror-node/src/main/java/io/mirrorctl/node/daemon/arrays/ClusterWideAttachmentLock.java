@@ -11,9 +11,11 @@ import io.mirrorctl.dlm.lock.Lock;
 import io.mirrorctl.dlm.lock.LockMode;
 import io.mirrorctl.dlm.lock.LockOutcome;
 import io.mirrorctl.dlm.lock.LockRequest;
+import io.mirrorctl.dlm.lock.LockValueReader;
 import io.mirrorctl.dlm.lock.Lockspace;
 import io.mirrorctl.dlm.lock.ValueBlock;
 import io.mirrorctl.dlm.store.Bytes;
+import io.mirrorctl.dlm.store.Store;
 import io.mirrorctl.nbd.ExclusiveClientAttachLock;
 import io.mirrorctl.nbd.SharedAttachLock;
 import io.mirrorctl.nbd.failover.FailoverAdmission;
@@ -52,6 +54,7 @@ public final class ClusterWideAttachmentLock implements ExclusiveClientAttachLoc
   /** The refusal of a node that can no longer use the array's locks. */
   public static final String LEAVING = "the node is about to leave the array";
 
+  private static final String RESOURCE = "attached";
   private static final String NO_ZOOKEEPER = "ZooKeeper does not answer";
   private static final int NAME_BYTES = ValueBlock.BYTES - 3 * Long.BYTES;
   private static final Duration SHARER_WAIT = Duration.ofMillis(250);
@@ -106,7 +109,7 @@ public final class ClusterWideAttachmentLock implements ExclusiveClientAttachLoc
     this.failover = failover;
     this.env = env;
     this.array = array;
-    this.lock = array.lock("attached", _ -> env.ioWhenPossible(this::onBlockingRequest));
+    this.lock = array.lock(RESOURCE, _ -> env.ioWhenPossible(this::onBlockingRequest));
   }
 
   @Override
@@ -482,6 +485,12 @@ public final class ClusterWideAttachmentLock implements ExclusiveClientAttachLoc
   /** Reads the claim without waiting for the lock. It may be slightly out of date. */
   public CompletableFuture<Claim> readClaim() {
     return lock.read().thenApply(value -> decodeClaim(value.content()));
+  }
+
+  /** Reads the claim of an array in whose lockspace this node need not be. */
+  public static CompletableFuture<Claim> readClaim(Store store, String lockspace) {
+    return LockValueReader.read(store, lockspace, RESOURCE)
+        .thenApply(value -> value.map(block -> decodeClaim(block.content())).orElse(Claim.NONE));
   }
 
   private static Claim decodeClaim(Bytes block) {

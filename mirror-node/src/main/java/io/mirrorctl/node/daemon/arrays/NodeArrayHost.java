@@ -15,6 +15,7 @@ import io.mirrorctl.dlm.reconcile.ArrayHost.CloseCause;
 import io.mirrorctl.dlm.reconcile.ArrayState;
 import io.mirrorctl.dlm.reconcile.DesiredArray;
 import io.mirrorctl.dlm.reconcile.StartPermission;
+import io.mirrorctl.nbd.ExclusiveClientAttachLock;
 import io.mirrorctl.node.daemon.NodeEvent;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.Severity;
@@ -134,6 +135,10 @@ final class NodeArrayHost implements ArrayHost<RunningArray> {
     return catalog.lastKnownDisks().of(name).stream()
         .flatMap(last -> last.disks().stream())
         .toList();
+  }
+
+  ExclusiveClientAttachLock.Claim localClaim(UUID array) {
+    return catalog.lastKnownDisks().claim(array);
   }
 
   /** Removes what this node has recorded about the disks of an array that no longer exists. */

@@ -10,6 +10,7 @@ import io.mirrorctl.dlm.reconcile.ArrayReconciler;
 import io.mirrorctl.dlm.reconcile.ArrayState;
 import io.mirrorctl.dlm.reconcile.ReconcilerTiming;
 import io.mirrorctl.dlm.reconcile.StartPermission;
+import io.mirrorctl.nbd.ExclusiveClientAttachLock;
 import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.daemon.ArraySummary;
 import io.mirrorctl.node.daemon.NodeRequest;
@@ -99,6 +100,11 @@ public final class RunningArrayRegistry implements ClusterMembership.MembershipL
   /** Returns the disks of the array that has run last under a name. This method may block. */
   public List<String> lastKnownDisks(String name) {
     return host.lastKnownDisks(name);
+  }
+
+  /** Returns the claim that this node has recorded for an array that it does not share. */
+  public ExclusiveClientAttachLock.Claim localClaim(UUID array) {
+    return host.localClaim(array);
   }
 
   /** Removes what this node has recorded about the disks of an array that no longer exists. */

@@ -69,7 +69,7 @@ record ClusterArrayEraser(Lockspace.Node node) {
     }
   }
 
-  private static String lockspace(UUID array) {
+  static String lockspace(UUID array) {
     return "md-" + array;
   }
 

@@ -97,6 +97,7 @@ final class DeletionGuard {
       if (node.isPresent()) {
         awaitAnswers(node.get(), request);
       }
+      refuseIfUsed(volume, users.findReservation(volume, uuid, node).orElse(""));
       return () -> release(request);
     } catch (IOException | InterruptedException | RuntimeException | Error e) {
       release(request);

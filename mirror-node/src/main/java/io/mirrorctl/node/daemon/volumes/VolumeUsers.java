@@ -5,9 +5,12 @@ import com.google.common.collect.Multiset;
 import com.google.errorprone.annotations.concurrent.GuardedBy;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.env.Await;
+import io.mirrorctl.dlm.cluster.ClusterNode;
+import io.mirrorctl.nbd.ExclusiveClientAttachLock.Claim;
 import io.mirrorctl.nbd.failover.FailoverAdmission;
 import io.mirrorctl.nbd.failover.FailoverRecord;
 import io.mirrorctl.nbd.server.NbdExports;
+import io.mirrorctl.node.daemon.arrays.ClusterWideAttachmentLock;
 import io.mirrorctl.node.daemon.arrays.RunningArray;
 import io.mirrorctl.node.daemon.arrays.RunningArrayRegistry;
 import io.mirrorctl.node.daemon.iscsi.IscsiFrontEnd;
@@ -129,7 +132,6 @@ public final class VolumeUsers {
     if (running.filter(other -> !other.uuid().equals(uuid)).isPresent()) {
       return Optional.empty();
     }
-    // Hosts can withdraw only from a running array, and one that cannot start must be deletable.
     List<String> hosts =
         running.filter(RunningArray::isShared).isPresent() ? failoverHosts(uuid) : List.of();
     if (!hosts.isEmpty()) {
@@ -138,6 +140,31 @@ public final class VolumeUsers {
               .formatted(volume, String.join(", ", hosts)));
     }
     return findClient(volume);
+  }
+
+  /**
+   * Returns which hosts have reserved a volume, like {@link #find}, even if it runs on no node. This
+   * method reads the stored claim, so the nodes that run the volume must have answered before.
+   */
+  Optional<String> findReservation(String volume, UUID uuid, Optional<ClusterNode> cluster)
+      throws IOException {
+    Claim claim =
+        cluster.isEmpty()
+            ? arrays.localClaim(uuid)
+            : Await.response(
+                ClusterWideAttachmentLock.readClaim(
+                    cluster.get().lockspaceContext().store(), ClusterArrayEraser.lockspace(uuid)),
+                "determining which host has the volume attached");
+    List<String> hosts =
+        claim.hasActiveHolder()
+            ? List.of(claim.holder().name())
+            : cluster.isPresent() ? failoverHosts(uuid) : List.of();
+    // Hosts can withdraw only from a running array, so one that cannot start needs another way.
+    return hosts.isEmpty()
+        ? Optional.empty()
+        : Optional.of(
+            "it is attached on %2$s, although it is not running; start it with mirrorctl assemble %1$s, and run mirrorctl detach %1$s --forget there; if it cannot start, run mirrorctl stop %1$s --forget, and delete the files that mirrorctl status lists as unclaimed"
+                .formatted(volume, String.join(", ", hosts)));
   }
 
   private List<String> failoverHosts(UUID array) throws IOException {
