@@ -24,14 +24,20 @@ final class ReplacedFileRule {
    * Returns why the state of the array requires the file to be kept. This method does not block.
    */
   static Optional<String> obstacle(VolumeFile file, Optional<RunningVolume> running) {
-    if (running.isEmpty()) {
-      return Optional.of("its volume is not running");
+    Optional<MemberSnapshot> members = running.map(volume -> MemberSnapshot.of(volume.array()));
+    return lackOfCopies(members)
+        .or(() ->
+            members.orElseThrow().member(file).map(_ -> "it is still a member of its volume"));
+  }
+
+  /** Returns the part of the {@link #obstacle} that the next automatic step does not resolve. */
+  static Optional<String> lackOfCopies(Optional<MemberSnapshot> members) {
+    if (members.isEmpty()) {
+      return Optional.of("its volume is not running on this node");
     }
-    MemberSnapshot members = MemberSnapshot.of(running.get().array());
-    if (members.status().degraded()) {
-      return Optional.of("its volume does not have all copies in sync");
-    }
-    return members.member(file).map(_ -> "it is still a member of its volume");
+    return members.get().status().degraded()
+        ? Optional.of("its volume does not have all copies in sync")
+        : Optional.empty();
   }
 
   /**

@@ -44,7 +44,7 @@ final class TrashCollector {
       case KEPT ->
           Optional.of("its volume has all copies without it, and did not replace it automatically");
       case REPLACED ->
-          ReplacedFileRule.obstacle(entry.file(), running(entry))
+          ReplacedFileRule.lackOfCopies(running(entry).map(one -> MemberSnapshot.of(one.array())))
               .or(() -> Optional.ofNullable(keptBecause.get(entry.file())));
     };
   }

@@ -98,6 +98,25 @@ class VolumeMaintenanceSimulationTest {
   }
 
   @Test
+  void aMovedFileIsNeverReportedAsKept() throws IOException {
+    UUID array = world.create("v", "h1:p", "h2:p");
+    // The pause shows the state between the change of the record and that of the members.
+    world.setStepListener(step -> {
+      if (step.what().equals("after update")) {
+        step.node().sleep(Duration.ofSeconds(1));
+      }
+    });
+    world.execute(node -> node.volumes().setDrained("h1:p", true));
+
+    world.await(
+        "the pool is empty",
+        () -> {
+          assertThat(world.strays(StrayKind.KEPT)).isEmpty();
+          return !world.poolsOf(array).contains("h1:p");
+        });
+  }
+
+  @Test
   void theRecordOfAForgottenVolumeExpiresButTheProofOfItsFilesRemains() throws IOException {
     UUID array = world.create("v", "h1:p", "h2:p");
     world.execute(node -> node.volumes().forget("v"));

@@ -15,6 +15,7 @@ import io.mirrorctl.node.daemon.ArrayDetail;
 import io.mirrorctl.node.daemon.DamageReport;
 import io.mirrorctl.node.daemon.DiskChange;
 import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.ShortDiskNames;
 import io.mirrorctl.node.daemon.VolumeChange;
 import java.io.IOException;
 import java.util.ArrayList;
@@ -128,18 +129,45 @@ abstract class ArrayRequestSubcommand extends NodeSubcommand {
       boolean wait,
       @Nullable Function<ArrayDetail, String> describeChange)
       throws IOException, InterruptedException {
+    // The change may take a member out of the volume's record.
+    ShortDiskNames earlier = describeChange == null ? ShortDiskNames.NONE : memberNames();
     if (!wait) {
-      return ArrayStatusFormatter.printOutcome(console, apply(console, request), describeChange);
+      return printOutcome(console, apply(console, request), describeChange, earlier);
     }
     ArrayDetail before = send(console, new NodeRequest.Detail(array()));
     ArrayDetail _ = apply(console, request);
     ArrayDetail after = await(console, NodeRequest.Wait.Until.IDLE);
-    ExitCode exitCode = ArrayStatusFormatter.printOutcome(console, after, describeChange);
+    ExitCode exitCode = printOutcome(console, after, describeChange, earlier);
     checkNoBadBlocks(before, after);
     if (after.checksums().isPresent() && !rebuiltMembers(before, after).isEmpty()) {
       checkUndamaged();
     }
     return exitCode;
+  }
+
+  private ExitCode printOutcome(
+      Console console,
+      ArrayDetail array,
+      @Nullable Function<ArrayDetail, String> describeChange,
+      ShortDiskNames earlier)
+      throws IOException, InterruptedException {
+    ShortDiskNames current = earlier.members().isEmpty() ? earlier : memberNames();
+    return ArrayStatusFormatter.printOutcome(
+        console,
+        array,
+        describeChange == null
+            ? null
+            : describeChange.andThen(current::shorten).andThen(earlier::shorten));
+  }
+
+  @Override
+  protected final String withShortNames(String text) throws IOException, InterruptedException {
+    return memberNames().shorten(text);
+  }
+
+  /** Returns the names of the pools that stand for the members of volumes. */
+  private ShortDiskNames memberNames() throws IOException, InterruptedException {
+    return ShortDiskNames.NONE.withMembersOf(PoolArguments.query(node()).overview());
   }
 
   /** Sends a change. A new disk may be the array's first one that Linux md could claim at boot. */

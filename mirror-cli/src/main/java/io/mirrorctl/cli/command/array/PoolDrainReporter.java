@@ -25,6 +25,12 @@ record PoolDrainReporter(NodeClient node, String typed, Console console) {
   /** How long the wait continues although nothing is being copied. */
   private static final Duration STALL_TIMEOUT = Duration.ofSeconds(20);
 
+  /**
+   * How long the wait continues for kept files after the last member has left. The node that
+   * removes them may know more than this one, for example because it runs their volume.
+   */
+  private static final Duration KEPT_TIMEOUT = Duration.ofSeconds(5);
+
   /** What a pool contains. */
   private record Contents(
       PoolOverview.Pool pool,
@@ -38,11 +44,17 @@ record PoolDrainReporter(NodeClient node, String typed, Console console) {
       return volumes.stream().anyMatch(volume -> volume.obstacle().isEmpty());
     }
 
-    boolean isSettled() {
-      return volumes.isEmpty()
-          && (pool.fault().isPresent()
-              || files.stream()
-                  .noneMatch(file -> file.state().equals(PoolOverview.UnusedFile.TRASH)));
+    /** Returns how long to wait for a change while nothing is being copied. */
+    Duration timeout() {
+      boolean isAvailable = pool.fault().isEmpty();
+      if (!volumes.isEmpty() || (isAvailable && has(PoolOverview.UnusedFile.TRASH))) {
+        return STALL_TIMEOUT;
+      }
+      return isAvailable && has(PoolOverview.UnusedFile.KEPT) ? KEPT_TIMEOUT : Duration.ZERO;
+    }
+
+    private boolean has(String state) {
+      return files.stream().anyMatch(file -> file.state().equals(state));
     }
   }
 
@@ -89,9 +101,8 @@ record PoolDrainReporter(NodeClient node, String typed, Console console) {
       if (contents.isCopying()) {
         lastCopying = env.millis();
       }
-      if (contents.isSettled()
-          || !contents.pool().draining()
-          || env.millis() - lastCopying >= STALL_TIMEOUT.toMillis()) {
+      if (!contents.pool().draining()
+          || env.millis() - lastCopying >= contents.timeout().toMillis()) {
         return contents;
       }
       env.sleep(POLL_INTERVAL);

@@ -202,6 +202,36 @@ class SingleHostVolumesTest {
   }
 
   @Test
+  void theCommandsForMembersNameThemByTheirPools() throws Exception {
+    create("db");
+    assertNames("h:a", "replace", "db", "h:a", "--with", "h:c", "--dry-run");
+    assertNames("h:b", "fail", "db", "h:b");
+    assertNames("h:b", "re-add", "db", "h:b", "--wait");
+    assertNames("h:c", "replace", "db", "h:a", "--with", "h:c", "--wait");
+    host.awaitCopiesIn("db", "h:b", "h:c");
+    assertNames("h:c", "fail", "db", "h:c");
+    assertNames("h:c", "remove", "db", "h:c", "--dry-run");
+    assertNames("h:c", "remove", "db", "h:c");
+    assertNames("h:a", "add", "db", "h:a");
+  }
+
+  private void assertNames(String pool, Object... command) {
+    assertThat(host.run(0, command).out()).contains(pool).doesNotContain(directory.toString());
+  }
+
+  @Test
+  void aVolumeThatOutgrowsItsBitmapGetsAdviceThatAVolumeAllows() throws Exception {
+    create("db");
+    long fileBytes = Files.size(host.files("a").getFirst());
+
+    assertThat(host.run(1, "grow", "db", "--size=32T").err())
+        .contains("bitmap", "--size")
+        .doesNotContain("--bitmap", "--chunk");
+    assertThat(host.files("a").getFirst()).hasSize(fileBytes);
+    host.run(0, "grow", "db", "--size=8M");
+  }
+
+  @Test
   void membersMoveBetweenPools() throws Exception {
     create("db");
     host.write("db", 7);

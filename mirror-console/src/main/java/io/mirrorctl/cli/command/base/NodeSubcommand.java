@@ -82,6 +82,11 @@ public abstract class NodeSubcommand extends Subcommand {
     return ExitCode.DONE;
   }
 
+  /** Returns a text of the node with the names that the command accepts for its disks. */
+  protected String withShortNames(String text) throws IOException, InterruptedException {
+    return text;
+  }
+
   /**
    * Performs a dry run of the requests. This method prints what the requests would change, or fails
    * with the error that the real requests would cause.
@@ -92,7 +97,7 @@ public abstract class NodeSubcommand extends Subcommand {
     for (NodeRequest<?> request : requests) {
       effects.add(send(console, new NodeRequest.DryRun(request)).text());
     }
-    String summary = String.join("; ", effects);
+    String summary = withShortNames(String.join("; ", effects));
     console.print(
         CommandOutputReport.builder()
             .data("dryRun", true)
