@@ -5,10 +5,12 @@ import static io.mirrorctl.cli.command.array.VolumeHosts.eventually;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.cli.command.array.VolumeHosts.Host;
+import io.mirrorctl.core.pool.PoolMarker;
 import io.mirrorctl.node.daemon.PoolOverview;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.nio.file.StandardCopyOption;
 import java.util.List;
 import java.util.UUID;
 import org.junit.jupiter.api.AfterEach;
@@ -266,6 +268,32 @@ class SingleHostVolumesTest {
     eventually(() -> host.assertContents("web", 0));
     Files.move(directory.resolve("away"), host.pool("b"));
     host.awaitCopiesIn("db", "h:a", "h:b");
+  }
+
+  @Test
+  void noFileOfAPoolWithoutItsMarkerIsUsed() throws Exception {
+    create("db");
+    host.write("db", 1);
+    host.stop();
+    Path file = host.files("b").getFirst();
+    byte[] before = Files.readAllBytes(file);
+    Path marker = host.pool("b").resolve(PoolMarker.FILE_NAME);
+    Path away = Files.move(marker, directory.resolve("away"));
+    host.start();
+
+    host.run(1, "assemble", "db", file, "--run");
+    host.run(0, "assemble", "--volumes", "--run");
+    host.write("db", 2);
+    host.run(1, "re-add", "db", file);
+    Files.copy(host.pool("c").resolve(PoolMarker.FILE_NAME), marker);
+    host.run(1, "re-add", "db", file);
+    assertThat(host.detail("db").members()).hasSize(1);
+    assertThat(file).hasBinaryContent(before);
+
+    Files.move(away, marker, StandardCopyOption.REPLACE_EXISTING);
+    host.run(0, "re-add", "db", file);
+    host.awaitCopiesIn("db", "h:a", "h:b");
+    host.assertContents("db", 2);
   }
 
   @Test

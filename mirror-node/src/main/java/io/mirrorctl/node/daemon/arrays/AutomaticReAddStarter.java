@@ -112,7 +112,7 @@ public final class AutomaticReAddStarter {
 
     private Stream<String> candidates() {
       return isVolume
-          ? arrays.volumes().files(array.uuid()).stream()
+          ? arrays.volumes().files(array.uuid()).stream().filter(disks::isAvailable)
           : Stream.concat(array.request().disks().stream(), config.scan().disks().stream());
     }
 

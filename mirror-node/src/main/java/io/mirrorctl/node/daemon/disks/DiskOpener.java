@@ -3,7 +3,6 @@ package io.mirrorctl.node.daemon.disks;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceAccess;
 import io.mirrorctl.core.block.DeviceException;
-import io.mirrorctl.core.block.FileDevice;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.ReservationFencedDisk;
 import io.mirrorctl.core.block.ReservationKey;
@@ -12,7 +11,10 @@ import io.mirrorctl.core.env.HostName;
 import io.mirrorctl.core.format.MemberMetadata;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.core.format.SuperblockReadResult;
+import io.mirrorctl.core.pool.DirectoryPool;
+import io.mirrorctl.core.pool.MemberFileName;
 import io.mirrorctl.core.pool.OpenMembers;
+import io.mirrorctl.core.pool.Pool;
 import io.mirrorctl.nbd.NbdClientTls;
 import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.nbd.NodeIdentity;
@@ -20,9 +22,11 @@ import io.mirrorctl.nbd.client.NbdClientConfig;
 import io.mirrorctl.nbd.client.NbdDevice;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.daemon.PoolConfig;
 import java.io.IOException;
 import java.nio.file.InvalidPathException;
 import java.nio.file.Path;
+import java.util.List;
 import java.util.Optional;
 
 /**
@@ -44,6 +48,9 @@ public final class DiskOpener {
   private final NbdClientTls tls;
   private final String clientDescription;
 
+  /** The pools in directories of this host, if the opener writes to no other member files. */
+  private final Optional<List<Pool>> pools;
+
   /**
    * Creates an opener that identifies itself to disk servers as "mirrorctl".
    *
@@ -62,9 +69,68 @@ public final class DiskOpener {
    *     that client
    */
   public DiskOpener(NbdClientTls tls, String clientDescription) {
+    this(
+        tls,
+        "%s (process %d on %s)".formatted(clientDescription, ProcessHandle.current().pid(), HOST),
+        Optional.empty());
+  }
+
+  private DiskOpener(NbdClientTls tls, String clientDescription, Optional<List<Pool>> pools) {
     this.tls = tls;
-    this.clientDescription =
-        "%s (process %d on %s)".formatted(clientDescription, ProcessHandle.current().pid(), HOST);
+    this.clientDescription = clientDescription;
+    this.pools = pools;
+  }
+
+  /**
+   * Returns an opener that opens a local member file of a volume for writing only through one of
+   * the given pools, which checks its marker. Any such file can still be inspected.
+   */
+  public DiskOpener withPools(List<PoolConfig> configured, Env env) {
+    return new DiskOpener(
+        tls,
+        clientDescription,
+        Optional.of(
+            configured.stream()
+                .filter(pool -> !pool.isServed())
+                .<Pool>map(
+                    pool -> DirectoryPool.standalone(Path.of(pool.location()), pool.uuid(), env))
+                .toList()));
+  }
+
+  /** Returns false for a local member file of a volume that is not in an available pool. */
+  public boolean isAvailable(String disk) {
+    try {
+      Optional<Pool> pool = poolOf(disk);
+      if (pool.isPresent()) {
+        var _ = pool.get().list();
+      }
+      return true;
+    } catch (IOException e) {
+      return false;
+    }
+  }
+
+  /** Returns the pool through which a disk is written, or empty if it needs none. */
+  private Optional<Pool> poolOf(String disk) throws IOException {
+    if (pools.isEmpty() || NbdUri.hasNbdScheme(disk) || !PoolFileNames.isPoolFile(disk)) {
+      return Optional.empty();
+    }
+    MemberFileName file = PoolFileNames.of(disk).orElseThrow();
+    return Optional.of(
+        pools.get().stream()
+            .filter(pool -> pool.location(file).equals(disk))
+            .findFirst()
+            .orElseThrow(() ->
+                new IOException(
+                    "%s is a file of a volume, but is not in an available pool; name it as HOST:POOL/FILE, or adopt its directory with mirrorctl setup --pool DIRECTORY"
+                        .formatted(disk))));
+  }
+
+  private BlockDevice openLocal(String disk, DeviceAccess access) throws IOException {
+    Optional<Pool> pool = access instanceof DeviceAccess.ReadOnly ? Optional.empty() : poolOf(disk);
+    return pool.isPresent()
+        ? pool.get().open(PoolFileNames.of(disk).orElseThrow(), access)
+        : OpenMembers.open(path(disk), access);
   }
 
   /**
@@ -99,7 +165,7 @@ public final class DiskOpener {
     if (NbdUri.hasNbdScheme(disk)) {
       return connect(disk, config().withReadOnly(access instanceof DeviceAccess.ReadOnly));
     }
-    return OpenMembers.open(path(disk), access);
+    return openLocal(disk, access);
   }
 
   /**
@@ -113,7 +179,7 @@ public final class DiskOpener {
     if (NbdUri.hasNbdScheme(disk)) {
       return connect(disk, config().withNode(self));
     }
-    return FileDevice.open(path(disk), access);
+    return openLocal(disk, access);
   }
 
   /**

@@ -119,7 +119,9 @@ public final class NodeDaemon implements Closeable {
     this.membership = membership;
     this.events = events;
     this.env = env;
-    this.disks = new DiskOpener(config.diskTls(), "node " + config.name());
+    this.disks =
+        new DiskOpener(config.diskTls(), "node " + config.name())
+            .withPools(config.volumes().pools(), env);
     var scanner = new MemberDiskScanner(config.scan().disks(), disks, env);
     var startup = DesiredArrays.atStartup(config.arrays(), config.scan());
     var lastKnownDisks = new LastKnownDisks(config.scan().last());

@@ -143,8 +143,8 @@ public final class VolumeUsers {
   }
 
   /**
-   * Returns which hosts have reserved a volume, like {@link #find}, even if it runs on no node. This
-   * method reads the stored claim, so the nodes that run the volume must have answered before.
+   * Returns which hosts have reserved a volume, like {@link #find}, even if it runs on no node.
+   * This method reads the stored claim, so the nodes that run the volume must have answered before.
    */
   Optional<String> findReservation(String volume, UUID uuid, Optional<ClusterNode> cluster)
       throws IOException {
