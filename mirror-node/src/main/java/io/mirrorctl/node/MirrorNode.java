@@ -18,6 +18,9 @@ import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.NodeEvent;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.PoolOverview;
+import io.mirrorctl.node.daemon.SnapshotChange;
+import io.mirrorctl.node.daemon.SnapshotDetail;
+import io.mirrorctl.node.daemon.SnapshotName;
 import io.mirrorctl.node.daemon.VolumeChange;
 import io.mirrorctl.node.daemon.disks.DiskOpener;
 import io.mirrorctl.node.daemon.process.NodeDaemon;
@@ -252,13 +255,41 @@ public final class MirrorNode implements Closeable {
   }
 
   /**
-   * Deletes a volume and its data permanently.
+   * Deletes a volume and its data permanently. Its snapshots remain.
    *
    * @throws IOException if the array is not a volume, or if the volume is attached, mapped as a LUN
    *     or open on any node
    */
   public VolumeChange.Deleted deleteVolume(String name) throws IOException {
     return node.execute(new VolumeChange.Delete(name));
+  }
+
+  /**
+   * Takes a snapshot of a volume, which is complete when this method returns. The snapshot is one
+   * point in time, even while several nodes write, and contains every write that has been flushed.
+   * It is stored beside each in-sync member, and remains until it is deleted.
+   *
+   * @param snapshot {@code VOLUME@NAME}
+   * @throws IOException if the name exists, the array is not a volume, or a pool lacks reflinks or
+   *     space. A failure never affects the volume
+   */
+  public SnapshotDetail createSnapshot(String snapshot) throws IOException {
+    return node.execute(SnapshotChange.Create.of(SnapshotName.parse(snapshot)));
+  }
+
+  /** Returns all snapshots, including those of deleted volumes, the oldest first. */
+  public List<SnapshotDetail> snapshots() throws IOException {
+    return node.execute(new NodeRequest.Snapshots());
+  }
+
+  /**
+   * Deletes a snapshot permanently.
+   *
+   * @param snapshot {@code VOLUME@NAME}
+   * @throws IOException if there is no such snapshot, or if it is being exported or cloned
+   */
+  public SnapshotChange.Deleted deleteSnapshot(String snapshot) throws IOException {
+    return node.execute(SnapshotChange.Delete.of(SnapshotName.parse(snapshot)));
   }
 
   /**

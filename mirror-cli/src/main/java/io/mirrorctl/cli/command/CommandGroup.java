@@ -16,6 +16,7 @@ import io.mirrorctl.cli.command.array.GrowCommand;
 import io.mirrorctl.cli.command.array.MemberCommands;
 import io.mirrorctl.cli.command.array.RepairCommand;
 import io.mirrorctl.cli.command.array.ReplaceCommand;
+import io.mirrorctl.cli.command.array.SnapshotCommand;
 import io.mirrorctl.cli.command.array.StatusCommand;
 import io.mirrorctl.cli.command.cluster.ClusterCommands;
 import io.mirrorctl.cli.command.cluster.NodesCommand;
@@ -55,6 +56,7 @@ public enum CommandGroup {
       StatusCommand.class,
       ArrayCommands.Detail.class,
       GrowCommand.class,
+      SnapshotCommand.class,
       DeleteCommand.class,
       CheckCommand.class,
       RepairCommand.class,

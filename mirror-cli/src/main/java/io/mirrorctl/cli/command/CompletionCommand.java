@@ -8,6 +8,8 @@ import io.mirrorctl.node.cluster.ClusterMembers;
 import io.mirrorctl.node.daemon.ArrayDetail;
 import io.mirrorctl.node.daemon.ArraySummary;
 import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.PoolOverview;
+import io.mirrorctl.node.daemon.SnapshotDetail;
 import java.io.IOException;
 import java.util.Optional;
 import java.util.stream.Stream;
@@ -20,7 +22,7 @@ import picocli.CommandLine.Parameters;
     description = {
       "Print a tab completion script for bash or zsh.",
       "The script completes commands and options. It also queries the node to"
-          + " complete the names of arrays, disks and nodes."
+          + " complete the names of arrays, snapshots, disks and nodes."
     },
     footer = {
       "",
@@ -56,7 +58,9 @@ final class CompletionCommand extends Subcommand {
     enum Kind {
       arrays,
       disks,
-      nodes
+      nodes,
+      volumes,
+      snapshots
     }
 
     @Parameters(index = "0", paramLabel = "KIND", description = "${COMPLETION-CANDIDATES}")
@@ -87,6 +91,12 @@ final class CompletionCommand extends Subcommand {
         case nodes ->
             node().call(new NodeRequest.Members()).nodes().stream()
                 .map(ClusterMembers.Member::name);
+        case volumes ->
+            node().call(new NodeRequest.Pools()).volumes().stream().map(PoolOverview.Volume::name);
+        case snapshots ->
+            node().call(new NodeRequest.Pools()).snapshots().stream()
+                .filter(SnapshotDetail::finished)
+                .map(SnapshotDetail::name);
       };
     }
   }

@@ -1,6 +1,7 @@
 package io.mirrorctl.cli.setup;
 
 import io.mirrorctl.cli.host.HostSystem;
+import io.mirrorctl.core.pool.ImageFileName;
 import io.mirrorctl.core.pool.MemberFileName;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
@@ -12,6 +13,7 @@ import io.mirrorctl.node.daemon.control.NodeClient;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
 import java.util.Set;
@@ -117,33 +119,49 @@ record ServiceRemovalGuard(HostSystem host, HostNetwork network, NodeClient node
   }
 
   /**
-   * Checks that each snapshot in the given pools has an available copy in another pool. If the node
-   * is not running, {@link #checkPoolsUnused} decides.
+   * Checks that each snapshot in the given pools has an available copy in another pool.
    *
    * @param alternative text that continues the advice with another remedy
    */
   void checkSnapshotsSurvive(
       HostSetupSettings settings, List<HostPools.Entry> pools, String alternative)
       throws IOException, InterruptedException {
-    if (pools.isEmpty()
-        || !host.succeeds("systemctl", "is-active", HostConfigFileGenerator.NODE_UNIT)) {
+    if (pools.isEmpty()) {
       return;
     }
-    PoolOverview overview = node.call(new NodeRequest.Pools());
-    List<String> labels =
-        overview.pools().stream()
-            .filter(known -> !known.duplicate())
-            .map(PoolOverview.Pool::name)
-            .filter(label ->
-                pools.stream().anyMatch(pool -> label.equals(settings.name() + ":" + pool.name())))
-            .toList();
+    boolean nodeRuns = host.succeeds("systemctl", "is-active", HostConfigFileGenerator.NODE_UNIT);
+    PoolOverview overview = nodeRuns ? node.call(new NodeRequest.Pools()) : PoolOverview.NONE;
+    List<String> labels = new ArrayList<>();
+    for (HostPools.Entry pool : pools) {
+      String label = settings.name() + ":" + pool.name();
+      Optional<PoolOverview.Pool> known =
+          overview.pools().stream().filter(one -> one.name().equals(label)).findFirst();
+      if (known.isEmpty() && hasFile(pool, ServiceRemovalGuard::isFinishedImage)) {
+        throw new CommandException(
+            ExitCode.PROTECTED,
+            "the pool %s may have the last copy of a snapshot. This cannot be checked, because the node on this host does not report the pool; run systemctl start %s"
+                .formatted(label, HostConfigFileGenerator.NODE_UNIT + alternative));
+      }
+      known.filter(one -> !one.duplicate()).ifPresent(_ -> labels.add(label));
+    }
     List<String> snapshots = overview.snapshotsDependingOn(labels);
     if (!snapshots.isEmpty()) {
       throw new CommandException(
           ExitCode.PROTECTED,
-          "the last available copy of %s is in %s, and snapshots cannot be moved; save what you need with mirrorctl export SNAPSHOT FILE, and run mirrorctl delete SNAPSHOT --force for each%s"
-              .formatted(
-                  PoolOverview.abbreviate(snapshots), String.join(" and ", labels), alternative));
+          "the last available copy of %s is in %s, and snapshots cannot be moved; save what you need with mirrorctl export SNAPSHOT FILE, and remove each with mirrorctl delete SNAPSHOT --force"
+                  .formatted(PoolOverview.abbreviate(snapshots), String.join(" and ", labels))
+              + alternative);
+    }
+  }
+
+  private static boolean isFinishedImage(String name) {
+    return ImageFileName.tryParse(name).filter(file -> !file.temporary()).isPresent();
+  }
+
+  private static boolean hasFile(HostPools.Entry pool, Predicate<String> name) throws IOException {
+    Path directory = Path.of(pool.directory());
+    try (Stream<Path> files = Files.isDirectory(directory) ? Files.list(directory) : Stream.of()) {
+      return files.anyMatch(file -> name.test(file.getFileName().toString()));
     }
   }
 
@@ -153,15 +171,11 @@ record ServiceRemovalGuard(HostSystem host, HostNetwork network, NodeClient node
       checkUnreachable(settings, List.of(pool.export()), reason);
       return;
     }
-    Path directory = Path.of(pool.directory());
-    try (Stream<Path> files = Files.isDirectory(directory) ? Files.list(directory) : Stream.of()) {
-      if (files.anyMatch(
-          file -> MemberFileName.tryParse(file.getFileName().toString()).isPresent())) {
-        throw new CommandException(
-            ExitCode.PROTECTED,
-            "volumes may be using the files in the pool %s. This cannot be checked, because %s"
-                .formatted(pool.name(), reason));
-      }
+    if (hasFile(pool, name -> MemberFileName.tryParse(name).isPresent())) {
+      throw new CommandException(
+          ExitCode.PROTECTED,
+          "volumes may be using the files in the pool %s. This cannot be checked, because %s"
+              .formatted(pool.name(), reason));
     }
   }
 

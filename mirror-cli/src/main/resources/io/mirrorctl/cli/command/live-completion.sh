@@ -1,5 +1,5 @@
 
-# Beside commands and options: arrays, their disks and nodes, which the node is asked for. It has two seconds, and what it
+# Beside commands and options: arrays, their disks, snapshots and nodes, which the node is asked for. It has two seconds, and what it
 # has to say of errors is not shown.
 function _mirrorctl_live() {
   local word glue="" kind="" at="" array="" command="" option="" prefix="" found=""
@@ -7,13 +7,13 @@ function _mirrorctl_live() {
   local -a words socket
   words=()
   socket=()
-  # the shell takes words apart at colons and equals signs
+  # the shell takes words apart at colons, equals signs and at signs
   for ((i = 1; i <= COMP_CWORD; i++)); do
     word="${COMP_WORDS[i]}"
-    if [[ -n "$glue" ]] || { ((n > 0)) && [[ "$word" == : || "$word" == = ]]; }; then
+    if [[ -n "$glue" ]] || { ((n > 0)) && [[ "$word" == : || "$word" == = || "$word" == @* ]]; }; then
       words[n-1]="${words[n-1]}$word"
       glue=""
-      [[ "$word" != : && "$word" != = ]] || glue=1
+      [[ "$word" != : && "$word" != = && "$word" != @ ]] || glue=1
     else
       words[n]="$word"
       n=$((n + 1))
@@ -46,6 +46,11 @@ function _mirrorctl_live() {
     @ARRAYS@) kind=arrays ;;
     @DISKS@) kind=disks ;;
     @NODES@) kind=nodes ;;
+    export:0) kind=snapshots ;;
+    snapshot:0) kind=volumes ;;
+  esac
+  case "$at" in
+    detail:0 | delete:0 | create:--from) [[ "$word" != *@* || "$word" == */* ]] || kind=snapshots ;;
   esac
   if [[ -z "$kind" || "$word" == -* ]]; then
     _complete_mirrorctl "$@"
@@ -57,6 +62,12 @@ function _mirrorctl_live() {
   if [[ -n "${BASH_VERSION:-}" && "$word" == *:* && "$COMP_WORDBREAKS" == *:* ]]; then
     prefix="${word%"${word##*:}"}"
   fi
+  # so does the part before an at sign
+  if [[ -n "${BASH_VERSION:-}" && "$word" == *@* && "${word##*@}" != *:* && "$COMP_WORDBREAKS" == *@* ]]; then
+    prefix="${word%@*}"
+  fi
+  # the name of a new snapshot follows its volume without a space
+  [[ "$kind" != volumes ]] || compopt -o nospace 2>/dev/null
   while IFS= read -r found; do
     if [[ -n "$found" && "$found" == "$word"* ]]; then
       found="${found#"$prefix"}"

@@ -29,6 +29,8 @@ class CompletionTest {
       arrays) printf 'vol0\\nvol1\\nscratch\\n' ;;
       disks) printf '/srv/a b.img\\n/srv/c.img\\nnbd://host:10810/x\\nnbd://host:10810/y\\n' ;;
       nodes) printf 'n1\\nn2\\n' ;;
+      volumes) printf 'vol0\\n' ;;
+      snapshots) printf 'vol0@monday\\nvol0@friday\\n' ;;
     esac
     echo noise >&2
     """
@@ -86,6 +88,12 @@ class CompletionTest {
         .containsExactly("10810/x", "10810/y");
     assertThat(complete("replace", "vol0", "nbd", ":", "//host/x", "--with", "/srv/c"))
         .containsExactly("/srv/c.img");
+  }
+
+  @Test
+  void aSnapshotIsCompletedFromTheAtSignWhereBashSplitsIt() throws Exception {
+    assertThat(complete("delete", "vol0", "@", "m")).containsExactly("@monday");
+    assertThat(complete("snapshot", "")).containsExactly("vol0");
   }
 
   @Test

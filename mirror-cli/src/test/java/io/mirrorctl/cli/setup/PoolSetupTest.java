@@ -9,9 +9,16 @@ import io.mirrorctl.cli.host.FakeSystemd;
 import io.mirrorctl.cli.host.HostSystem;
 import io.mirrorctl.core.block.HostPrerequisites;
 import io.mirrorctl.core.pool.MemberFileName;
+import io.mirrorctl.core.pool.MountedImage;
 import io.mirrorctl.core.pool.PoolMarker;
+import io.mirrorctl.node.MirrorNode;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.daemon.NodeConfig;
+import io.mirrorctl.node.daemon.PoolConfig;
+import io.mirrorctl.node.daemon.ScanConfig;
+import io.mirrorctl.node.daemon.VolumeChange;
+import io.mirrorctl.node.daemon.VolumeConfig;
 import java.io.IOException;
 import java.io.PrintWriter;
 import java.io.RandomAccessFile;
@@ -120,6 +127,42 @@ class PoolSetupTest {
 
     setup(0, "--pool", pool);
     assertThat(marker()).isEqualTo(new PoolMarker(uuid, Optional.empty(), 2.5, false));
+  }
+
+  @Test
+  void thePoolWithTheLastCopyOfASnapshotIsNotRemoved() throws Exception {
+    HostPrerequisites.requireRoot();
+    try (var xfs = MountedImage.create(Files.createDirectory(directory.resolve("x")), "xfs", 512)) {
+      Path first = Files.createDirectory(xfs.directory().resolve("a"));
+      pool = Files.createDirectory(xfs.directory().resolve("b"));
+      setup(0, "--pool", first, "--pool", pool);
+      HostSetupSettings settings = SetupState.load(host).orElseThrow().settings();
+      Path socket = Files.createDirectories(host.path("/run/mirrorctl")).resolve("node.sock");
+      NodeConfig config =
+          NodeConfig.of(settings.name())
+              .withSocket(socket)
+              .withScan(ScanConfig.NONE.withLast(directory.resolve("node.json")))
+              .withVolumes(
+                  VolumeConfig.of(
+                      settings.pools().entries().stream()
+                          .map(one -> new PoolConfig(one.name(), one.uuid(), one.directory()))
+                          .toArray(PoolConfig[]::new)));
+      try (MirrorNode node = MirrorNode.start(config)) {
+        var _ = node.createVolume(VolumeChange.Create.of("db", 2 << 20).withPools("a", "b"));
+        var _ = node.createSnapshot("db@x");
+        var _ = node.deleteVolume("db");
+
+        setupWithoutChanges(0, "--remove-pool", "b", "--dry-run");
+        setupWithoutChanges(4, "--remove-pool", "a", "--remove-pool", "b");
+        setupWithoutChanges(2, "--remove-pool", "b", "--force");
+        system.active.clear();
+        setupWithoutChanges(4, "--remove-pool", "b");
+        system.active.add(HostConfigFileGenerator.NODE_UNIT);
+
+        var _ = node.deleteSnapshot("db@x");
+        setupWithoutChanges(0, "--remove-pool", "a", "--remove-pool", "b", "--dry-run");
+      }
+    }
   }
 
   @Test

@@ -49,8 +49,8 @@ public sealed interface NodeRequest<A> {
   /** A change that supports a {@link DryRun}. */
   sealed interface Previewable<A> extends NodeRequest<A> {}
 
-  /** Admits the requests of {@link VolumeChange}, which has a file of its own, to this family. */
-  sealed interface OfVolumes<A> extends Previewable<A> permits VolumeChange {}
+  /** Admits the requests about volumes, which have files of their own, to this family. */
+  sealed interface OfVolumes<A> extends Previewable<A> permits SnapshotChange, VolumeChange {}
 
   /** Starts an array. */
   @JsonTypeName("assemble")
@@ -168,6 +168,20 @@ public sealed interface NodeRequest<A> {
   /** Reports the pools and volumes. Nodes of earlier releases reject this request. */
   @JsonTypeName("pools")
   record Pools() implements Query<PoolOverview> {}
+
+  /**
+   * Lists the current snapshots, the oldest first. Nodes of earlier releases reject this request.
+   */
+  @JsonTypeName("snapshots")
+  record Snapshots() implements Query<List<SnapshotDetail>> {}
+
+  /** Describes the snapshot {@code array@name}. Nodes of earlier releases reject this request. */
+  @JsonTypeName("snapshot-detail")
+  record Snapshot(String array, String name) implements Query<SnapshotDetail> {
+    public Snapshot {
+      var _ = new SnapshotName(array, name);
+    }
+  }
 
   /**
    * Returns the path or URL of a file in a pool. Nodes of earlier releases reject this request.

@@ -7,7 +7,7 @@
  *   <li>{@code commands} executes the requests that arrive over the {@code control} socket
  *   <li>{@code status} reports over HTTP; {@code why} explains what is waiting
  *   <li>{@code health} computes the list of problems
- *   <li>{@code volumes} starts, changes and deletes volumes
+ *   <li>{@code volumes} starts, changes and deletes volumes and their snapshots
  *   <li>{@code iscsi} serves arrays as LUNs
  *   <li>{@code nbd} serves arrays as NBD exports
  *   <li>{@code failover} decides which host runs the services of an array
@@ -21,8 +21,8 @@
  * <p>API: {@link Health}, {@link Problem}, {@link Severity}, {@link NodeConfig}, {@link
  * ScanConfig}, {@link TargetConfig}, {@link VolumeConfig}, {@link PoolConfig}, {@link
  * PoolOverview}, {@link VolumeChange.Create}, {@link VolumeChange.Created}, {@link
- * VolumeChange.Deleted}, {@link WantedArray}, {@link NodeRequest.Assemble}, {@link HttpAddress},
- * {@link ArrayDetail}, {@link SyncState}, {@link DiskChange} and {@link NodeEvent}. The rest may
- * change in any release.
+ * VolumeChange.Deleted}, {@link SnapshotDetail}, {@link SnapshotChange.Deleted}, {@link
+ * WantedArray}, {@link NodeRequest.Assemble}, {@link HttpAddress}, {@link ArrayDetail}, {@link
+ * SyncState}, {@link DiskChange} and {@link NodeEvent}. The rest may change in any release.
  */
 package io.mirrorctl.node.daemon;

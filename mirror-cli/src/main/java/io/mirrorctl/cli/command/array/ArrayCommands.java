@@ -1,5 +1,6 @@
 package io.mirrorctl.cli.command.array;
 
+import io.mirrorctl.cli.command.base.NodeSubcommand;
 import io.mirrorctl.cli.command.iscsi.TargetStatusFormatter;
 import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.cli.output.Console;
@@ -8,28 +9,54 @@ import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.ArrayDetail;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.ShortDiskNames;
+import io.mirrorctl.node.daemon.SnapshotName;
 import java.io.IOException;
 import java.util.Optional;
 import java.util.OptionalLong;
 import picocli.CommandLine.ArgGroup;
 import picocli.CommandLine.Command;
 import picocli.CommandLine.Option;
+import picocli.CommandLine.Parameters;
 
 /** The small commands that operate on an array as a whole. */
 public final class ArrayCommands {
   private ArrayCommands() {}
 
-  @Command(name = "detail", description = "Show an array's members, bitmap and sync progress.")
-  public static final class Detail extends ArraySubcommand {
+  @Command(
+      name = "detail",
+      description = {
+        "Show an array's members, bitmap and sync progress.",
+        "For a volume, the command also lists its snapshots. For a snapshot, it shows the time, and"
+            + " the host and path of each copy."
+      })
+  public static final class Detail extends NodeSubcommand {
+    @Parameters(
+        index = "0",
+        paramLabel = "NAME",
+        description = "The name of the array, or VOLUME@NAME for a snapshot.")
+    private String name = "";
 
     @Override
     protected ExitCode run(Console console) throws IOException, InterruptedException {
-      ArrayDetail array = send(console, new NodeRequest.Detail(array()));
-      console.print(
-          ArrayStatusFormatter.detail(
-              array,
-              TargetStatusFormatter.lun(array.name(), targets()),
-              sendIfSupported(new NodeRequest.DiskNames()).orElse(ShortDiskNames.NONE)));
+      if (SnapshotName.isSnapshot(name)) {
+        SnapshotName snapshot = parseArgument(() -> SnapshotName.parse(name));
+        var request = new NodeRequest.Snapshot(snapshot.volume(), snapshot.name());
+        console.print(SnapshotFormatter.detail(send(console, request)));
+        return ExitCode.DONE;
+      }
+      ArrayDetail array = send(console, new NodeRequest.Detail(array(name)));
+      CommandOutputReport.Builder report =
+          CommandOutputReport.builder()
+              .addAll(
+                  ArrayStatusFormatter.detail(
+                      array,
+                      TargetStatusFormatter.lun(array.name(), targets()),
+                      sendIfSupported(new NodeRequest.DiskNames()).orElse(ShortDiskNames.NONE)));
+      sendIfSupported(new NodeRequest.Pools())
+          .filter(pools -> pools.volume(name).isPresent())
+          .ifPresent(
+              pools -> report.addAll(SnapshotFormatter.summary(pools.snapshotsOf(name), console)));
+      console.print(report.build());
       return ExitCode.DONE;
     }
   }

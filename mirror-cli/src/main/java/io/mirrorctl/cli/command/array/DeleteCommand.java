@@ -8,31 +8,42 @@ import io.mirrorctl.core.format.MdUuid;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.PoolOverview;
+import io.mirrorctl.node.daemon.SnapshotChange;
+import io.mirrorctl.node.daemon.SnapshotDetail;
+import io.mirrorctl.node.daemon.SnapshotName;
 import io.mirrorctl.node.daemon.VolumeChange;
 import java.io.IOException;
+import java.util.List;
 import picocli.CommandLine.Command;
 import picocli.CommandLine.Mixin;
 import picocli.CommandLine.Option;
 import picocli.CommandLine.Parameters;
 
-/** The {@code delete} command, which deletes a volume or a file that no volume uses. */
+/** The {@code delete} command, which deletes a volume, a snapshot or an unused file. */
 @Command(
     name = "delete",
     description = {
-      "Delete a volume and its data.",
+      "Delete a volume and its data, or a snapshot.",
       "A volume that is attached, mapped as a LUN or otherwise open is refused with exit status"
           + " 4, even with --force. An array that is not a volume is never deleted.",
+      "The snapshots of a deleted volume remain. A snapshot is refused while it is being exported"
+          + " or cloned.",
       "The name is free immediately. A file in an unavailable pool is removed when that pool"
           + " returns."
     },
-    footer = {"", "Example: mirrorctl delete db --force"})
+    footer = {
+      "",
+      "Example: mirrorctl delete db --force",
+      "         mirrorctl delete db@monday --force"
+    })
 public final class DeleteCommand extends NodeSubcommand {
   @Parameters(
       index = "0",
       paramLabel = "NAME",
       description =
-          "The name of the volume, or HOST:POOL/FILE for a file that status lists as unclaimed or"
-              + " kept.")
+          "The name of the volume, VOLUME@NAME for a snapshot, or HOST:POOL/FILE for a file that"
+              + " status lists as unclaimed or kept.")
   private String target = "";
 
   @Option(names = "--force", description = "Confirm that the data is lost permanently.")
@@ -42,6 +53,10 @@ public final class DeleteCommand extends NodeSubcommand {
 
   @Override
   protected ExitCode run(Console console) throws IOException, InterruptedException {
+    if (SnapshotName.isSnapshot(target)) {
+      return deleteSnapshot(
+          console, SnapshotChange.Delete.of(parseArgument(() -> SnapshotName.parse(target))));
+    }
     int slash = target.lastIndexOf('/');
     if (slash < 0) {
       return deleteVolume(console, new VolumeChange.Delete(array(target)));
@@ -67,16 +82,39 @@ public final class DeleteCommand extends NodeSubcommand {
     }
     checkConfirmed(console, request);
     VolumeChange.Deleted volume = send(console, request);
-    for (String file : volume.pendingFiles()) {
+    List<String> snapshots =
+        send(console, new NodeRequest.Pools()).snapshotsOf(target).stream()
+            .filter(SnapshotDetail::finished)
+            .map(SnapshotDetail::name)
+            .toList();
+    console.print(
+        deleted(console, MdUuid.format(volume.uuid()), volume.pendingFiles())
+            .data("snapshots", snapshots)
+            .build());
+    if (!snapshots.isEmpty()) {
+      console.note(
+          "the snapshots of %s remain, and keep their space until you delete them: %s",
+          target, PoolOverview.abbreviate(snapshots));
+    }
+    return ExitCode.DONE;
+  }
+
+  private ExitCode deleteSnapshot(Console console, SnapshotChange.Delete request)
+      throws IOException, InterruptedException {
+    if (dryRun.isGiven()) {
+      return performDryRun(console, request);
+    }
+    checkConfirmed(console, request);
+    SnapshotChange.Deleted snapshot = send(console, request);
+    console.print(deleted(console, snapshot.uuid().toString(), snapshot.pendingFiles()).build());
+    return ExitCode.DONE;
+  }
+
+  private CommandOutputReport.Builder deleted(Console console, String uuid, List<String> pending) {
+    for (String file : pending) {
       console.note("%s will be removed as soon as its pool allows it", file);
     }
-    console.print(
-        deleted()
-            .data("uuid", MdUuid.format(volume.uuid()))
-            .data("pendingFiles", volume.pendingFiles())
-            .line(target + ": deleted")
-            .build());
-    return ExitCode.DONE;
+    return deleted().data("uuid", uuid).data("pendingFiles", pending).line(target + ": deleted");
   }
 
   private CommandOutputReport.Builder deleted() {

@@ -7,6 +7,7 @@ import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.PoolOverview;
+import io.mirrorctl.node.daemon.SnapshotDetail;
 import io.mirrorctl.node.daemon.control.NodeClient;
 import java.io.IOException;
 import java.time.Duration;
@@ -35,7 +36,8 @@ record PoolDrainReporter(NodeClient node, String typed, Console console) {
   private record Contents(
       PoolOverview.Pool pool,
       List<PoolOverview.Volume> volumes,
-      List<PoolOverview.UnusedFile> files) {
+      List<PoolOverview.UnusedFile> files,
+      List<SnapshotDetail> snapshots) {
     List<String> volumeNames() {
       return volumes.stream().map(PoolOverview.Volume::name).toList();
     }
@@ -70,6 +72,7 @@ record PoolDrainReporter(NodeClient node, String typed, Console console) {
             .data("volumes", contents.volumeNames())
             .line(isEmptied ? pool + " no longer holds a member of any volume" : outcome)
             .items("files", contents.files().stream().map(PoolDrainReporter::item).toList())
+            .items("snapshots", contents.snapshots().stream().map(one -> item(one, pool)).toList())
             .build());
     if (wait && !isEmptied) {
       PoolOverview.Volume first = contents.volumes().getFirst();
@@ -90,6 +93,17 @@ record PoolDrainReporter(NodeClient node, String typed, Console console) {
         .data("state", file.state())
         .data("reason", file.reason())
         .line("%s remains (%s): %s".formatted(file.name(), file.state(), file.reason()))
+        .build();
+  }
+
+  private static CommandOutputReport item(SnapshotDetail snapshot, String pool) {
+    boolean isLast = snapshot.dependsOn(List.of(pool));
+    return CommandOutputReport.builder()
+        .data("name", snapshot.name())
+        .data("lastCopy", isLast)
+        .line(
+            "%s copy of the snapshot %s remains, because snapshots are not moved"
+                .formatted(isLast ? "the last available" : "a", snapshot.name()))
         .build();
   }
 
@@ -120,6 +134,7 @@ record PoolDrainReporter(NodeClient node, String typed, Console console) {
     return new Contents(
         pool,
         overview.volumes().stream().filter(one -> one.pools().contains(pool.name())).toList(),
-        overview.files().stream().filter(file -> file.pool().equals(pool.name())).toList());
+        overview.files().stream().filter(file -> file.pool().equals(pool.name())).toList(),
+        overview.snapshotsIn(pool));
   }
 }

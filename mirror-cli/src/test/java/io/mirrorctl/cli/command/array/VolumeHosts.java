@@ -21,11 +21,14 @@ import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.node.answer.ReportedState;
 import io.mirrorctl.node.daemon.ArrayDetail;
 import io.mirrorctl.node.daemon.ArraySummary;
+import io.mirrorctl.node.daemon.HttpAddress;
 import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.PoolConfig;
 import io.mirrorctl.node.daemon.PoolOverview;
+import io.mirrorctl.node.daemon.Problem;
 import io.mirrorctl.node.daemon.ScanConfig;
+import io.mirrorctl.node.daemon.SnapshotDetail;
 import io.mirrorctl.node.daemon.TargetConfig;
 import io.mirrorctl.node.daemon.VolumeConfig;
 import io.mirrorctl.node.daemon.process.NodeDaemon;
@@ -157,6 +160,16 @@ final class VolumeHosts implements AutoCloseable {
     return data;
   }
 
+  /** Checks the image of each copy as {@link Host#assertContents} checks a volume. */
+  static void assertImages(SnapshotDetail snapshot, int value) throws IOException {
+    byte[] expected = Arrays.copyOf(filled(MIB, value), Math.toIntExact(snapshot.sizeBytes()));
+    assertThat(snapshot.copies()).isNotEmpty();
+    for (SnapshotDetail.Copy copy : snapshot.copies()) {
+      byte[] image = Files.readAllBytes(Path.of(copy.path().orElseThrow()));
+      assertThat(Arrays.mismatch(image, expected)).as("first wrong byte in %s", copy).isNegative();
+    }
+  }
+
   @Override
   public void close() throws IOException {
     try (Closer closer = Closer.create()) {
@@ -218,6 +231,7 @@ final class VolumeHosts implements AutoCloseable {
           NodeDaemon.start(
               config
                   .withSocket(home.resolve("node.sock"))
+                  .withHttp(HttpAddress.parse("127.0.0.1:0"))
                   .withNbd(new Endpoint.Unix(home.resolve("nbd.sock")))
                   .withScan(ScanConfig.NONE.withLast(state().resolve("node.json")))
                   .withTargets(
@@ -286,6 +300,15 @@ final class VolumeHosts implements AutoCloseable {
 
     PoolOverview overview() throws IOException {
       return node.execute(new NodeRequest.Pools());
+    }
+
+    /** Returns the current state of a snapshot. */
+    SnapshotDetail snapshot(String volume, String name) throws IOException {
+      return node.execute(new NodeRequest.Snapshot(volume, name));
+    }
+
+    List<Problem> problems() throws IOException {
+      return node.execute(new NodeRequest.Problems()).problems();
     }
 
     /** Returns the names of the arrays that the node runs or tries to start. */

@@ -17,6 +17,7 @@ import io.mirrorctl.node.daemon.Health;
 import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.NodeRequest.Outcome;
+import io.mirrorctl.node.daemon.SnapshotChange;
 import io.mirrorctl.node.daemon.SyncState;
 import io.mirrorctl.node.daemon.VolumeChange;
 import io.mirrorctl.node.daemon.arrays.ArrayScanCommand;
@@ -36,6 +37,7 @@ import io.mirrorctl.node.daemon.inventory.NodeAddressRegistry;
 import io.mirrorctl.node.daemon.inventory.RememberedArrays;
 import io.mirrorctl.node.daemon.iscsi.IscsiFrontEnd;
 import io.mirrorctl.node.daemon.volumes.NodeVolumes;
+import io.mirrorctl.node.daemon.volumes.SnapshotCommands;
 import io.mirrorctl.node.daemon.volumes.VolumeCommands;
 import io.mirrorctl.node.daemon.volumes.VolumeRequestFilter;
 import io.mirrorctl.node.daemon.why.LockAndWaitReportCollector;
@@ -70,6 +72,7 @@ public final class NodeRequestDispatcher {
   private final RunningConfig config;
   private final RememberedArrays remembered;
   private final VolumeCommands volumeCommands;
+  private final SnapshotCommands snapshots;
   private final VolumeRequestFilter volumeRules;
   private final NodeAddressRegistry addressRegistry;
 
@@ -103,6 +106,7 @@ public final class NodeRequestDispatcher {
     this.nbdEndpoints = nbdEndpoints;
     this.remembered = remembered;
     this.volumeCommands = volumes.commands();
+    this.snapshots = volumes.snapshotCommands(events);
     this.volumeRules = volumes.filter();
     this.addressRegistry = addressRegistry;
     this.management = new ArrayManagementCommands(slots, arrays, iscsi, peerDiskLocator, env);
@@ -128,6 +132,9 @@ public final class NodeRequestDispatcher {
       throws IOException, InterruptedException {
     return switch (request) {
       case VolumeChange<?> r -> volumeCommands.execute(r, this::detail);
+      case SnapshotChange<?> r -> snapshots.execute(r);
+      case NodeRequest.Snapshots _ -> snapshots.list();
+      case NodeRequest.Snapshot r -> snapshots.find(r);
       case NodeRequest.Locate r -> volumeCommands.locate(r);
       case NodeRequest.Assemble r -> detail(assemble(r));
       case NodeRequest.Scan _ -> scan.run();
@@ -183,6 +190,7 @@ public final class NodeRequestDispatcher {
           new Outcome(
               DryRunDescriber.eject(membership().members(), membership().offlineNodes(), eject));
       case NodeRequest.DryRun(VolumeChange<?> change) -> new Outcome(volumeCommands.dryRun(change));
+      case NodeRequest.DryRun(SnapshotChange<?> change) -> new Outcome(snapshots.dryRun(change));
       case NodeRequest.DryRun(NodeRequest.Grow grow) when volumeRules.isResize(grow) ->
           new Outcome(volumeRules.grow(grow, true));
       case NodeRequest.DryRun r -> new Outcome(management.dryRun(r.change()));

@@ -6,7 +6,6 @@ import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.reconcile.ArrayReconciler;
 import io.mirrorctl.dlm.reconcile.ArrayState;
-import io.mirrorctl.dlm.volume.VolumeReport;
 import io.mirrorctl.node.cluster.ClusterConfig;
 import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.cluster.ClusterSnapshot;
@@ -26,6 +25,7 @@ import io.mirrorctl.node.daemon.arrays.RunningArrayRegistry;
 import io.mirrorctl.node.daemon.events.EventFeed;
 import io.mirrorctl.node.daemon.inventory.ShortDiskNameReader;
 import io.mirrorctl.node.daemon.iscsi.IscsiFrontEnd;
+import io.mirrorctl.node.daemon.volumes.NodeVolumes;
 import io.mirrorctl.node.targets.TargetRegistry;
 import java.io.IOException;
 import java.time.Duration;
@@ -89,7 +89,7 @@ public final class NodeHealthMonitor implements AutoCloseable {
   private final AsyncProbeResultCache<List<HealthFinding>> attachments;
   private final AsyncProbeResultCache<ShortDiskNames> diskNames;
   private final AsyncProbeResultCache<PoolOverview> pools;
-  private volatile Await.Task<VolumeReport> poolQuery = () -> VolumeReport.EMPTY;
+  private volatile Await.Task<NodeVolumes.Report> poolQuery = () -> NodeVolumes.Report.EMPTY;
   private volatile Await.Task<List<Problem>> attachmentQuery = List::of;
   private volatile BooleanSupplier knowsItsArrays = () -> true;
   private volatile long startedMillis;
@@ -156,7 +156,7 @@ public final class NodeHealthMonitor implements AutoCloseable {
             "the pools",
             PoolOverview.NONE,
             Duration.ZERO,
-            () -> new PoolOverviewBuilder(poolQuery.run()).build(),
+            () -> PoolOverviewBuilder.build(poolQuery.run()),
             env);
     this.diskNames =
         new AsyncProbeResultCache<>(
@@ -226,7 +226,7 @@ public final class NodeHealthMonitor implements AutoCloseable {
    * Sets the query that describes the pools and volumes. It runs for every health query, so it must
    * not wait for a disk or for ZooKeeper.
    */
-  public void watchPools(Await.Task<VolumeReport> query) {
+  public void watchPools(Await.Task<NodeVolumes.Report> query) {
     poolQuery = query;
   }
 

@@ -8,16 +8,24 @@ import io.mirrorctl.dlm.volume.VolumeReport.PoolState;
 import io.mirrorctl.node.daemon.PoolOverview;
 import io.mirrorctl.node.daemon.PoolOverview.Obstacle;
 import io.mirrorctl.node.daemon.PoolOverview.UnusedFile;
+import io.mirrorctl.node.daemon.SnapshotDetail;
+import io.mirrorctl.node.daemon.volumes.NodeVolumes;
 import java.util.Comparator;
+import java.util.List;
 import java.util.Optional;
 
 /** Converts the report of the volume logic into the form that displays use. */
 record PoolOverviewBuilder(VolumeReport report) {
-  PoolOverview build() {
+  static PoolOverview build(NodeVolumes.Report known) {
+    return new PoolOverviewBuilder(known.volumes()).build(known.snapshots());
+  }
+
+  private PoolOverview build(List<SnapshotDetail> snapshots) {
     return new PoolOverview(
         report.pools().stream().map(PoolOverviewBuilder::pool).toList(),
         report.volumes().stream().map(this::volume).toList(),
-        report.strayFiles().stream().map(this::file).toList());
+        report.strayFiles().stream().map(this::file).toList(),
+        snapshots);
   }
 
   private static PoolOverview.Pool pool(PoolState state) {

@@ -7,11 +7,13 @@ import io.mirrorctl.dlm.volume.VolumeReport;
 import io.mirrorctl.dlm.volume.Volumes;
 import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.daemon.NodeConfig;
+import io.mirrorctl.node.daemon.SnapshotDetail;
 import io.mirrorctl.node.daemon.arrays.AutomaticReAddStarter;
 import io.mirrorctl.node.daemon.arrays.RunningArray;
 import io.mirrorctl.node.daemon.arrays.RunningArrayRegistry;
 import io.mirrorctl.node.daemon.arrays.VolumeDisks;
 import io.mirrorctl.node.daemon.disks.PoolFileNames;
+import io.mirrorctl.node.daemon.events.EventFeed;
 import io.mirrorctl.node.daemon.inventory.RememberedArrays;
 import io.mirrorctl.node.daemon.inventory.VolumeRecordStore;
 import io.mirrorctl.node.daemon.pools.PoolCatalog;
@@ -94,15 +96,26 @@ public final class NodeVolumes implements Closeable {
     volumes.start();
   }
 
-  /** Returns what this node knows about the pools and volumes, without any I/O. */
-  public VolumeReport report() {
-    return volumes.report();
+  /** What a node knows about the pools, the volumes and their snapshots. */
+  public record Report(VolumeReport volumes, List<SnapshotDetail> snapshots) {
+    public static final Report EMPTY = new Report(VolumeReport.EMPTY, List.of());
+  }
+
+  /** Returns what this node knows, without any I/O. */
+  public Report report() {
+    return new Report(volumes.report(), new SnapshotDetails(pools).of(volumes.snapshots().list()));
   }
 
   /** Returns the handler of the requests that change volumes. */
   public VolumeCommands commands() {
     return new VolumeCommands(
         volumes, declarations, starter(), deleter(), names(), arrays, host.cluster().isPresent());
+  }
+
+  /** Returns the handler of the requests about snapshots, which reports to the given feed. */
+  public SnapshotCommands snapshotCommands(EventFeed events) {
+    return new SnapshotCommands(
+        volumes.snapshots(), pools, deleter()::isArrayOnDisks, starter(), events);
   }
 
   private VolumeDeletion deleter() {

@@ -1,6 +1,8 @@
 package io.mirrorctl.node.daemon.volumes;
 
 import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.dlm.volume.SnapshotInfo;
+import io.mirrorctl.dlm.volume.SnapshotRecord;
 import io.mirrorctl.dlm.volume.VolumeFile;
 import io.mirrorctl.dlm.volume.VolumeRecord;
 import io.mirrorctl.dlm.volume.Volumes;
@@ -29,6 +31,7 @@ record VolumeDeletion(
 
   VolumeChange.Deleted run(String name) throws IOException, InterruptedException {
     VolumeRecord volume = find(name);
+    volumes.snapshots().awaitIdle(volume.uuid());
     // The other nodes admit clients again when this incarnation ends, so a later one must not
     // continue the command.
     try (var _ = store.requireCurrentIncarnation();
@@ -44,8 +47,23 @@ record VolumeDeletion(
   String dryRun(String name) throws IOException, InterruptedException {
     VolumeRecord volume = find(name);
     guard.hold(name, volume.uuid()).close();
-    return "the volume %s of %s would be deleted with all its data"
-        .formatted(name, ByteSize.format(volume.sizeBytes()));
+    boolean hasSnapshots =
+        volumes.snapshots().list().stream()
+            .map(SnapshotInfo::record)
+            .anyMatch(
+                one -> one.volume().equals(name) && one.state() == SnapshotRecord.State.READY);
+    return "the volume %s of %s would be deleted with all its data%s"
+        .formatted(
+            name, ByteSize.format(volume.sizeBytes()), hasSnapshots ? " except its snapshots" : "");
+  }
+
+  /** Returns whether this node has an array of that name that is not a volume. */
+  boolean isArrayOnDisks(String name) {
+    return names.arrays().table().stream()
+        .anyMatch(entry ->
+            entry.name().equals(name)
+                && declarations.declared(name).isEmpty()
+                && entry.state().running().filter(RunningArray::isVolume).isEmpty());
   }
 
   private VolumeRecord find(String name) throws IOException {
@@ -53,11 +71,7 @@ record VolumeDeletion(
     if (volume.isPresent()) {
       return volume.get();
     }
-    if (names.arrays().table().stream()
-        .anyMatch(entry ->
-            entry.name().equals(name)
-                && declarations.declared(name).isEmpty()
-                && entry.state().running().filter(RunningArray::isVolume).isEmpty())) {
+    if (isArrayOnDisks(name)) {
       throw ArrayException.refused(
           "%1$s is an array on disks, and only a volume can be deleted; mirrorctl stop %1$s --forget gives up the array and leaves its data"
               .formatted(name));

@@ -1,0 +1,75 @@
+package io.mirrorctl.node.daemon.volumes;
+
+import io.mirrorctl.dlm.volume.SnapshotInfo;
+import io.mirrorctl.dlm.volume.SnapshotRecord;
+import io.mirrorctl.node.daemon.SnapshotDetail;
+import io.mirrorctl.node.daemon.SnapshotDetail.Copy;
+import io.mirrorctl.node.daemon.pools.PoolCatalog;
+import io.mirrorctl.node.daemon.pools.PoolView;
+import java.time.Instant;
+import java.util.Comparator;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+
+/** Converts what the volume logic knows about snapshots into the form that clients receive. */
+final class SnapshotDetails {
+  private final Map<String, String> hostsByPool = new HashMap<>();
+
+  /** Creates a converter for the pools that exist now. */
+  SnapshotDetails(PoolCatalog pools) {
+    for (PoolView pool : pools.pools()) {
+      hostsByPool.put(pool.label(), pool.node());
+    }
+  }
+
+  /** Converts snapshots, and sorts them by age, the oldest first. */
+  List<SnapshotDetail> of(List<SnapshotInfo> snapshots) {
+    return snapshots.stream()
+        .map(this::of)
+        .sorted(Comparator.comparing(SnapshotDetail::time).thenComparing(SnapshotDetail::name))
+        .toList();
+  }
+
+  SnapshotDetail of(SnapshotInfo snapshot) {
+    SnapshotRecord record = snapshot.record();
+    List<Copy> copies = snapshot.copies().stream().map(this::copy).toList();
+    return new SnapshotDetail(
+        record.label(),
+        record.volume(),
+        record.uuid(),
+        Instant.ofEpochMilli(record.timeMillis()),
+        record.sizeBytes(),
+        record.sectorBytes(),
+        switch (record.state()) {
+          case CREATING -> SnapshotDetail.CREATING;
+          case READY -> stateOfFinished(copies);
+          case DELETED -> SnapshotDetail.DELETING;
+        },
+        snapshot.recorded(),
+        copies);
+  }
+
+  private static String stateOfFinished(List<Copy> copies) {
+    if (copies.stream().allMatch(Copy::missing)) {
+      return SnapshotDetail.LOST;
+    }
+    return copies.stream().anyMatch(copy -> copy.present() || copy.state().equals(Copy.PENDING))
+        ? SnapshotDetail.READY
+        : SnapshotDetail.UNAVAILABLE;
+  }
+
+  private Copy copy(SnapshotInfo.Copy copy) {
+    return new Copy(
+        copy.label(),
+        Optional.ofNullable(hostsByPool.get(copy.label())),
+        copy.path(),
+        switch (copy.state()) {
+          case PRESENT -> Copy.PRESENT;
+          case PENDING -> Copy.PENDING;
+          case UNAVAILABLE -> Copy.UNAVAILABLE;
+          case MISSING, POOL_REMOVED -> Copy.MISSING;
+        });
+  }
+}
