@@ -2,17 +2,22 @@ package io.mirrorctl.dlm.simulation;
 
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceAccess;
+import io.mirrorctl.core.pool.ImageProgress;
 import io.mirrorctl.core.pool.MemberFileName;
 import io.mirrorctl.core.pool.MemberFileSize;
 import io.mirrorctl.core.pool.Pool;
 import io.mirrorctl.core.pool.PoolException;
 import io.mirrorctl.core.pool.PoolFile;
+import io.mirrorctl.core.pool.PoolImages;
 import io.mirrorctl.core.pool.PoolSpace;
 import io.mirrorctl.core.pool.PoolStatus;
+import io.mirrorctl.core.pool.SnapshotId;
 import io.mirrorctl.dlm.volume.KnownPool;
 import java.io.IOException;
+import java.time.Instant;
 import java.util.ArrayList;
 import java.util.HashMap;
+import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
@@ -24,11 +29,18 @@ import java.util.function.Supplier;
 /** A pool in memory, which can become unreachable, hang, fill up, or show another disk. */
 final class SimulatedPool {
   /** The file system of a pool. */
-  record Disk(UUID uuid, Map<MemberFileName, SimulatedPoolFile> files) {
+  record Disk(
+      UUID uuid,
+      Map<MemberFileName, SimulatedPoolFile> files,
+      Map<SnapshotId, SimulatedImages.Files> images) {
+    Disk(UUID uuid, Map<MemberFileName, SimulatedPoolFile> files) {
+      this(uuid, files, new LinkedHashMap<>());
+    }
+
     Disk copy() {
       Map<MemberFileName, SimulatedPoolFile> copies = new TreeMap<>();
       files.forEach((name, file) -> copies.put(name, file.copy()));
-      return new Disk(uuid, copies);
+      return new Disk(uuid, copies, new LinkedHashMap<>(images));
     }
   }
 
@@ -37,11 +49,13 @@ final class SimulatedPool {
   private final String name;
   private final UUID uuid;
   private final Map<Integer, Long> fenced = new HashMap<>();
+  private final SimulatedImages images;
   private Disk disk;
   private long capacity = 1L << 30;
   private boolean reachable = true;
   private int sectorBytes = 512;
   private boolean full;
+  private boolean reflinks = true;
   private long lastAvailableNanos;
   private CompletableFuture<Void> responding = CompletableFuture.completedFuture(null);
 
@@ -51,6 +65,15 @@ final class SimulatedPool {
     this.name = name;
     this.uuid = disk.uuid();
     this.disk = disk;
+    this.images = new SimulatedImages(world, this);
+  }
+
+  SimulatedImages images() {
+    return images;
+  }
+
+  void setReflinks(boolean next) {
+    reflinks = next;
   }
 
   String label() {
@@ -126,7 +149,10 @@ final class SimulatedPool {
   }
 
   boolean serves(SimulatedPoolFile file) {
-    return isAvailable() && disk.files().containsValue(file);
+    return isAvailable()
+        && (disk.files().containsValue(file)
+            || disk.images().values().stream()
+                .anyMatch(one -> one.image() == file || one.manifest() == file));
   }
 
   /** Waits for a message to arrive. */
@@ -143,6 +169,8 @@ final class SimulatedPool {
   private PoolSpace space() {
     long used = disk.files().values().stream().mapToLong(SimulatedPoolFile::allocated).sum();
     long promised = disk.files().values().stream().mapToLong(SimulatedPoolFile::size).sum();
+    promised +=
+        images.list().stream().mapToLong(one -> PoolImages.promisedBytes(one.sizeBytes())).sum();
     return new PoolSpace(capacity, full ? capacity : used, used, promised, 1);
   }
 
@@ -155,7 +183,7 @@ final class SimulatedPool {
     void run() throws PoolException;
   }
 
-  private final class Client implements Pool {
+  private final class Client implements Pool, PoolImages {
     private final Supplier<SimulatedVolumeNode.Incarnation> caller;
 
     Client(Supplier<SimulatedVolumeNode.Incarnation> caller) {
@@ -213,7 +241,8 @@ final class SimulatedPool {
       disk.files()
           .forEach((file, content) ->
               files.add(new PoolFile(file, content.size(), content.allocated())));
-      var status = new PoolStatus(sectorBytes, List.of(name), space(), files);
+      var status =
+          new PoolStatus(sectorBytes, List.of(name), space(), files, reflinks, images.list());
       caller.get().delay();
       return status;
     }
@@ -277,6 +306,97 @@ final class SimulatedPool {
       return existing(file)
           .open(
               location(file), SimulatedPool.this, user, !(access instanceof DeviceAccess.ReadOnly));
+    }
+
+    @Override
+    public PoolImages images() {
+      return this;
+    }
+
+    @Override
+    public void prepare(SnapshotId id, MemberFileName member, long sizeBytes, int sectorBytes)
+        throws PoolException {
+      change(
+          "prepare",
+          () -> {
+            promise(PoolImages.promisedBytes(sizeBytes));
+            images.prepare(id, existing(member), sizeBytes, sectorBytes);
+          });
+    }
+
+    @Override
+    public void activate(SnapshotId id, Instant time) throws PoolException {
+      change("activate", () -> images.activate(id, time));
+    }
+
+    @Override
+    public ImageProgress progress(SnapshotId id) throws PoolException {
+      caller.get().onStep("before progress", Optional.of(SimulatedPool.this));
+      arrive(caller.get());
+      return images.progress(id);
+    }
+
+    @Override
+    public void finish(SnapshotId id) throws PoolException {
+      change("finish", () -> images.finish(id));
+    }
+
+    @Override
+    public void abandon(SnapshotId id) throws PoolException {
+      change("abandon", () -> images.abandon(id));
+    }
+
+    @Override
+    public void remove(SnapshotId id) throws PoolException {
+      change(
+          "remove",
+          () -> {
+            images.abandon(id);
+            if (isOpen(id)) {
+              throw failure(PoolException.Reason.IN_USE);
+            }
+            disk.images().remove(id);
+          });
+    }
+
+    private boolean isOpen(SnapshotId id) {
+      return disk.images().containsKey(id) && disk.images().get(id).isOpen();
+    }
+
+    @Override
+    public boolean isInUse(SnapshotId id) throws PoolException {
+      arrive(caller.get());
+      return isOpen(id);
+    }
+
+    private SimulatedImages.Files finished(SnapshotId id) throws PoolException {
+      arrive(caller.get());
+      return Optional.ofNullable(disk.images().get(id))
+          .orElseThrow(() -> failure(PoolException.Reason.NO_SUCH_FILE));
+    }
+
+    @Override
+    public BlockDevice openImage(SnapshotId id) throws PoolException {
+      return finished(id)
+          .image()
+          .open(label() + "/" + id.imageFileName(), SimulatedPool.this, caller.get(), false);
+    }
+
+    @Override
+    public BlockDevice openManifest(SnapshotId id) throws PoolException {
+      return finished(id)
+          .manifest()
+          .open(label() + "/" + id.manifestFileName(), SimulatedPool.this, caller.get(), false);
+    }
+
+    @Override
+    public long cloneInto(SnapshotId id, MemberFileName member, long dataOffset, long from)
+        throws PoolException {
+      SimulatedPoolFile image = finished(id).image();
+      change(
+          "clone",
+          () -> existing(member).cloneFrom(image, from, dataOffset + from, image.size() - from));
+      return image.size();
     }
 
     @Override

@@ -89,6 +89,77 @@ final class SimulatedPoolFile {
     }
   }
 
+  /** Copies the allocated pages of a range of another file. */
+  void cloneFrom(SimulatedPoolFile source, long from, long to, long length) {
+    source
+        .pages
+        .subMap(from / PAGE, (from + length) / PAGE)
+        .forEach((number, page) -> pages.put(number + (to - from) / PAGE, page.clone()));
+  }
+
+  /** Returns the file as its own host sees it, without delays or faults. */
+  BlockDevice local() {
+    return new Local();
+  }
+
+  private final class Local implements BlockDevice {
+    @Override
+    public String name() {
+      return "a simulated file";
+    }
+
+    @Override
+    public long sizeBytes() {
+      return size;
+    }
+
+    @Override
+    public BlockSizes blockSizes() {
+      return new BlockSizes(512, PAGE, 1 << 20);
+    }
+
+    @Override
+    public Set<DeviceFeature> features() {
+      return Set.of();
+    }
+
+    @Override
+    public void read(long offset, ByteBuffer into) {
+      into.put(peek(offset, into.remaining()));
+    }
+
+    @Override
+    public void write(long offset, ByteBuffer from, Set<WriteOption> options) {
+      byte[] data = new byte[from.remaining()];
+      from.get(data);
+      poke(offset, data);
+    }
+
+    @Override
+    public void flush() {}
+
+    @Override
+    public void discard(long offset, long length, Set<WriteOption> options) {
+      zero(offset, length);
+    }
+
+    @Override
+    public void writeZeroes(long offset, long length, Set<WriteOption> options) {
+      zero(offset, length);
+    }
+
+    @Override
+    public List<Extent> extents(long offset, long length) {
+      Long next = pages.ceilingKey(offset / PAGE);
+      boolean isHole = next == null || next > offset / PAGE;
+      long end = next == null ? Long.MAX_VALUE : (isHole ? next : next + 1) * PAGE;
+      return List.of(new Extent(Math.min(length, end - offset), isHole, isHole));
+    }
+
+    @Override
+    public void close() {}
+  }
+
   BlockDevice open(
       String name, SimulatedPool pool, SimulatedVolumeNode.Incarnation user, boolean writable) {
     var handle = new Handle(name, pool, user, writable);
@@ -177,7 +248,9 @@ final class SimulatedPoolFile {
           && !pages.containsKey(offset / PAGE)) {
         throw new DeviceException(IoFailure.NO_SPACE, name + ": no space left");
       }
-      poke(offset, data);
+      pool.images()
+          .change(
+              SimulatedPoolFile.this, file -> file.write(offset, ByteBuffer.wrap(data), options));
     }
 
     @Override
@@ -187,23 +260,23 @@ final class SimulatedPoolFile {
 
     @Override
     public void discard(long offset, long length, Set<WriteOption> options) throws IOException {
-      writeZeroes(offset, length, options);
+      user.onFileWrite(offset);
+      begin(offset, length);
+      pool.images().change(SimulatedPoolFile.this, file -> file.discard(offset, length, options));
     }
 
     @Override
     public void writeZeroes(long offset, long length, Set<WriteOption> options) throws IOException {
       user.onFileWrite(offset);
       begin(offset, length);
-      zero(offset, length);
+      pool.images()
+          .change(SimulatedPoolFile.this, file -> file.writeZeroes(offset, length, options));
     }
 
     @Override
     public List<Extent> extents(long offset, long length) throws IOException {
       begin(offset, length);
-      Long next = pages.ceilingKey(offset / PAGE);
-      boolean isHole = next == null || next > offset / PAGE;
-      long end = next == null ? Long.MAX_VALUE : (isHole ? next : next + 1) * PAGE;
-      return List.of(new Extent(Math.min(length, end - offset), isHole, isHole));
+      return local().extents(offset, length);
     }
 
     @Override
