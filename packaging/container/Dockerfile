@@ -1,4 +1,4 @@
-# This image runs nodes, disk servers and commands; see docs/install.md. To build it from a checkout, run
+# This image runs nodes, disk servers and commands; see docs/manual-setup.md. To build it from a checkout, run
 # mvn package -DskipTests, and then:
 #
 #   docker build -f packaging/container/Dockerfile -t mirrorctl .

@@ -9,7 +9,7 @@ data:
   node.yaml: |
     cluster: lab
     zookeeper: zookeeper:2181
-    nbd: 0.0.0.0:10809 # every pod can write to the array; see docs/security.md
+    nbd: 0.0.0.0:10809 # every pod can write to the array; see docs/manual-setup.md
     arrays:
       - name: vol
         disks: ["nbd://disk-a:10810", "nbd://disk-b:10810"] # these hosts run mirrorctl serve-disk

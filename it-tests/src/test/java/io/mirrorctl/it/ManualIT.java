@@ -144,7 +144,7 @@ class ManualIT {
             "mirrorctl detach vol",
             "truncate -s 128M /dev/disk/by-id/NEW /dev/disk/by-id/OLD",
             "mirrorctl grow vol --size max --wait",
-            Manual.block("mounting.md", "attach vol --nbd"),
+            Manual.block("manual-setup.md", "attach vol --nbd"),
             // The file system is unmounted, because an online resize needs CAP_SYS_RESOURCE, which
             // containers lack. AttachIT covers XFS.
             "e2fsck -fp /run/mirrorctl/attach/vol/device",
@@ -153,7 +153,10 @@ class ManualIT {
             "[ $(df -m --output=size /data | tail -n 1) -gt 100 ]",
             "cat /data/file",
             "mirrorctl detach vol",
-            Manual.block("reference.md", "mirrorctl config >"),
+            // The saved configuration lists only arrays that are not remembered.
+            "mirrorctl stop vol --forget",
+            "mirrorctl assemble vol /dev/disk/by-id/NEW /dev/disk/by-id/OLD",
+            Manual.block("manual-setup.md", "mirrorctl config >"),
             "mirrorctl config --check /etc/mirrorctl/n1.yaml");
 
     assertThat(printed)
@@ -171,8 +174,7 @@ class ManualIT {
   void theExamplesBecomeServices() throws IOException {
     String printed =
         runInShell(
-            Manual.block("install.md", "examples/node.yaml"),
-            Manual.block("operating.md", "systemctl enable"),
+            Manual.block("manual-setup.md", "examples/node.yaml"),
             Manual.block("monitoring.md", "mail-event"),
             "mirrorctl node --name n1 --nbd 127.0.0.1:10809 --http :9809 > n1.log 2>&1 &",
             "ready n1.log",
@@ -195,17 +197,19 @@ class ManualIT {
             "truncate -s 16M %s other".formatted(disk),
             "mirrorctl create vol %s other --assume-clean".formatted(disk),
             "cd /etc/mirrorctl",
-            Manual.block("security.md", "-subj /CN=storage"),
-            Manual.block("security.md", "serve-disk").strip() + " > ../../tls.log 2>&1 &",
+            Manual.block("manual-setup.md", "-subj /CN=storage"),
+            Manual.block("manual-setup.md", "--tls-client-certs").strip()
+                + " > ../../tls.log 2>&1 &",
             "cd ../..",
             "ready tls.log",
-            Manual.block("cluster.md", "serve-disk")
+            Manual.block("manual-setup.md", "10810 --allow")
                     .strip()
                     .replace(disk, "other")
                     .replace(".7:", ".8:")
                 + " > plain.log 2>&1 &",
             "ready plain.log",
-            "cat > n2.yaml << END\n%sEND".formatted(Manual.block("security.md", "disk-tls-ca:")),
+            "cat > n2.yaml << END\n%sEND"
+                .formatted(Manual.block("manual-setup.md", "disk-tls-ca:")),
             "mirrorctl node --config n2.yaml --name n2 > n2.log 2>&1 &",
             "ready n2.log",
             "mirrorctl assemble vol 'nbds://10.0.0.7:10810?tls-hostname=n1' nbd://10.0.0.8:10810");

@@ -42,8 +42,9 @@ class ManualCoverageTest {
       sharing.md  | --host h1                 | two hosts: packaging/try-sharing types it
       install.md  | packaging/build           | a bare Debian: packaging/try does the same there
       install.md  | tar -C /opt               | the built archive, and the host's /usr and /etc
-      install.md  | docker build              | the built archive: packaging/try does the same
-      security.md | netty-codec.jar           | Debian's ZooKeeper as a service of a real systemd
+      manual-setup.md | docker build          | the built archive: packaging/try does the same
+      manual-setup.md | netty-codec.jar       | Debian's ZooKeeper as a service of a real systemd
+      mounting.md | --at-boot                 | a real systemd: try-cluster types the same command
       security.md | for pass in               | three hosts: the scenario add-tls of try-cluster does the same
       security.md | setup --hosts             | three hosts: the scenario add-tls lists such a host
       security.md | --nbd nbds://h2           | four hosts: the scenario add-tls types it
@@ -72,7 +73,7 @@ class ManualCoverageTest {
       case "README.md console", "getting-started.md console" -> true; // GettingStartedTest
       case "getting-started.md mermaid" -> true; // A diagram has nothing to run.
       case "java.md java", "java.md xml" -> true; // JavaPageTest, JavaGuideIT
-      case "security.md properties" ->
+      case "manual-setup.md properties" ->
           block.text().contains("secureClientPort"); // SecurityPageTest
       default -> ManualFilesTest.isNodeConfig(block);
     };

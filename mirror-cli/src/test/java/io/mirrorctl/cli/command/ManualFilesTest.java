@@ -39,7 +39,9 @@ class ManualFilesTest {
   @BeforeAll
   static void makeCertificates() throws Exception {
     HostPrerequisites.requirePrograms("openssl");
-    assertThat(shell(Manual.block("security.md", "-subj /CN=storage"), etc, Map.of())).isZero();
+    assertThat(shell(Manual.block("manual-setup.md", "-subj /CN=storage"), etc, Map.of())).isZero();
+    Files.copy(etc.resolve("n1.pem"), etc.resolve("host.pem"));
+    Files.copy(etc.resolve("ca.pem"), etc.resolve("cluster-ca.pem"));
     Path secret = Files.writeString(etc.resolve("host2.secret"), "sixteen-letters!");
     Files.setPosixFilePermissions(secret, PosixFilePermissions.fromString("rw-------"));
   }
@@ -72,7 +74,7 @@ class ManualFilesTest {
   @ParameterizedTest
   @MethodSource("ofNodes")
   void aNodeCanStart(Block block) throws IOException {
-    var rest = (ObjectNode) YAML.readTree(Manual.block("cluster.md", "cluster: lab"));
+    var rest = (ObjectNode) YAML.readTree(Manual.block("manual-setup.md", "cluster: lab"));
     rest.put("iscsi", "10.0.0.7");
     rest.remove(YAML.readTree(block.text()).propertyNames());
     String text = (rest.isEmpty() ? "" : YAML.writeValueAsString(rest)) + block.text();
@@ -125,7 +127,7 @@ class ManualFilesTest {
   @Test
   void zooKeeperAcceptsItsFile() throws Exception {
     var lines = new Properties();
-    lines.load(new StringReader(Manual.block("cluster.md", "dataDir=")));
+    lines.load(new StringReader(Manual.block("manual-setup.md", "dataDir=")));
     lines.setProperty("dataDir", directory.toString());
     Files.writeString(directory.resolve("myid"), "2\n");
     var config = new QuorumPeerConfig();
@@ -150,7 +152,7 @@ class ManualFilesTest {
     assertThat(10_000)
         .as("the session timeout of nodes")
         .isBetween(config.getMinSessionTimeout(), config.getMaxSessionTimeout());
-    assertThat(Manual.block("cluster.md", "cluster: lab"))
+    assertThat(Manual.block("manual-setup.md", "cluster: lab"))
         .contains("10.0.0.2:" + config.getClientPortAddress().getPort());
   }
 

@@ -148,7 +148,7 @@ class SystemdUnitsTest {
     assertThat(unit.get("EnvironmentFile")).containsExactly("-/etc/mirrorctl/attach-%i.env");
 
     List<String> line =
-        Splitter.on('=').limit(2).splitToList(Manual.block("mounting.md", "OPTIONS=").strip());
+        Splitter.on('=').limit(2).splitToList(Manual.block("manual-setup.md", "OPTIONS=").strip());
     String command = unit.get("ExecStart").getFirst().replace("$" + line.get(0), line.get(1));
     String[] words = command.replace("/usr/bin/mirrorctl ", "").replace("%i", "vol").split(" ", -1);
 
@@ -164,7 +164,7 @@ class SystemdUnitsTest {
   /** Programs block at an automount. Without one, they would write to the underlying disk. */
   @Test
   void noFilesAreWrittenBelowAMissingMount() throws IOException, InterruptedException {
-    String line = Manual.block("mounting.md", "x-systemd.requires");
+    String line = Manual.block("manual-setup.md", "x-systemd.requires");
     assertThat(Files.readString(UNITS.resolve("mirrorctl-attach@.service")))
         .contains(line.replace("vol", "NAME").replace("/data", "DIR"));
     HostPrerequisites.require(Files.isExecutable(FSTAB_READER), FSTAB_READER.toString());

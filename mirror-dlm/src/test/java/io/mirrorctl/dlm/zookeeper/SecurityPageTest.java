@@ -22,12 +22,12 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 
 /**
- * Tests ZooKeeper over TLS as docs/security.md describes it, from creating the keys to opening a
- * node's session.
+ * Tests ZooKeeper over TLS as docs/manual-setup.md describes it, from creating the keys to opening
+ * a node's session.
  */
 @Tag("slow")
 class SecurityPageTest {
-  private static final Path PAGE = Path.of("../docs/security.md");
+  private static final Path PAGE = Path.of("../docs/manual-setup.md");
 
   @TempDir static Path directory;
   private static String page;
@@ -77,10 +77,11 @@ class SecurityPageTest {
   @ParameterizedTest
   @ValueSource(strings = {"TLSv1.2", "TLSv1.3"})
   void aNodeConnectsWithTheFilesThatThePageCreates(String protocol, @TempDir Path data) {
-    List<String> settings = new ArrayList<>(block("ZooKeeper", "properties").lines().toList());
+    List<String> settings =
+        new ArrayList<>(block("ZooKeeper with TLS", "properties").lines().toList());
     assertThat(settings.removeFirst()).startsWith("secureClientPort=");
     settings.add("ssl.enabledProtocols=" + protocol);
-    String node = block("ZooKeeper", "yaml");
+    String node = block("ZooKeeper with TLS", "yaml");
     var tls =
         new ZooKeeperOptions.Tls(
             Path.of(value(node, "zookeeper-tls-ca")),
