@@ -42,7 +42,8 @@ class PlantedVolumeBugsTest {
                 "volume-replaced-degraded: a replaced file is removed whatever state its array is in",
                 VOLUME + "TrashCollector",
                 "return reason == Reason.DELETED ||",
-                "return reason == Reason.REPLACED || reason == Reason.DELETED ||"),
+                "return reason == Reason.REPLACED || reason == Reason.DELETED ||")
+                .with(VOLUME + "VolumeReconciler", "entry.reason() == Reason.REPLACED && pools.listed(file).isPresent()", "false"),
             REPLACEMENT + "aReplacedFileIsKeptWhileTheCurrentCopiesAreLost",
             NEEDED_FILE),
         Arguments.of(
