@@ -509,9 +509,14 @@ final class SimulatedVolumes {
                 ByteBuffer.wrap(file.peek(DATA_OFFSET + block * BLOCK, Long.BYTES)).getLong()));
   }
 
-  void onServed(String name, UUID array) {
+  /** A deleted volume can have an unknown successor, whose create the loop has finished. */
+  private boolean isLatest(String name, UUID array) {
     UUID wanted = latest.getOrDefault(name, array);
-    if (restored && !wanted.equals(array) && !released.contains(wanted)) {
+    return wanted.equals(array) || released.contains(wanted);
+  }
+
+  void onServed(String name, UUID array) {
+    if (restored && !isLatest(name, array)) {
       simulation.fail(
           new AssertionError(
               "the old volume named %s was served instead of the new one".formatted(name)));
@@ -559,8 +564,7 @@ final class SimulatedVolumes {
                 && liveNodes().stream()
                     .allMatch(node ->
                         status(node, name)
-                            .filter(status ->
-                                status.uuid().equals(latest.getOrDefault(name, status.uuid())))
+                            .filter(status -> isLatest(name, status.uuid()))
                             .filter(status -> !status.degraded())
                             .isPresent()));
   }
