@@ -39,11 +39,14 @@ class PlantedVolumeBugsTest {
             NEEDED_FILE),
         Arguments.of(
             PlantedBug.of(
-                "volume-replaced-degraded: a replaced file is removed whatever state its array is in",
-                VOLUME + "TrashCollector",
-                "return reason == Reason.DELETED ||",
-                "return reason == Reason.REPLACED || reason == Reason.DELETED ||")
-                .with(VOLUME + "VolumeReconciler", "entry.reason() == Reason.REPLACED && pools.listed(file).isPresent()", "false"),
+                    "volume-replaced-degraded: a replaced file is removed whatever state its array is in",
+                    VOLUME + "TrashCollector",
+                    "return reason == Reason.DELETED ||",
+                    "return reason == Reason.REPLACED || reason == Reason.DELETED ||")
+                .with(
+                    VOLUME + "VolumeReconciler",
+                    "entry.reason() == Reason.REPLACED && pools.listed(file).isPresent()",
+                    "false"),
             REPLACEMENT + "aReplacedFileIsKeptWhileTheCurrentCopiesAreLost",
             NEEDED_FILE),
         Arguments.of(
