@@ -58,8 +58,8 @@ record SnapshotHoldCoordinator(Lockspace lockspace, ArrayTokenLock token, NodeDe
                 : Obstacle.TIMEOUT);
   }
 
-  static boolean handles(Application message) {
-    return message.equals(BEGIN) || message.equals(END);
+  static boolean handles(Application proposal) {
+    return proposal.equals(BEGIN) || proposal.equals(END);
   }
 
   /**
@@ -67,10 +67,10 @@ record SnapshotHoldCoordinator(Lockspace lockspace, ArrayTokenLock token, NodeDe
    *
    * @param array empty if this node has stopped using the array, and may have writes in flight
    */
-  static Answer answer(Application message, Optional<ArrayControl> array) {
+  static Answer answer(Application proposal, Optional<ArrayControl> array) {
     return array
         .map(ArrayControl::snapshotHold)
-        .map(hold -> message.equals(BEGIN) ? hold.begin() : hold.end())
+        .map(hold -> proposal.equals(BEGIN) ? hold.begin() : hold.end())
         .orElse(Optional.of(Obstacle.TAKEOVER))
         .<Answer>map(obstacle -> Answer.refused(obstacle.name()))
         .orElseGet(Answer.Accepted::new);

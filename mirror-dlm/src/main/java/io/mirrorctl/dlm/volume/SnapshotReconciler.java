@@ -39,9 +39,10 @@ record SnapshotReconciler(
       SnapshotId id = record.id();
       if (catalog.isUndescribed(snapshot)) {
         request(steps, id, "describe", () -> catalog.describe(snapshot));
-      } else if (isCoordinator
-          && record.state() == State.CREATING
-          && !records.isInProgress(record)) {
+      } else if (record.state() == State.CREATING
+          && !records.isInProgress(record)
+          // Only the owner can tell that its command has ended without cleaning up.
+          && (isCoordinator || record.owner() == context.host().incarnation())) {
         request(steps, id, "resolve", () -> cleaner.resolve(record));
       } else if (isCoordinator && record.state() == State.DELETED) {
         for (Copy copy : snapshot.copies()) {

@@ -11,6 +11,7 @@ import io.mirrorctl.dlm.volume.SnapshotRecord.State;
 import io.mirrorctl.dlm.volume.VolumeRequest;
 import java.io.IOException;
 import java.nio.ByteBuffer;
+import java.time.Duration;
 import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
@@ -118,6 +119,7 @@ final class SimulatedSnapshots {
 
   /** Waits until every snapshot is ready, and the pools hold nothing else. */
   List<SnapshotInfo> awaitSettled() throws IOException {
+    world.run(Duration.ofSeconds(1)); // A node that has just started lists nothing.
     world.await(
         "no snapshot is unfinished",
         () ->

@@ -4,6 +4,7 @@ import static io.mirrorctl.dlm.simulation.SimulatedDependentWrites.VOLUME_BYTES;
 import static io.mirrorctl.dlm.simulation.SimulatedVolumes.DATA_OFFSET;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
+import static org.assertj.core.api.Assertions.catchThrowable;
 
 import io.mirrorctl.core.Seeds;
 import io.mirrorctl.core.SuppressLogging;
@@ -286,6 +287,20 @@ class SnapshotSimulationTest {
     assertThat(snapshots.awaitSettled())
         .extracting(one -> one.record().sizeBytes())
         .containsExactlyInAnyOrder(VOLUME_BYTES, 2 * VOLUME_BYTES);
+  }
+
+  @Test
+  void aNodeCleansUpAfterItsOwnCommandEvenIfItIsNotTheCoordinator() throws IOException {
+    startCluster();
+    SimulatedVolumeNode node =
+        world.nodes().stream().filter(one -> !one.isCoordinator()).findFirst().orElseThrow();
+    snapshots.once(
+        "after update",
+        _ -> {
+          throw new IllegalStateException();
+        });
+    var _ = world.call(node, _ -> catchThrowable(() -> snapshots.taking("s").run(node)));
+    assertThat(snapshots.awaitSettled()).isEmpty();
   }
 
   @Test
