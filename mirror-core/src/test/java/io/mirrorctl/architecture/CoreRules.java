@@ -30,6 +30,7 @@ public final class CoreRules {
           "pool",
           "readd",
           "array",
+          "copy",
           "resync",
           "simulation");
 

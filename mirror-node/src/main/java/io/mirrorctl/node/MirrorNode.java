@@ -22,11 +22,16 @@ import io.mirrorctl.node.daemon.SnapshotChange;
 import io.mirrorctl.node.daemon.SnapshotDetail;
 import io.mirrorctl.node.daemon.SnapshotName;
 import io.mirrorctl.node.daemon.VolumeChange;
+import io.mirrorctl.node.daemon.VolumeCopy;
 import io.mirrorctl.node.daemon.disks.DiskOpener;
 import io.mirrorctl.node.daemon.process.NodeDaemon;
+import io.mirrorctl.node.image.EmbeddedCopyClient;
+import io.mirrorctl.node.image.ExportFile;
+import io.mirrorctl.node.image.ImportFile;
 import java.io.Closeable;
 import java.io.IOException;
 import java.io.InterruptedIOException;
+import java.nio.file.Path;
 import java.time.Duration;
 import java.util.Arrays;
 import java.util.List;
@@ -280,6 +285,48 @@ public final class MirrorNode implements Closeable {
   /** Returns all snapshots, including those of deleted volumes, the oldest first. */
   public List<SnapshotDetail> snapshots() throws IOException {
     return node.execute(new NodeRequest.Snapshots());
+  }
+
+  /**
+   * Creates an independent volume from a snapshot, whose data is verified. The volume is running on
+   * this node when this method returns. A failure or an interrupt never leaves a partial volume.
+   *
+   * @param snapshot {@code VOLUME@NAME}
+   * @throws IOException if the name exists, or if no copy of some block is correct
+   */
+  public VolumeCopy.Filled cloneSnapshot(String snapshot, VolumeCopy.Target volume)
+      throws IOException {
+    return node.execute(
+        new VolumeCopy.Clone(volume, SnapshotName.parse(snapshot)), EmbeddedCopyClient.CLONE);
+  }
+
+  /**
+   * Writes the verified data of a snapshot to a new sparse file with mode 0600. The file gets its
+   * name only when it is complete and durable.
+   *
+   * @param snapshot {@code VOLUME@NAME}
+   * @throws IOException if the file exists or is in a pool, or if no copy of some block is correct
+   */
+  public VolumeCopy.Exported exportSnapshot(String snapshot, Path file) throws IOException {
+    var request = new VolumeCopy.Export(SnapshotName.parse(snapshot));
+    try (var target = new ExportFile(file, false, Env.system())) {
+      VolumeCopy.Exported image = node.execute(request, EmbeddedCopyClient.exporting(target));
+      target.finish(image.sizeBytes());
+      return image;
+    }
+  }
+
+  /**
+   * Creates a volume from a raw image, like {@link #cloneSnapshot}. Its size is rounded up to a
+   * multiple of 4096 with zeroes.
+   *
+   * @throws IOException if the name exists, or if the file is a pipe or has a format such as qcow2
+   */
+  public VolumeCopy.Filled importVolume(Path file, VolumeCopy.Target volume) throws IOException {
+    try (ImportFile image = ImportFile.open(file, false)) {
+      return node.execute(
+          new VolumeCopy.Import(volume, image.sizeBytes()), EmbeddedCopyClient.importing(image));
+    }
   }
 
   /**

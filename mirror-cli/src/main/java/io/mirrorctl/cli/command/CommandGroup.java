@@ -12,6 +12,7 @@ import io.mirrorctl.cli.command.array.AssembleCommand;
 import io.mirrorctl.cli.command.array.CheckCommand;
 import io.mirrorctl.cli.command.array.CreateCommand;
 import io.mirrorctl.cli.command.array.DeleteCommand;
+import io.mirrorctl.cli.command.array.ExportCommand;
 import io.mirrorctl.cli.command.array.GrowCommand;
 import io.mirrorctl.cli.command.array.MemberCommands;
 import io.mirrorctl.cli.command.array.RepairCommand;
@@ -57,6 +58,7 @@ public enum CommandGroup {
       ArrayCommands.Detail.class,
       GrowCommand.class,
       SnapshotCommand.class,
+      ExportCommand.class,
       DeleteCommand.class,
       CheckCommand.class,
       RepairCommand.class,

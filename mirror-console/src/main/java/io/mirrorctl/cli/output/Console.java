@@ -33,6 +33,11 @@ public record Console(
     return isTerminal(2);
   }
 
+  /** Returns whether this process's standard output is a terminal. */
+  public static boolean standardOutputIsTerminal() {
+    return isTerminal(1);
+  }
+
   /**
    * Returns whether standard output is a terminal that supports colours, and the user has not
    * disabled colours.

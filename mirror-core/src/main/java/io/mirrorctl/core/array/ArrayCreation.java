@@ -35,6 +35,7 @@ import java.util.Arrays;
 import java.util.List;
 import java.util.Optional;
 import java.util.UUID;
+import java.util.stream.IntStream;
 
 /**
  * Creates a new array on a set of disks. {@link #plan} validates everything without writing, and
@@ -141,6 +142,26 @@ public final class ArrayCreation {
           badBlockLog,
           logicalBlockSize,
           Optional.of(reads));
+    }
+
+    /** Returns a copy in which the roles after those of the disks are vacant. */
+    Request withRaidDisks(int count) {
+      return new Request(
+          setName,
+          members,
+          ImmutableSortedSet.copyOf(IntStream.range(members.size(), count).iterator()),
+          spares,
+          writeMostly,
+          bitmap,
+          slots,
+          clusterName,
+          chunkBytes,
+          sizeSectors,
+          assumeClean,
+          force,
+          badBlockLog,
+          logicalBlockSize,
+          checksums);
     }
 
     /** Returns the configured number of members, including missing ones. */
@@ -292,14 +313,18 @@ public final class ArrayCreation {
         request, env.randomUuid(), disks, layoutsOf(disks, layout), neverWritten, 0, env);
   }
 
-  /** Plans an array with the given layout on members that are known to contain only zeroes. */
-  static ArrayCreation onZeroes(
-      Request request, UUID uuid, MemberLayout layout, int minSectorBytes, Env env)
+  /**
+   * Plans an array with the given layout on new files that are known to be equal.
+   *
+   * @param blank whether the files contain only zeroes
+   */
+  static ArrayCreation onNewFiles(
+      Request request, UUID uuid, MemberLayout layout, boolean blank, int minSectorBytes, Env env)
       throws ArrayException {
     checkRequest(request);
     ImmutableList<BlockDevice> disks = ImmutableList.copyOf(request.members());
     return new ArrayCreation(
-        request, uuid, disks, layoutsOf(disks, layout), true, minSectorBytes, env);
+        request, uuid, disks, layoutsOf(disks, layout), blank, minSectorBytes, env);
   }
 
   private static void checkRequest(Request request) throws ArrayException {

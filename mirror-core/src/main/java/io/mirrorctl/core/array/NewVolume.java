@@ -13,9 +13,9 @@ import java.util.Optional;
 import java.util.UUID;
 
 /**
- * The specification of a volume's array, which is created on new files that contain only zeroes.
- * The array has checksums and needs no resync. Its creation neither reads nor writes the data area,
- * so the time that it takes does not depend on the size.
+ * The specification of a volume's array, which is created on new files with equal contents. The
+ * array has checksums and needs no resync. Its creation neither reads nor writes the data area, so
+ * the time that it takes does not depend on the size.
  *
  * @param name the array's name, as for {@link NewArray}
  * @param sectorBytes the sector size that clients see, or 0 for the largest sector size of the
@@ -44,6 +44,22 @@ public record NewVolume(
    *     caller guarantees that they read as zeroes and that no array has ever used them
    */
   public void write(List<? extends BlockDevice> members, Env env) throws IOException {
+    write(members, members.size(), true, env);
+  }
+
+  /**
+   * Works like {@link #write(List, Env)}, for files that have been filled with the same data. The
+   * array does not get the mark of one that was never written.
+   *
+   * @param raidDisks the number of roles, of which those without a file are vacant
+   */
+  public void writeFilled(List<? extends BlockDevice> members, int raidDisks, Env env)
+      throws IOException {
+    write(members, raidDisks, false, env);
+  }
+
+  private void write(List<? extends BlockDevice> members, int raidDisks, boolean blank, Env env)
+      throws IOException {
     for (BlockDevice member : members) {
       DiskSizeCompatibilityChecker.checkLogicalBlockSize(member, sectorBytes);
       if (member.sizeBytes() < layout.fileBytes()) {
@@ -57,7 +73,8 @@ public record NewVolume(
             .withNodes(layout.slots())
             .withAssumeClean()
             .withChecksums(Checksums.Verify.CACHED)
-            .on(members, cluster);
-    ArrayCreation.onZeroes(request, uuid, layout.member(), sectorBytes, env).write();
+            .on(members, cluster)
+            .withRaidDisks(raidDisks);
+    ArrayCreation.onNewFiles(request, uuid, layout.member(), blank, sectorBytes, env).write();
   }
 }

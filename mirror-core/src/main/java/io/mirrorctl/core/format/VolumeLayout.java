@@ -69,7 +69,8 @@ public record VolumeLayout(long sizeBytes, int slots) {
         slots);
   }
 
-  private long dataOffsetBytes() {
+  /** Returns the offset of the data in a member file. */
+  public long dataOffsetBytes() {
     return (long) Math.ceilDiv(slots, SLOTS_PER_MIB) << 20;
   }
 

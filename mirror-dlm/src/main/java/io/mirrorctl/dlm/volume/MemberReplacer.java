@@ -303,7 +303,9 @@ final class MemberReplacer {
     PoolListings pools = context.pools().cached();
     LOG.log(
         Level.INFO,
-        "{0}: the copy in {1} is being replaced with a new one in {2}",
+        copy.replaces().orElseThrow().isVacancy()
+            ? "{0}: the missing copy is being added in {2}"
+            : "{0}: the copy in {1} is being replaced with a new one in {2}",
         ownership.record().name(),
         pools.label(copy.replaces().orElseThrow().pool()),
         pools.label(file.pool()));

@@ -12,6 +12,8 @@ import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
+import java.util.Set;
+import java.util.UUID;
 
 /**
  * Chooses the pools for new files. It prefers the pools with the most unpromised space, and never
@@ -32,8 +34,14 @@ record Placement(PoolListings pools, VolumeRecords.Snapshot records, boolean clu
    */
   record Need(long fileBytes, int sectorBytes) {}
 
-  /** Chooses the pools of a new volume. */
-  List<PoolState> forNewVolume(VolumeRequest request, Need need) throws ArrayException {
+  /**
+   * Chooses the pools of a new volume.
+   *
+   * @param preferred the pools to try first
+   * @param minMembers the number of pools that suffices if there are too few for the request
+   */
+  List<PoolState> forNewVolume(
+      VolumeRequest request, Need need, Set<UUID> preferred, int minMembers) throws ArrayException {
     List<PoolState> chosen = new ArrayList<>();
     for (String label : request.pools()) {
       PoolState pool = named(label, need);
@@ -44,33 +52,34 @@ record Placement(PoolListings pools, VolumeRecords.Snapshot records, boolean clu
       chosen.add(pool);
     }
     List<String> obstacles = new ArrayList<>();
-    for (PoolState pool : byFreeSpace()) {
+    List<PoolState> candidates = new ArrayList<>(byFreeSpace());
+    candidates.sort(Comparator.comparing(pool -> !preferred.contains(pool.pool().uuid())));
+    for (PoolState pool : candidates) {
       if (chosen.size() < request.members()) {
         obstacle(pool, need)
             .or(() -> conflict(pool, chosen))
             .ifPresentOrElse(obstacles::add, () -> chosen.add(pool));
       }
     }
-    if (chosen.size() < request.members()) {
-      throw tooFewPools(request, chosen.size(), obstacles);
+    if (chosen.size() < minMembers) {
+      throw tooFewPools(request.name(), minMembers, chosen.size(), obstacles);
     }
     return chosen;
   }
 
-  private ArrayException tooFewPools(VolumeRequest request, int found, List<String> obstacles) {
+  private ArrayException tooFewPools(String name, int needed, int found, List<String> obstacles) {
     if (pools.all().isEmpty()) {
       return ArrayException.failed(
           "%s cannot be placed, because there are no pools; add one with mirrorctl setup --pool DISK, or name the disks of the array"
-              .formatted(request.name()));
+              .formatted(name));
     }
     return ArrayException.failed(
         "%s needs %s, but %s%s; add a pool with mirrorctl setup --pool DISK, or choose a smaller --size or fewer --members"
             .formatted(
-                request.name(),
-                request.members() == 1
+                name,
+                needed == 1
                     ? "a pool"
-                    : "%d pools on different %s"
-                        .formatted(request.members(), clustered ? "hosts" : "disks"),
+                    : "%d pools on different %s".formatted(needed, clustered ? "hosts" : "disks"),
                 found == 0 ? "none can take a copy" : "only %d can take a copy".formatted(found),
                 obstacles.isEmpty() ? "" : ": " + String.join(", and ", obstacles)));
   }

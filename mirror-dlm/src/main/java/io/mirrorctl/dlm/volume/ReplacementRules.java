@@ -124,6 +124,9 @@ record ReplacementRules(
 
   /** Returns whether the failure of a copy is of a kind that allows an automatic replacement. */
   boolean isReplaceable(Copy copy) {
+    if (copy.file().isVacancy()) {
+      return true;
+    }
     return !isExcluded(copy)
         && !members.isInUse(copy.file())
         && members
@@ -140,7 +143,7 @@ record ReplacementRules(
     if (!isReplaceable(copy)) {
       return Optional.empty();
     }
-    if (drainedPools.contains(copy.file().pool())) {
+    if (copy.file().isVacancy() || drainedPools.contains(copy.file().pool())) {
       return Optional.of(Duration.ZERO);
     }
     boolean isDefective = members.cause(copy.file()).orElseThrow() == DiskFailureCause.DISK_ERROR;

@@ -20,11 +20,13 @@ import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.time.Duration;
 import java.util.ArrayList;
+import java.util.Collections;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Optional;
 import java.util.Set;
 import java.util.UUID;
+import java.util.stream.Stream;
 
 /**
  * Creates volumes, and finishes or discards those whose creation was interrupted.
@@ -54,13 +56,30 @@ final class VolumeCreator {
 
   /** Implements {@link Volumes#create}. */
   Volumes.Created create(VolumeRequest request, boolean dryRun) throws IOException {
+    return create(request, Optional.empty(), dryRun);
+  }
+
+  /** Creates a volume with data. An existing volume is refused, because its data may differ. */
+  Volumes.Created create(VolumeRequest request, VolumeContent content, boolean dryRun)
+      throws IOException {
+    return create(request, Optional.of(content), dryRun);
+  }
+
+  private Volumes.Created create(
+      VolumeRequest request, Optional<VolumeContent> content, boolean dryRun) throws IOException {
     long size = validate(request);
     while (true) {
       Optional<VolumeRecord> existing = records.latest().named(request.name());
       Optional<Volumes.Created> created = Optional.empty();
       if (existing.isEmpty()) {
-        created = createNew(request, size, dryRun);
+        awaitAbandonedFiles(request.name());
+        created = createNew(request, size, content, dryRun);
       } else if (existing.get().state() == State.READY || dryRun) {
+        if (content.isPresent()) {
+          throw ArrayException.failed(
+              "a volume named %s already exists, and --from never replaces one; use another name"
+                  .formatted(request.name()));
+        }
         created = Optional.of(repeated(request, size, existing.get()));
       } else {
         var _ = pools.refresh();
@@ -70,6 +89,16 @@ final class VolumeCreator {
       }
       if (created.isPresent()) {
         return created.get();
+      }
+    }
+  }
+
+  /** Waits briefly for the space of an interrupted attempt, so that the placement can use it. */
+  private void awaitAbandonedFiles(String name) throws IOException {
+    for (VolumeRecord record : records.current().all()) {
+      if (record.name().equals(name)
+          && record.trash().stream().anyMatch(entry -> entry.reason() == Reason.ABANDONED)) {
+        var _ = deleter.awaitRemoval(record.uuid(), CLEANUP_TIMEOUT);
       }
     }
   }
@@ -113,7 +142,8 @@ final class VolumeCreator {
   }
 
   /** Creates a volume, or returns empty if another command has taken the name in the meantime. */
-  private Optional<Volumes.Created> createNew(VolumeRequest request, long size, boolean dryRun)
+  private Optional<Volumes.Created> createNew(
+      VolumeRequest request, long size, Optional<VolumeContent> content, boolean dryRun)
       throws IOException {
     records.readDrainedPools();
     PoolSurvey survey = PoolSurvey.take(context);
@@ -133,14 +163,14 @@ final class VolumeCreator {
             if (current.named(request.name()).isPresent()) {
               return Optional.empty();
             }
-            VolumeRecord record = plan(request, uuid, size, survey, current);
+            VolumeRecord record = plan(request, uuid, size, content, survey, current);
             if (!dryRun) {
               ownership.insert(current, record);
             }
             return Optional.of(record);
           });
       if (planned.isPresent() && !dryRun) {
-        planned = Optional.of(build(ownership));
+        planned = Optional.of(build(ownership, content));
       }
       return planned.map(record -> new Volumes.Created(record, false, labelsOf(record)));
     } catch (IOException e) {
@@ -157,6 +187,7 @@ final class VolumeCreator {
       VolumeRequest request,
       UUID uuid,
       long size,
+      Optional<VolumeContent> content,
       PoolSurvey survey,
       VolumeRecords.Snapshot current)
       throws ArrayException {
@@ -168,7 +199,11 @@ final class VolumeCreator {
             VolumeSizes.ofFile(size, context.slots()).bytes(), request.sectorBytes());
     List<PoolState> chosen =
         new Placement(survey.pools(), current, context.host().cluster().isPresent())
-            .forNewVolume(request, need);
+            .forNewVolume(
+                request,
+                need,
+                content.map(VolumeContent::preferredPools).orElse(Set.of()),
+                content.isPresent() ? 1 : request.members());
     int poolSectorBytes =
         chosen.stream()
             .mapToInt(pool -> pool.status().orElseThrow().sectorBytes())
@@ -183,8 +218,10 @@ final class VolumeCreator {
         false,
         request.coherent(),
         VolumeRecord.NO_OWNER,
-        chosen.stream()
-            .map(pool -> Copy.of(context.newFile(name, uuid, pool.pool().uuid())))
+        Stream.concat(
+                chosen.stream().map(pool -> pool.pool().uuid()),
+                Collections.nCopies(request.members() - chosen.size(), VolumeFile.NO_POOL).stream())
+            .map(pool -> Copy.of(context.newFile(name, uuid, pool)))
             .toList(),
         List.of());
   }
@@ -198,7 +235,8 @@ final class VolumeCreator {
     }
   }
 
-  private VolumeRecord build(VolumeRecords.Ownership ownership) throws IOException {
+  private VolumeRecord build(VolumeRecords.Ownership ownership, Optional<VolumeContent> content)
+      throws IOException {
     VolumeRecord record = ownership.record();
     try {
       MemberFileSize size = VolumeSizes.ofFile(record.sizeBytes(), context.slots());
@@ -206,8 +244,11 @@ final class VolumeCreator {
         ownership.check();
         pools.run(file.pool(), pool -> pool.create(file.fileName().asTemporary(), size));
       }
+      if (content.isPresent()) {
+        content.get().filler().fill(ownership);
+      }
       ownership.check();
-      format(record);
+      format(record, content.isPresent());
       // A volume that was deleted in the meantime must not get final names.
       ownership.change(now -> now);
     } catch (IOException e) {
@@ -226,7 +267,7 @@ final class VolumeCreator {
     return ownership.change(now -> now.withState(State.READY).withOwner(VolumeRecord.NO_OWNER));
   }
 
-  private void format(VolumeRecord record) throws IOException {
+  private void format(VolumeRecord record, boolean isFilled) throws IOException {
     var volume =
         new NewVolume(
             record.name(),
@@ -246,7 +287,11 @@ final class VolumeCreator {
                       open.register(
                           pool.open(file.fileName().asTemporary(), new DeviceAccess.Exclusive())));
                 }
-                volume.write(devices, context.env());
+                if (isFilled) {
+                  volume.writeFilled(devices, record.files().size(), context.env());
+                } else {
+                  volume.write(devices, context.env());
+                }
               }
               return true;
             });

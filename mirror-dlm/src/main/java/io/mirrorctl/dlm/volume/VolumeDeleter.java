@@ -10,6 +10,7 @@ import java.io.IOException;
 import java.time.Duration;
 import java.util.List;
 import java.util.Optional;
+import java.util.Set;
 import java.util.UUID;
 import java.util.function.Function;
 import java.util.stream.Stream;
@@ -53,6 +54,7 @@ final class VolumeDeleter {
     // A name that a rename may still give to a file comes after the name that the file has now.
     Stream<VolumeFile> earlierNames =
         record.files().stream()
+            .filter(copy -> !copy.file().isVacancy())
             .flatMap(copy ->
                 record.state() == State.CREATING
                     ? Stream.of(copy.file().asTemporary())
@@ -138,7 +140,7 @@ final class VolumeDeleter {
     return records.locked(current -> {
       checkStray(file, current, pools);
       if (!dryRun) {
-        moveToTrash(file, current);
+        moveToTrash(file, Reason.DELETED, current);
       }
       return file;
     });
@@ -165,11 +167,37 @@ final class VolumeDeleter {
     }
   }
 
-  private void moveToTrash(VolumeFile file, VolumeRecords.Snapshot current) throws IOException {
+  /** Returns the temporary files that the given records do not list. */
+  static List<VolumeFile> orphans(PoolListings pools, VolumeRecords.Snapshot records) {
+    List<VolumeFile> temporary = pools.files().filter(file -> file.fileName().temporary()).toList();
+    Set<VolumeFile> claimed = temporary.isEmpty() ? Set.of() : records.claimedFiles();
+    return temporary.stream().filter(file -> !claimed.contains(file)).toList();
+  }
+
+  /**
+   * Moves the temporary files whose records were lost to the trash. No create that left such a file
+   * has reported success, and no array has ever used it. As for a {@link PoolSurvey}, the records
+   * must lack the file both before and after the listing.
+   */
+  void discardOrphans() throws IOException {
+    VolumeRecords.Snapshot before = records.latest();
+    PoolListings pools = context.pools().refresh();
+    for (VolumeFile file : orphans(pools, before)) {
+      boolean _ =
+          records.locked(current -> {
+            boolean isOrphan = !current.claimedFiles().contains(file);
+            if (isOrphan) {
+              moveToTrash(file, Reason.ABANDONED, current);
+            }
+            return isOrphan;
+          });
+    }
+  }
+
+  private void moveToTrash(VolumeFile file, Reason reason, VolumeRecords.Snapshot current)
+      throws IOException {
     MemberFileName name = file.fileName();
-    if (records
-        .change(current, name.array(), now -> now.withTrash(file, Reason.DELETED))
-        .isEmpty()) {
+    if (records.change(current, name.array(), now -> now.withTrash(file, reason)).isEmpty()) {
       records.insertDeleted(
           new VolumeRecord(
               name.volume(),
@@ -181,7 +209,7 @@ final class VolumeDeleter {
               false,
               VolumeRecord.NO_OWNER,
               List.of(),
-              List.of(new Trash(file, Reason.DELETED))));
+              List.of(new Trash(file, reason))));
     }
   }
 }

@@ -11,6 +11,9 @@ import java.util.UUID;
  * @param name the text of a {@link MemberFileName}
  */
 public record VolumeFile(UUID pool, String name) {
+  /** The pool of a {@linkplain #isVacancy vacancy}. */
+  static final UUID NO_POOL = new UUID(0, 0);
+
   public VolumeFile {
     requireNonNull(pool);
     var _ = MemberFileName.parse(name);
@@ -22,6 +25,14 @@ public record VolumeFile(UUID pool, String name) {
 
   public MemberFileName fileName() {
     return MemberFileName.parse(name);
+  }
+
+  /**
+   * Returns whether this is the placeholder for a member that no pool could take when its volume
+   * was created. Such a file never exists, and is replaced like a lost one.
+   */
+  boolean isVacancy() {
+    return pool.equals(NO_POOL);
   }
 
   /** Returns the identity that this file has while it is being initialized. */

@@ -158,6 +158,15 @@ final class VolumeReconciler {
       }
     }
     replacer.setLost(lost);
+    if (isCoordinator && !VolumeDeleter.orphans(pools, current).isEmpty()) {
+      steps.request(
+          "orphans",
+          "the files of interrupted creates",
+          () -> {
+            deleter.discardOrphans();
+            return true;
+          });
+    }
     requestTrashSteps(current, pools, isCoordinator);
     steps.endPass();
   }

@@ -19,7 +19,8 @@ import java.util.stream.Stream;
  * @param owner the incarnation of the node that is creating, extending or renaming files of the
  *     volume, or {@link #NO_OWNER}. Until that incarnation has finished or left the cluster, no
  *     other node does so, and nothing is removed
- * @param files the members, including those that are missing or about to be added
+ * @param files the members, including those that are missing or about to be added, and the
+ *     placeholders for those that could not be created yet
  * @param trash the files that no longer belong to the array
  */
 public record VolumeRecord(
@@ -125,9 +126,9 @@ public record VolumeRecord(
     return "_" + uuid;
   }
 
-  /** Returns the member files. */
+  /** Returns the member files, without the placeholders. */
   public List<VolumeFile> memberFiles() {
-    return files.stream().map(Copy::file).toList();
+    return files.stream().map(Copy::file).filter(file -> !file.isVacancy()).toList();
   }
 
   /** Returns the files that the record lists, in any role and under any of their names. */
@@ -142,6 +143,7 @@ public record VolumeRecord(
   private static Stream<VolumeFile> referenced(List<Copy> files, List<Trash> trash) {
     return Stream.concat(
         files.stream()
+            .filter(copy -> !copy.file().isVacancy())
             .flatMap(copy -> Stream.concat(Stream.of(copy.file()), copy.formerFile().stream())),
         trash.stream().map(Trash::file));
   }
@@ -202,6 +204,9 @@ public record VolumeRecord(
 
   /** Moves a file to the trash, or changes the reason why it is there. */
   VolumeRecord withTrash(VolumeFile file, Reason reason) {
+    if (file.isVacancy()) {
+      return without(file);
+    }
     // The former name is removed first, so that a concurrent rename cannot escape both removals.
     List<VolumeFile> names =
         Stream.concat(copy(file).flatMap(Copy::formerFile).stream(), Stream.of(file)).toList();

@@ -39,6 +39,7 @@ public final class Volumes implements AutoCloseable {
   private final VolumeRecords records;
   private final PoolInventory pools;
   private final Snapshots snapshots;
+  private final VolumeCopies copies;
   private final VolumeCreator creator;
   private final VolumeDeleter deleter;
   private final VolumeGrower grower;
@@ -63,6 +64,7 @@ public final class Volumes implements AutoCloseable {
     var collector = new TrashCollector(context);
     deleter = new VolumeDeleter(context);
     creator = new VolumeCreator(context, deleter);
+    copies = new VolumeCopies(context, creator, snapshots);
     grower = new VolumeGrower(context, snapshots);
     adopter = new FileAdopter(context);
     replacer = new MemberReplacer(context, replaceAfter);
@@ -108,6 +110,11 @@ public final class Volumes implements AutoCloseable {
 
   public Snapshots snapshots() {
     return snapshots;
+  }
+
+  /** Returns the commands that clone, export and import. */
+  public VolumeCopies copies() {
+    return copies;
   }
 
   /** Returns what this node knows about the pools and volumes, without any I/O. */

@@ -50,7 +50,8 @@ public sealed interface NodeRequest<A> {
   sealed interface Previewable<A> extends NodeRequest<A> {}
 
   /** Admits the requests about volumes, which have files of their own, to this family. */
-  sealed interface OfVolumes<A> extends Previewable<A> permits SnapshotChange, VolumeChange {}
+  sealed interface OfVolumes<A> extends Previewable<A>
+      permits SnapshotChange, VolumeChange, VolumeCopy {}
 
   /** Starts an array. */
   @JsonTypeName("assemble")

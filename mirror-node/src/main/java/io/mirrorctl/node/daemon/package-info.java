@@ -22,7 +22,8 @@
  * ScanConfig}, {@link TargetConfig}, {@link VolumeConfig}, {@link PoolConfig}, {@link
  * PoolOverview}, {@link VolumeChange.Create}, {@link VolumeChange.Created}, {@link
  * VolumeChange.Deleted}, {@link SnapshotDetail}, {@link SnapshotChange.Deleted}, {@link
- * WantedArray}, {@link NodeRequest.Assemble}, {@link HttpAddress}, {@link ArrayDetail}, {@link
- * SyncState}, {@link DiskChange} and {@link NodeEvent}. The rest may change in any release.
+ * VolumeCopy.Target}, {@link VolumeCopy.Filled}, {@link VolumeCopy.Exported}, {@link WantedArray},
+ * {@link NodeRequest.Assemble}, {@link HttpAddress}, {@link ArrayDetail}, {@link SyncState}, {@link
+ * DiskChange} and {@link NodeEvent}. The rest may change in any release.
  */
 package io.mirrorctl.node.daemon;

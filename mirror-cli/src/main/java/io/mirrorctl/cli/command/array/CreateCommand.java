@@ -23,7 +23,9 @@ import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.core.format.SuperblockArrayName;
 import io.mirrorctl.node.answer.ByteSize;
 import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.daemon.SnapshotName;
 import io.mirrorctl.node.daemon.VolumeChange;
+import io.mirrorctl.node.daemon.VolumeCopy;
 import io.mirrorctl.node.daemon.control.NodeClient;
 import io.mirrorctl.node.daemon.disks.ConcurrentDiskAccessCheck;
 import io.mirrorctl.node.daemon.disks.OpenDiskSet;
@@ -48,8 +50,10 @@ import picocli.CommandLine.Parameters;
     description = {
       "Create a volume in pools, or a RAID1 array on disks.",
       "Without disks, the node creates a volume of --size bytes in its pools. The volume reads as"
-          + " zeroes, has checksums, and starts on all nodes, now and after a reboot. The remaining"
-          + " rules apply to arrays on disks.",
+          + " zeroes, has checksums, and starts on all nodes, now and after a reboot.",
+      "With --from, the volume gets the data of a snapshot or a raw image. An existing name is"
+          + " refused, and an interrupted command leaves no volume. If too few pools can take a"
+          + " copy, the volume starts degraded. The remaining rules apply to arrays on disks.",
       "Disks that contain data are refused with exit status 4, unless you specify" + " --force.",
       "Only --start starts the array. Its members are synchronized when it is first"
           + " assembled, unless you specify --assume-clean."
@@ -57,6 +61,7 @@ import picocli.CommandLine.Parameters;
     footer = {
       "",
       "Example: mirrorctl create db --size 20G",
+      "         mirrorctl create test --from db@monday",
       "         mirrorctl create vol0 /dev/sdb /dev/sdc --checksums",
       "         mirrorctl create vol0 missing /dev/sdc   (add the first disk later)",
       "         mirrorctl create vol0 /dev/sdb /dev/sdc --cluster lab --nodes 3"
@@ -69,6 +74,7 @@ public final class CreateCommand extends DiskSubcommand {
   private static final Set<String> VOLUME_OPTIONS =
       Set.of(
           "--size",
+          "--from",
           "--members",
           "--sector-size",
           "--coherent",
@@ -101,6 +107,15 @@ public final class CreateCommand extends DiskSubcommand {
   private List<String> disks = List.of();
 
   @Option(
+      names = "--from",
+      paramLabel = "SOURCE",
+      description =
+          "Fill the volume from the snapshot VOLUME@NAME, or from a file with a raw image. Write"
+              + " ./a@b for a file whose name contains @. The volume has the size of the source,"
+              + " unless --size is larger.")
+  private @Nullable String source;
+
+  @Option(
       names = "--members",
       paramLabel = "N",
       description = "The number of copies of a volume, from 1 to 8. Default: 2.")
@@ -111,7 +126,7 @@ public final class CreateCommand extends DiskSubcommand {
       paramLabel = "N",
       description =
           "The sector size of a volume: 512 or 4096. Default: 512, unless a chosen pool is on a"
-              + " disk with 4096-byte sectors.")
+              + " disk with 4096-byte sectors. A clone keeps the sector size of its snapshot.")
   private @Nullable Integer sectorSize;
 
   @Option(
@@ -207,7 +222,7 @@ public final class CreateCommand extends DiskSubcommand {
       description =
           "Overwrite disks that contain data, which destroys that data. For a clustered"
               + " array, also accept NBD servers that do not guarantee that all nodes see the same"
-              + " data.")
+              + " data. With --from, accept a file that does not look like a raw image.")
   private boolean force;
 
   @Option(
@@ -267,6 +282,9 @@ public final class CreateCommand extends DiskSubcommand {
           "%s is a pool, and an array never mixes pools with disks; name only pools, or only disks",
           pools.getFirst());
     }
+    if (source != null) {
+      throw usage("--from creates a volume in pools, and not an array on disks; omit the disks");
+    }
     if (copies != null || sectorSize != null) {
       throw usage(
           "--members and --sector-size apply to volumes; for an array on disks, list its members and use --logical-block-size");
@@ -289,34 +307,47 @@ public final class CreateCommand extends DiskSubcommand {
 
   private ExitCode createVolume(Console console, List<String> pools)
       throws IOException, InterruptedException {
-    if (size.isMax()) {
+    if (size.isMax() && source == null) {
       throw pools.isEmpty()
           ? usage(
               "Missing required parameter: DISK for an array on disks, or --size with a size such as 20G for a volume")
           : usage("a volume needs --size with a size such as 20G");
     }
     for (OptionSpec option : spec().commandLine().getParseResult().matchedOptions()) {
-      if (!option.inherited() && !VOLUME_OPTIONS.contains(option.longestName())) {
+      boolean forcesImport = source != null && option.longestName().equals("--force");
+      if (!option.inherited() && !forcesImport && !VOLUME_OPTIONS.contains(option.longestName())) {
         throw usage("%s applies to arrays on disks, and not to volumes", option.longestName());
       }
     }
     if (sectorSize != null && sectorSize == 0) {
       throw usage("--sector-size must be 512 or 4096");
     }
-    VolumeChange.Create request =
-        parseArgument(() ->
-            new VolumeChange.Create(
-                name,
-                size.bytes(),
-                requireNonNullElse(copies, pools.isEmpty() ? 2 : pools.size()),
-                requireNonNullElse(sectorSize, 0),
-                pools,
-                coherent));
-    var creation = new VolumeCreation(node(), request, console);
-    if (dryRun) {
-      creation.preview();
+    int members = requireNonNullElse(copies, pools.isEmpty() ? 2 : pools.size());
+    int sectorBytes = requireNonNullElse(sectorSize, 0);
+    var creation = new VolumeCreation(node(), name, dryRun, console);
+    if (source == null) {
+      creation.create(
+          parseArgument(() ->
+              new VolumeChange.Create(name, size.bytes(), members, sectorBytes, pools, coherent)));
+      return ExitCode.DONE;
+    }
+    String from = source;
+    if (from.equals("-") || from.isEmpty()) {
+      throw usage(
+          "--from needs a snapshot or a file, and cannot read standard input, where an image that is cut short would go unnoticed; save the image to a file first");
+    }
+    if (!size.isMax() && size.bytes() == 0) {
+      throw usage("--size must not be smaller than the source");
+    }
+    long bytes = size.isMax() ? 0 : size.bytes();
+    VolumeCopy.Target target =
+        parseArgument(
+            () -> new VolumeCopy.Target(name, bytes, members, sectorBytes, pools, coherent));
+    if (SnapshotName.isSnapshot(from)) {
+      creation.cloneSnapshot(
+          new VolumeCopy.Clone(target, parseArgument(() -> SnapshotName.parse(from))));
     } else {
-      creation.run();
+      creation.importImage(target, Path.of(from), force);
     }
     return ExitCode.DONE;
   }

@@ -10,26 +10,82 @@ import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.PoolOverview;
 import io.mirrorctl.node.daemon.VolumeChange;
+import io.mirrorctl.node.daemon.VolumeCopy;
 import io.mirrorctl.node.daemon.control.NodeClient;
+import io.mirrorctl.node.image.ImportFile;
 import java.io.IOException;
+import java.nio.file.Path;
 
 /** Implements {@code create} without disks: the local node creates a volume in its pools. */
-record VolumeCreation(NodeClient node, VolumeChange.Create request, Console console) {
-  void preview() throws IOException, InterruptedException {
+record VolumeCreation(NodeClient node, String name, boolean dryRun, Console console) {
+  /** A call of the node. */
+  private interface Call<A> {
+    A run() throws IOException, InterruptedException;
+  }
+
+  private void preview(NodeRequest<?> request) throws IOException, InterruptedException {
     String plan = send(new NodeRequest.DryRun(request)).text();
     console.print(
         CommandOutputReport.builder()
             .data("created", false)
-            .data("name", request.array())
+            .data("name", name)
             .data("dryRun", true)
             .data("would", plan)
             .line("dry run: %s; nothing was changed".formatted(plan))
             .build());
   }
 
-  void run() throws IOException, InterruptedException {
-    VolumeChange.Created volume = send(request);
-    String name = volume.name();
+  void create(VolumeChange.Create request) throws IOException, InterruptedException {
+    if (dryRun) {
+      preview(request);
+    } else {
+      print(send(request), CommandOutputReport.builder().build(), 0);
+    }
+  }
+
+  void cloneSnapshot(VolumeCopy.Clone request) throws IOException, InterruptedException {
+    if (dryRun) {
+      preview(request);
+      return;
+    }
+    VolumeCopy.Filled clone;
+    try (var progress = new CopyProgress(console, "clone")) {
+      clone = call(() -> node.call(request, VolumeCopy.Progress.class, progress::update));
+    }
+    print(clone, request.snapshot().toString());
+  }
+
+  void importImage(VolumeCopy.Target target, Path file, boolean anyFormat)
+      throws IOException, InterruptedException {
+    VolumeCopy.Filled volume;
+    try (ImportFile image = ImportFile.open(file, anyFormat);
+        var progress = new CopyProgress(console, "import")) {
+      var request = new VolumeCopy.Import(target, image.sizeBytes());
+      if (dryRun) {
+        preview(request);
+        return;
+      }
+      progress.update(new VolumeCopy.Progress(0, request.imageBytes()));
+      volume = call(() -> node.upload(request, sink -> image.transferTo(progress.following(sink))));
+    }
+    print(volume, file.toString());
+  }
+
+  private void print(VolumeCopy.Filled filled, String source)
+      throws IOException, InterruptedException {
+    CopyProgress.noteFaults(console, filled.faults());
+    print(
+        filled.volume(),
+        CommandOutputReport.builder()
+            .field("from", "From", source)
+            .data("missingMembers", filled.missingMembers())
+            .data("faults", filled.faults())
+            .build(),
+        filled.missingMembers());
+  }
+
+  private void print(VolumeChange.Created volume, CommandOutputReport origin, int missingMembers)
+      throws IOException, InterruptedException {
     CommandOutputReport.Builder report =
         CommandOutputReport.builder()
             .line(
@@ -41,6 +97,7 @@ record VolumeCreation(NodeClient node, VolumeChange.Create request, Console cons
             .field("uuid", "UUID", MdUuid.format(volume.uuid()))
             .field("sizeBytes", "Size", volume.sizeBytes(), ByteSize.format(volume.sizeBytes()))
             .field("sectorBytes", "Sector size", volume.sectorBytes())
+            .addAll(origin)
             .table("members", volume.members().stream().map(VolumeCreation::row).toList());
     if (!volume.existed()) {
       ClusterWideCheck.Result others = ClusterWideCheck.of(node, name).awaitStarted(console);
@@ -52,7 +109,11 @@ record VolumeCreation(NodeClient node, VolumeChange.Create request, Console cons
                   .formatted(name, others.peers().isEmpty() ? "" : others.where()));
     }
     console.print(report.build());
-    if (volume.members().size() == 1) {
+    if (missingMembers > 0) {
+      console.note(
+          "%s is degraded, with %d of %d copies, because no other pool can take one now; the rest is added automatically as soon as one can, and mirrorctl status shows what is missing",
+          name, volume.members().size(), volume.members().size() + missingMembers);
+    } else if (volume.members().size() == 1) {
       console.note("a volume of one member has no redundancy until you add a second member");
     }
   }
@@ -66,7 +127,13 @@ record VolumeCreation(NodeClient node, VolumeChange.Create request, Console cons
 
   private <A> A send(NodeRequest<A> sent) throws IOException, InterruptedException {
     try (var _ = WaitReasonPrinter.start(console, node)) {
-      return node.call(sent);
+      return call(() -> node.call(sent));
+    }
+  }
+
+  private static <A> A call(Call<A> call) throws IOException, InterruptedException {
+    try {
+      return call.run();
     } catch (CommandException e) {
       throw e.code() == ExitCode.NO_NODE
           ? new CommandException(

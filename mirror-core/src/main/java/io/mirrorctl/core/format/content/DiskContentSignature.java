@@ -92,6 +92,10 @@ record DiskContentSignature(
     return bytes.equals(LVM_MAGIC);
   }
 
+  boolean isDiskImage() {
+    return description.endsWith(" disk image");
+  }
+
   boolean isExt() {
     return bytes.equals(EXT_MAGIC);
   }

@@ -20,6 +20,7 @@ import io.mirrorctl.node.daemon.NodeRequest.Outcome;
 import io.mirrorctl.node.daemon.SnapshotChange;
 import io.mirrorctl.node.daemon.SyncState;
 import io.mirrorctl.node.daemon.VolumeChange;
+import io.mirrorctl.node.daemon.VolumeCopy;
 import io.mirrorctl.node.daemon.arrays.ArrayScanCommand;
 import io.mirrorctl.node.daemon.arrays.ArrayStatusReportBuilder;
 import io.mirrorctl.node.daemon.arrays.AtRiskMemberMonitor;
@@ -36,6 +37,7 @@ import io.mirrorctl.node.daemon.inventory.IncidentRecords;
 import io.mirrorctl.node.daemon.inventory.NodeAddressRegistry;
 import io.mirrorctl.node.daemon.inventory.RememberedArrays;
 import io.mirrorctl.node.daemon.iscsi.IscsiFrontEnd;
+import io.mirrorctl.node.daemon.volumes.CopyCommands;
 import io.mirrorctl.node.daemon.volumes.NodeVolumes;
 import io.mirrorctl.node.daemon.volumes.SnapshotCommands;
 import io.mirrorctl.node.daemon.volumes.VolumeCommands;
@@ -73,6 +75,7 @@ public final class NodeRequestDispatcher {
   private final RememberedArrays remembered;
   private final VolumeCommands volumeCommands;
   private final SnapshotCommands snapshots;
+  private final CopyCommands copies;
   private final VolumeRequestFilter volumeRules;
   private final NodeAddressRegistry addressRegistry;
 
@@ -107,6 +110,7 @@ public final class NodeRequestDispatcher {
     this.remembered = remembered;
     this.volumeCommands = volumes.commands();
     this.snapshots = volumes.snapshotCommands(events);
+    this.copies = new CopyCommands(volumeCommands, config.name(), env);
     this.volumeRules = volumes.filter();
     this.addressRegistry = addressRegistry;
     this.management = new ArrayManagementCommands(slots, arrays, iscsi, peerDiskLocator, env);
@@ -135,6 +139,7 @@ public final class NodeRequestDispatcher {
       case SnapshotChange<?> r -> snapshots.execute(r);
       case NodeRequest.Snapshots _ -> snapshots.list();
       case NodeRequest.Snapshot r -> snapshots.find(r);
+      case VolumeCopy<?> r -> copies.execute(r, listener);
       case NodeRequest.Locate r -> volumeCommands.locate(r);
       case NodeRequest.Assemble r -> detail(assemble(r));
       case NodeRequest.Scan _ -> scan.run();
@@ -191,6 +196,7 @@ public final class NodeRequestDispatcher {
               DryRunDescriber.eject(membership().members(), membership().offlineNodes(), eject));
       case NodeRequest.DryRun(VolumeChange<?> change) -> new Outcome(volumeCommands.dryRun(change));
       case NodeRequest.DryRun(SnapshotChange<?> change) -> new Outcome(snapshots.dryRun(change));
+      case NodeRequest.DryRun(VolumeCopy<?> copy) -> new Outcome(copies.dryRun(copy));
       case NodeRequest.DryRun(NodeRequest.Grow grow) when volumeRules.isResize(grow) ->
           new Outcome(volumeRules.grow(grow, true));
       case NodeRequest.DryRun r -> new Outcome(management.dryRun(r.change()));

@@ -3,12 +3,14 @@ package io.mirrorctl.node.daemon.control;
 import static java.nio.charset.StandardCharsets.UTF_8;
 
 import com.google.common.base.Throwables;
+import io.mirrorctl.core.copy.ImageSink;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.CommandFailure;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.ControlSocketJsonSettings;
 import io.mirrorctl.node.daemon.NodeRequest;
+import java.io.EOFException;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.nio.ByteBuffer;
@@ -145,6 +147,22 @@ final class ControlConnection implements Runnable, ControlServer.Listener {
   @Override
   public void heartbeat() throws IOException {
     write(ByteBuffer.wrap(HEARTBEAT));
+  }
+
+  @Override
+  public void sendPiece(long offset, ByteBuffer data) throws IOException {
+    try {
+      ControlStream.writePiece(client, offset, data);
+    } catch (IOException e) {
+      throw new ClientDisconnectedException(e);
+    }
+  }
+
+  @Override
+  public void receiveImage(ImageSink sink) throws IOException {
+    if (!new ControlStream(client).readPieces(sink)) {
+      throw new ClientDisconnectedException(new EOFException("its image is incomplete"));
+    }
   }
 
   private void send(NodeReply reply) throws IOException {

@@ -1,11 +1,13 @@
 package io.mirrorctl.node.daemon.control;
 
 import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.copy.ImageSink;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.daemon.NodeRequest;
 import java.io.Closeable;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
+import java.nio.ByteBuffer;
 import java.nio.channels.SocketChannel;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
@@ -57,6 +59,16 @@ public final class ControlServer implements Closeable {
      * client is still connected.
      */
     void heartbeat() throws IOException;
+
+    /** Sends a piece of an image, and waits for as long as the client takes to accept it. */
+    default void sendPiece(long offset, ByteBuffer data) throws IOException {
+      throw new IOException("this client receives no image");
+    }
+
+    /** Passes the image that the client sends to a sink, and returns only if it is complete. */
+    default void receiveImage(ImageSink sink) throws IOException {
+      throw new IOException("this client sends no image");
+    }
   }
 
   public ControlServer(ControlSocketFile socket, Service service, Env env) {

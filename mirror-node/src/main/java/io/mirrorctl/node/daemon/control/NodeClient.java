@@ -2,18 +2,18 @@ package io.mirrorctl.node.daemon.control;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
+import io.mirrorctl.core.copy.ImageSink;
+import io.mirrorctl.core.copy.ImageSource;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.ArraySummary;
 import io.mirrorctl.node.daemon.ControlSocketJsonSettings;
 import io.mirrorctl.node.daemon.NodeRequest;
-import java.io.BufferedReader;
+import java.io.EOFException;
 import java.io.IOException;
-import java.io.InputStreamReader;
 import java.net.SocketException;
 import java.net.UnixDomainSocketAddress;
 import java.nio.ByteBuffer;
-import java.nio.channels.Channels;
 import java.nio.channels.SocketChannel;
 import java.nio.file.Files;
 import java.nio.file.NoSuchFileException;
@@ -74,21 +74,68 @@ public final class NodeClient {
   /** Sends a request like {@link #call(NodeRequest)}, and reports its progress. */
   public <P, A> A call(NodeRequest<A> nodeRequest, Class<P> progressType, Progress<P> progress)
       throws IOException, InterruptedException {
+    return download(nodeRequest, progressType, progress, NodeClient::unexpectedPiece);
+  }
+
+  /** Sends a request to which the node replies with an image, which is complete on return. */
+  public <P, A> A download(
+      NodeRequest<A> request, Class<P> progressType, Progress<P> progress, ImageSink image)
+      throws IOException, InterruptedException {
+    return exchange(
+        request,
+        (value, _) ->
+            progress.onProgress(ControlSocketJsonSettings.MAPPER.treeToValue(value, progressType)),
+        image);
+  }
+
+  /**
+   * Sends a request, and then an image when the node reports that it is ready for it. If the source
+   * fails, the connection ends, and the node discards what it has received.
+   */
+  public <A> A upload(NodeRequest<A> request, ImageSource image)
+      throws IOException, InterruptedException {
+    return exchange(
+        request, (_, channel) -> sendImage(channel, image), NodeClient::unexpectedPiece);
+  }
+
+  private void sendImage(SocketChannel channel, ImageSource image) throws IOException {
+    try {
+      image.transferTo((offset, data) -> {
+        try {
+          ControlStream.writePiece(channel, offset, data);
+        } catch (IOException e) {
+          throw disconnected(e);
+        }
+      });
+      send(channel, new byte[] {'\n'});
+    } catch (NodeDisconnectedException _) {
+      // The node has given up, and its reply, if there is one, says why.
+    }
+  }
+
+  private static void unexpectedPiece(long offset, ByteBuffer data) throws IOException {
+    throw new IOException("the node sent data that was not requested");
+  }
+
+  private interface ProgressHandler {
+    void onProgress(JsonNode value, SocketChannel channel) throws IOException, InterruptedException;
+  }
+
+  private <A> A exchange(NodeRequest<A> nodeRequest, ProgressHandler progress, ImageSink image)
+      throws IOException, InterruptedException {
     checkExists();
     // Encode the request before connecting, because the node waits only briefly for a request.
     byte[] request = encode(nodeRequest);
     try (SocketChannel channel = connect()) {
       send(channel, request);
-      var lines =
-          new BufferedReader(new InputStreamReader(Channels.newInputStream(channel), UTF_8));
-      for (String line = lines.readLine(); line != null; line = lines.readLine()) {
+      var replies = new ControlStream(channel);
+      while (replies.readPieces(image)) {
+        String line = replies.readLine();
         if (line.isEmpty()) {
           continue;
         }
         switch (ControlSocketJsonSettings.MAPPER.readValue(line, NodeReply.class)) {
-          case NodeReply.Progress p ->
-              progress.onProgress(
-                  ControlSocketJsonSettings.MAPPER.treeToValue(p.value(), progressType));
+          case NodeReply.Progress p -> progress.onProgress(p.value(), channel);
           case NodeReply.Done done -> {
             return ControlSocketJsonSettings.MAPPER.treeToValue(
                 done.value(), responseType(nodeRequest));
@@ -101,7 +148,8 @@ public final class NodeClient {
           "the node at %s sent a reply that this release does not understand: %s"
               .formatted(socket, e.getOriginalMessage()),
           e);
-    } catch (SocketException e) { // The node closed the connection with part of the request unread.
+    } catch (SocketException | EOFException e) {
+      // The node closed the connection with part of the request unread, or of a reply unsent.
       throw disconnected(e);
     }
     throw new NodeDisconnectedException(socket);

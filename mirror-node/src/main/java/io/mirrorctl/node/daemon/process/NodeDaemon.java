@@ -308,8 +308,13 @@ public final class NodeDaemon implements Closeable {
 
   /** Executes a request as if it had arrived over the control socket. */
   public <A> A execute(NodeRequest<A> request) throws IOException {
+    return execute(request, ControlServer.Listener.NO_OP);
+  }
+
+  /** Works like {@link #execute(NodeRequest)}, for a client that follows the request. */
+  public <A> A execute(NodeRequest<A> request, ControlServer.Listener client) throws IOException {
     try {
-      return dispatcher.serve(request, ControlServer.Listener.NO_OP);
+      return dispatcher.serve(request, client);
     } catch (DeviceException e) {
       throw withAdvice(e);
     } catch (InterruptedException e) {

@@ -2,6 +2,7 @@ package io.mirrorctl.node.daemon.volumes;
 
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.dlm.reconcile.ArrayState;
+import io.mirrorctl.dlm.volume.VolumeCopies;
 import io.mirrorctl.dlm.volume.VolumeFile;
 import io.mirrorctl.dlm.volume.VolumeRecord;
 import io.mirrorctl.dlm.volume.VolumeRequest;
@@ -62,7 +63,7 @@ public final class VolumeCommands {
   public Object execute(VolumeChange<?> request, Function<RunningArray, ArrayDetail> detail)
       throws IOException, InterruptedException {
     return switch (request) {
-      case VolumeChange.Create r -> create(r);
+      case VolumeChange.Create r -> start(volumes.create(requestOf(r), false));
       case VolumeChange.Delete r -> deletion.run(r.array());
       case VolumeChange.DeleteFile r -> deleteFile(r);
       case VolumeChange.AddMember r -> {
@@ -105,9 +106,12 @@ public final class VolumeCommands {
     return names.locate(request);
   }
 
-  private VolumeChange.Created create(VolumeChange.Create request)
-      throws IOException, InterruptedException {
-    Volumes.Created created = volumes.create(requestOf(request), false);
+  VolumeCopies copies() {
+    return volumes.copies();
+  }
+
+  /** Waits until a volume that has just been created runs on this node. */
+  VolumeChange.Created start(Volumes.Created created) throws IOException, InterruptedException {
     VolumeRecord volume = created.record();
     declarations.reload();
     // A repeated command does not undo an operator's stop.
@@ -136,6 +140,18 @@ public final class VolumeCommands {
   }
 
   private VolumeRequest requestOf(VolumeChange.Create request) throws IOException {
+    return resolve(
+        new VolumeRequest(
+            request.array(),
+            request.sizeBytes(),
+            request.members(),
+            request.sectorBytes(),
+            request.pools(),
+            request.coherent()));
+  }
+
+  /** Checks a request, and completes the names of its pools. */
+  VolumeRequest resolve(VolumeRequest request) throws IOException {
     if (request.coherent() && !isClustered) {
       throw new CommandException(
           ExitCode.USAGE,
@@ -146,7 +162,7 @@ public final class VolumeCommands {
       pools.add(names.pool(pool).label());
     }
     return new VolumeRequest(
-        request.array(),
+        request.name(),
         request.sizeBytes(),
         request.members(),
         request.sectorBytes(),
@@ -154,7 +170,7 @@ public final class VolumeCommands {
         request.coherent());
   }
 
-  private static String describe(Volumes.Created plan) {
+  static String describe(Volumes.Created plan) {
     VolumeRecord volume = plan.record();
     return (plan.existed()
             ? "the volume %s already exists, with %s and %d-byte sectors in %s"

@@ -1,0 +1,9 @@
+/**
+ * Verified reading of snapshots, and the filling of new volumes; see docs/protocols/copies.md.
+ *
+ * <p>Not API: may change in any release.
+ */
+@NullMarked
+package io.mirrorctl.core.copy;
+
+import org.jspecify.annotations.NullMarked;

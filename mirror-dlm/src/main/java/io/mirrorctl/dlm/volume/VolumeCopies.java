@@ -1,0 +1,279 @@
+package io.mirrorctl.dlm.volume;
+
+import com.google.common.io.Closer;
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.DeviceAccess;
+import io.mirrorctl.core.block.WriteOption;
+import io.mirrorctl.core.copy.CopyFault;
+import io.mirrorctl.core.copy.ImageSink;
+import io.mirrorctl.core.copy.ImageSource;
+import io.mirrorctl.core.copy.MemberFiller;
+import io.mirrorctl.core.copy.SnapshotCopy;
+import io.mirrorctl.core.copy.SnapshotReader;
+import io.mirrorctl.core.format.VolumeLayout;
+import io.mirrorctl.core.pool.Pool;
+import io.mirrorctl.core.pool.PoolException;
+import io.mirrorctl.core.pool.SnapshotDescription;
+import io.mirrorctl.core.pool.SnapshotId;
+import io.mirrorctl.dlm.log.Slf4jLoggerBridge;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.util.ArrayList;
+import java.util.Comparator;
+import java.util.HashSet;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.Set;
+import java.util.UUID;
+
+/**
+ * Reads snapshots, and creates volumes from snapshots and raw images; see docs/protocols/copies.md.
+ * A copy holds no lock, and takes as long as it needs.
+ *
+ * <p>In the {@link VolumeRequest} of a clone or an import, a size of 0 stands for that of the
+ * source. If too few pools can take a member, the volume starts degraded.
+ *
+ * <p>Threading: any thread. All methods block.
+ */
+public final class VolumeCopies {
+  private static final System.Logger LOG = Slf4jLoggerBridge.of(VolumeCopies.class);
+
+  /**
+   * A snapshot to read.
+   *
+   * @param localHost the host whose copy is the cheapest to read
+   */
+  public record Source(String volume, String name, String localHost) {}
+
+  /** The outcome of a clone, with the faults that were found in the copies of the snapshot. */
+  public record Cloned(Volumes.Created volume, List<CopyFault> faults) {}
+
+  /** The receiver of a clone's progress. An exception cancels the clone. */
+  @FunctionalInterface
+  public interface Progress {
+    void report(long doneBytes, long totalBytes) throws IOException;
+  }
+
+  /** A snapshot's reader, and its copies by pool. */
+  private record Opened(SnapshotReader reader, Map<UUID, SnapshotCopy> copies) {}
+
+  private final VolumeContext context;
+  private final VolumeCreator creator;
+  private final Snapshots snapshots;
+
+  VolumeCopies(VolumeContext context, VolumeCreator creator, Snapshots snapshots) {
+    this.context = context;
+    this.creator = creator;
+    this.snapshots = snapshots;
+  }
+
+  /** Opens a ready snapshot, which cannot be deleted until the reader is closed. */
+  public SnapshotReader open(Source source) throws IOException {
+    return openCopies(source).reader();
+  }
+
+  private Opened openCopies(Source source) throws IOException {
+    SnapshotInfo snapshot = snapshots.ready(source.volume(), source.name());
+    SnapshotId id = snapshot.record().id();
+    List<SnapshotInfo.Copy> present = new ArrayList<>(snapshot.presentCopies());
+    present.sort(Comparator.comparing(copy -> !copy.label().startsWith(source.localHost() + ":")));
+    Map<UUID, SnapshotCopy> copies = new LinkedHashMap<>();
+    for (SnapshotInfo.Copy copy : present) {
+      copies.put(
+          copy.pool(),
+          new SnapshotCopy(
+              "%s in %s".formatted(copy.path().orElse(copy.file()), copy.label()),
+              () -> pool(copy.pool()).images().openImage(id),
+              () -> pool(copy.pool()).images().openManifest(id)));
+    }
+    return new Opened(new SnapshotReader(id, List.copyOf(copies.values()), context.env()), copies);
+  }
+
+  private Pool pool(UUID uuid) throws PoolException {
+    return context.pools().usable(uuid).pool();
+  }
+
+  /** Creates an independent volume with the verified data and the sector size of a snapshot. */
+  public Cloned cloneSnapshot(
+      VolumeRequest request, Source source, Progress progress, boolean dryRun) throws IOException {
+    Opened snapshot = openCopies(source);
+    try (SnapshotReader reader = snapshot.reader()) {
+      SnapshotDescription original = reader.description();
+      if (request.sectorBytes() != 0 && request.sectorBytes() != original.sectorBytes()) {
+        throw ArrayException.failed(
+            "%s has sectors of %d bytes, which a clone keeps; omit --sector-size"
+                .formatted(original.id().label(), original.sectorBytes()));
+      }
+      var content =
+          new VolumeContent(
+              snapshot.copies().keySet(), ownership -> fillClone(ownership, snapshot, progress));
+      Volumes.Created volume =
+          creator.create(
+              fitted(request, original.sizeBytes(), original.sectorBytes()), content, dryRun);
+      return new Cloned(volume, reader.faults());
+    }
+  }
+
+  /**
+   * Creates a volume from a raw image, with sectors of 512 bytes unless the request has a size.
+   *
+   * @param image is read only after all checks have passed, and not in a dry run
+   */
+  public Volumes.Created importImage(
+      VolumeRequest request, long imageBytes, ImageSource image, boolean dryRun)
+      throws IOException {
+    int sectorBytes = request.sectorBytes() == 0 ? 512 : request.sectorBytes();
+    var content =
+        new VolumeContent(Set.of(), ownership -> fill(ownership, image, Map.of(), Set.of()));
+    return creator.create(fitted(request, imageBytes, sectorBytes), content, dryRun);
+  }
+
+  private static VolumeRequest fitted(VolumeRequest request, long sourceBytes, int sectorBytes)
+      throws ArrayException {
+    if (request.sizeBytes() != 0 && request.sizeBytes() < sourceBytes) {
+      throw ArrayException.failed(
+          "the source has %s (%d bytes), which does not fit into a volume of %s; omit --size, or choose a larger one"
+              .formatted(
+                  VolumeSizes.format(sourceBytes),
+                  sourceBytes,
+                  VolumeSizes.format(request.sizeBytes())));
+    }
+    return new VolumeRequest(
+        request.name(),
+        request.sizeBytes() == 0
+            ? Math.max(sourceBytes, VolumeLayout.MIN_BYTES)
+            : request.sizeBytes(),
+        request.members(),
+        sectorBytes,
+        request.pools(),
+        request.coherent());
+  }
+
+  private void fillClone(VolumeRecords.Ownership ownership, Opened snapshot, Progress progress)
+      throws IOException {
+    SnapshotDescription original = snapshot.reader().description();
+    Map<VolumeFile, SnapshotCopy> shared = new LinkedHashMap<>();
+    Set<VolumeFile> spoiled = new HashSet<>();
+    for (VolumeFile file : ownership.record().memberFiles()) {
+      SnapshotCopy copy = snapshot.copies().get(file.pool());
+      if (copy != null && share(ownership, original, file, progress)) {
+        shared.put(file, copy);
+      } else if (copy != null) {
+        spoiled.add(file);
+      }
+    }
+    ImageSource reporting =
+        sink ->
+            snapshot
+                .reader()
+                .transferTo((offset, data) -> {
+                  progress.report(offset + data.remaining(), original.sizeBytes());
+                  sink.accept(offset, data);
+                });
+    fill(ownership, reporting, shared, spoiled);
+  }
+
+  /** Clones an image into a file of the same pool, and returns false if the pool has refused. */
+  private boolean share(
+      VolumeRecords.Ownership ownership,
+      SnapshotDescription image,
+      VolumeFile file,
+      Progress progress)
+      throws IOException {
+    long dataOffset = layoutOf(ownership.record()).dataOffsetBytes();
+    try {
+      for (long next = 0; next < image.sizeBytes(); ) {
+        checkWanted(ownership);
+        progress.report(0, image.sizeBytes());
+        long from = next;
+        next =
+            context
+                .pools()
+                .call(
+                    file.pool(),
+                    pool ->
+                        pool.images()
+                            .cloneInto(
+                                image.id(), file.fileName().asTemporary(), dataOffset, from));
+      }
+      return true;
+    } catch (PoolException e) {
+      // After any other failure, the request may still be running, and overwrite verified data.
+      if (e.reason() != PoolException.Reason.FAILED
+          && e.reason() != PoolException.Reason.NOT_SUPPORTED) {
+        throw e;
+      }
+      LOG.log(
+          Level.WARNING,
+          "{0} is copied instead of shared: {1}",
+          image.id().label(),
+          e.getMessage());
+      return false;
+    }
+  }
+
+  /**
+   * Fills and verifies the temporary files.
+   *
+   * @param shared the files that already share the blocks of a snapshot's copy
+   * @param spoiled the files that hold an unknown part of a copy, and are erased first
+   */
+  private void fill(
+      VolumeRecords.Ownership ownership,
+      ImageSource image,
+      Map<VolumeFile, SnapshotCopy> shared,
+      Set<VolumeFile> spoiled)
+      throws IOException {
+    VolumeRecord record = ownership.record();
+    VolumeLayout layout = layoutOf(record);
+    try (Closer open = Closer.create()) {
+      List<MemberFiller.Member> members = new ArrayList<>();
+      for (VolumeFile file : record.memberFiles()) {
+        BlockDevice device =
+            open.register(
+                pool(file.pool())
+                    .open(file.fileName().asTemporary(), new DeviceAccess.Exclusive()));
+        if (spoiled.contains(file)) {
+          device.writeZeroes(layout.dataOffsetBytes(), layout.sizeBytes(), WriteOption.NONE);
+        }
+        members.add(
+            new MemberFiller.Member(
+                device, Optional.ofNullable(shared.get(file)).map(copy -> copy::reportDamage)));
+      }
+      MemberFiller.fill(
+          members,
+          layout,
+          record.uuid(),
+          sink -> image.transferTo(whileWanted(ownership, sink)),
+          context.env());
+    }
+  }
+
+  private ImageSink whileWanted(VolumeRecords.Ownership ownership, ImageSink sink) {
+    return (offset, data) -> {
+      checkWanted(ownership);
+      sink.accept(offset, data);
+    };
+  }
+
+  /** Ends a copy whose volume has been deleted, or whose node has left the cluster. */
+  private void checkWanted(VolumeRecords.Ownership ownership) throws IOException {
+    ownership.check();
+    if (context
+        .records()
+        .cached()
+        .find(ownership.record().uuid())
+        .filter(VolumeRecord::exists)
+        .isEmpty()) {
+      // The cached records can be outdated, so the stored record decides.
+      ownership.change(now -> now);
+    }
+  }
+
+  private VolumeLayout layoutOf(VolumeRecord record) {
+    return new VolumeLayout(record.sizeBytes(), context.slots());
+  }
+}

@@ -1,0 +1,122 @@
+package io.mirrorctl.node.daemon;
+
+import static com.google.common.base.Preconditions.checkArgument;
+import static java.util.Objects.requireNonNull;
+
+import com.fasterxml.jackson.annotation.JsonIgnoreProperties;
+import com.fasterxml.jackson.annotation.JsonTypeName;
+import java.util.List;
+import java.util.UUID;
+
+/**
+ * A {@link NodeRequest} that copies the data of a snapshot or a raw image. It has no time limit,
+ * and is cancelled if the client disconnects. Nodes of earlier releases reject these requests.
+ *
+ * @param <A> the type of the node's response
+ */
+public sealed interface VolumeCopy<A> extends NodeRequest.OfVolumes<A> {
+
+  /**
+   * The volume that a clone or an import creates.
+   *
+   * @param sizeBytes a size that is at least that of the source, or 0 for the size of the source
+   * @param members the number of copies. If fewer pools can take one, the volume starts degraded
+   * @param sectorBytes 512 or 4096, or 0 for that of the snapshot or, in an import, for 512
+   * @param pools the pool of each copy, or an empty list to choose the pools automatically
+   * @param coherent whether the requests of different nodes are serialized
+   */
+  record Target(
+      String name,
+      long sizeBytes,
+      int members,
+      int sectorBytes,
+      List<String> pools,
+      boolean coherent) {
+    public Target {
+      pools = List.copyOf(pools);
+      VolumeChange.Create _ =
+          new VolumeChange.Create(
+              name, sizeBytes == 0 ? 1 : sizeBytes, members, sectorBytes, pools, coherent);
+    }
+
+    /** Returns a volume like its source, with two copies in automatically chosen pools. */
+    public static Target of(String name) {
+      return new Target(name, 0, 2, 0, List.of(), false);
+    }
+
+    /** Returns a copy with a size, whose part after the source reads as zeroes. */
+    public Target withSize(long bytes) {
+      return new Target(name, bytes, members, sectorBytes, pools, coherent);
+    }
+
+    /** Returns a copy with another number of copies. */
+    public Target withMembers(int count) {
+      return new Target(name, sizeBytes, count, sectorBytes, pools, coherent);
+    }
+
+    /** Returns a copy with a sector size of 512 or 4096 bytes. */
+    public Target withSectorSize(int bytes) {
+      return new Target(name, sizeBytes, members, bytes, pools, coherent);
+    }
+
+    /** Returns a copy that places one member in each of the given pools. */
+    public Target withPools(String... names) {
+      return new Target(name, sizeBytes, names.length, sectorBytes, List.of(names), coherent);
+    }
+
+    /** Returns a copy that sets whether the requests of different nodes are serialized. */
+    public Target withCoherent(boolean value) {
+      return new Target(name, sizeBytes, members, sectorBytes, pools, value);
+    }
+  }
+
+  /** The progress that the node reports. */
+  record Progress(long doneBytes, long totalBytes) {}
+
+  /** Creates a volume from a snapshot, and starts it on this node. */
+  @JsonTypeName("clone-snapshot")
+  record Clone(Target volume, SnapshotName snapshot) implements VolumeCopy<Filled> {
+    public Clone {
+      requireNonNull(volume, "no volume given");
+      requireNonNull(snapshot, "no snapshot given");
+    }
+  }
+
+  /**
+   * Creates a volume from a raw image, and starts it on this node. The client sends the image after
+   * the node's first progress report.
+   */
+  @JsonTypeName("import-image")
+  record Import(Target volume, long imageBytes) implements VolumeCopy<Filled> {
+    public Import {
+      requireNonNull(volume, "no volume given");
+      checkArgument(imageBytes > 0, "the image is empty");
+    }
+  }
+
+  /**
+   * A volume that a clone or an import has created.
+   *
+   * @param missingMembers the number of copies that are added as soon as a pool can take them
+   * @param faults describes each copy of the snapshot in which a fault was found and bypassed
+   */
+  @JsonIgnoreProperties(ignoreUnknown = true)
+  record Filled(VolumeChange.Created volume, int missingMembers, List<String> faults) {}
+
+  /** Sends the verified image of a snapshot to the client, after one progress report. */
+  @JsonTypeName("export-snapshot")
+  record Export(SnapshotName snapshot) implements VolumeCopy<Exported> {
+    public Export {
+      requireNonNull(snapshot, "no snapshot given");
+    }
+  }
+
+  /**
+   * A snapshot that has been exported completely.
+   *
+   * @param sectorBytes the sector size, which a raw image does not record
+   * @param faults describes each copy of the snapshot in which a fault was found and bypassed
+   */
+  @JsonIgnoreProperties(ignoreUnknown = true)
+  record Exported(UUID uuid, long sizeBytes, int sectorBytes, List<String> faults) {}
+}

@@ -1,0 +1,144 @@
+package io.mirrorctl.node.daemon.volumes;
+
+import io.mirrorctl.core.copy.CopyFault;
+import io.mirrorctl.core.copy.ImageSource;
+import io.mirrorctl.core.copy.SnapshotReader;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.pool.SnapshotDescription;
+import io.mirrorctl.dlm.volume.VolumeCopies;
+import io.mirrorctl.dlm.volume.VolumeRequest;
+import io.mirrorctl.dlm.volume.Volumes;
+import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.daemon.SnapshotName;
+import io.mirrorctl.node.daemon.VolumeCopy;
+import io.mirrorctl.node.daemon.control.ControlServer;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.util.List;
+
+/**
+ * Executes the requests of {@link VolumeCopy}, and their dry runs.
+ *
+ * <p>Threading: any thread.
+ */
+public final class CopyCommands {
+  private static final System.Logger LOG = System.getLogger(CopyCommands.class.getName());
+  private static final long PROGRESS_INTERVAL_MILLIS = 200;
+
+  private final VolumeCopies copies;
+  private final VolumeCommands volumes;
+  private final String host;
+  private final Env env;
+
+  /**
+   * Creates the handler.
+   *
+   * @param host the name that this node's pools have before the colon
+   */
+  public CopyCommands(VolumeCommands volumes, String host, Env env) {
+    this.copies = volumes.copies();
+    this.volumes = volumes;
+    this.host = host;
+    this.env = env;
+  }
+
+  /** Executes a request, and returns the response that it declares. */
+  public Object execute(VolumeCopy<?> request, ControlServer.Listener client)
+      throws IOException, InterruptedException {
+    return switch (request) {
+      case VolumeCopy.Clone r -> {
+        VolumeCopies.Cloned clone = cloneSnapshot(r, client, false);
+        yield start(clone.volume(), r.volume(), report(r.snapshot(), clone.faults()));
+      }
+      case VolumeCopy.Import r -> start(importImage(r, client, false), r.volume(), List.of());
+      case VolumeCopy.Export r -> export(r.snapshot(), client);
+    };
+  }
+
+  /** Describes what a request would do. */
+  public String dryRun(VolumeCopy<?> request) throws IOException {
+    ControlServer.Listener nobody = ControlServer.Listener.NO_OP;
+    return switch (request) {
+      case VolumeCopy.Clone r -> describe(cloneSnapshot(r, nobody, true).volume(), r.volume());
+      case VolumeCopy.Import r -> describe(importImage(r, nobody, true), r.volume());
+      case VolumeCopy.Export _ ->
+          throw new CommandException(ExitCode.USAGE, "an export has no dry run");
+    };
+  }
+
+  private static String describe(Volumes.Created plan, VolumeCopy.Target target) {
+    return VolumeCommands.describe(plan)
+        + (plan.pools().size() < target.members() ? ", and would start degraded" : "");
+  }
+
+  private VolumeCopies.Cloned cloneSnapshot(
+      VolumeCopy.Clone request, ControlServer.Listener client, boolean dryRun) throws IOException {
+    var progress =
+        new VolumeCopies.Progress() {
+          private long dueMillis = env.millis();
+
+          @Override
+          public void report(long doneBytes, long totalBytes) throws IOException {
+            if (env.millis() >= dueMillis) {
+              dueMillis = env.millis() + PROGRESS_INTERVAL_MILLIS;
+              client.progress(new VolumeCopy.Progress(doneBytes, totalBytes));
+            }
+          }
+        };
+    return copies.cloneSnapshot(
+        requestOf(request.volume()), sourceOf(request.snapshot()), progress, dryRun);
+  }
+
+  private Volumes.Created importImage(
+      VolumeCopy.Import request, ControlServer.Listener client, boolean dryRun) throws IOException {
+    ImageSource image =
+        sink -> {
+          client.progress(new VolumeCopy.Progress(0, request.imageBytes()));
+          client.receiveImage(sink);
+        };
+    return copies.importImage(requestOf(request.volume()), request.imageBytes(), image, dryRun);
+  }
+
+  private VolumeCopy.Filled start(
+      Volumes.Created volume, VolumeCopy.Target target, List<String> faults)
+      throws IOException, InterruptedException {
+    return new VolumeCopy.Filled(
+        volumes.start(volume), target.members() - volume.pools().size(), faults);
+  }
+
+  private VolumeCopy.Exported export(SnapshotName name, ControlServer.Listener client)
+      throws IOException {
+    try (SnapshotReader reader = copies.open(sourceOf(name))) {
+      SnapshotDescription snapshot = reader.description();
+      client.progress(new VolumeCopy.Progress(0, snapshot.sizeBytes()));
+      reader.transferTo(client::sendPiece);
+      return new VolumeCopy.Exported(
+          snapshot.id().uuid(),
+          snapshot.sizeBytes(),
+          snapshot.sectorBytes(),
+          report(name, reader.faults()));
+    }
+  }
+
+  private static List<String> report(SnapshotName snapshot, List<CopyFault> faults) {
+    List<String> texts = faults.stream().map(CopyFault::describe).toList();
+    texts.forEach(text -> LOG.log(Level.WARNING, "{0}: {1}", snapshot, text));
+    return texts;
+  }
+
+  private VolumeCopies.Source sourceOf(SnapshotName snapshot) {
+    return new VolumeCopies.Source(snapshot.volume(), snapshot.name(), host);
+  }
+
+  private VolumeRequest requestOf(VolumeCopy.Target target) throws IOException {
+    return volumes.resolve(
+        new VolumeRequest(
+            target.name(),
+            target.sizeBytes(),
+            target.members(),
+            target.sectorBytes(),
+            target.pools(),
+            target.coherent()));
+  }
+}

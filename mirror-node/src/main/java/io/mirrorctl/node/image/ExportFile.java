@@ -1,0 +1,212 @@
+package io.mirrorctl.node.image;
+
+import static java.nio.file.LinkOption.NOFOLLOW_LINKS;
+
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.copy.DataRuns;
+import io.mirrorctl.core.env.Await;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.pool.PoolMarker;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.nio.ByteBuffer;
+import java.nio.channels.FileChannel;
+import java.nio.file.FileAlreadyExistsException;
+import java.nio.file.FileSystemException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.nio.file.StandardCopyOption;
+import java.nio.file.StandardOpenOption;
+import java.nio.file.attribute.PosixFilePermissions;
+import java.util.HexFormat;
+import java.util.Set;
+import java.util.concurrent.CompletableFuture;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * An export to a sparse file with mode 0600. The image is written under a name that ends in {@code
+ * .partial}, and gets its own name only when it is complete and durable.
+ *
+ * <p>Threading: one thread at a time, apart from {@link #close}.
+ */
+public final class ExportFile implements ExportTarget {
+  /** The amount of data after which writeback starts, so that little remains for the end. */
+  private static final long WRITEBACK_BYTES = 32 << 20;
+
+  /** Leaves room for the suffix within 255 bytes, even if every character takes three. */
+  private static final int MAX_PREFIX_CHARACTERS = 64;
+
+  private final Path target;
+  private final Path temporary;
+  private final boolean replace;
+  private final Env env;
+  private @Nullable FileChannel channel;
+  private boolean closed;
+  private CompletableFuture<Boolean> writeback = CompletableFuture.completedFuture(true);
+  private long unsyncedBytes;
+  private long endOfData;
+
+  /**
+   * Checks the destination, but creates no file yet.
+   *
+   * @param replace whether an existing regular file is replaced
+   * @throws ArrayException if the path must not be written
+   */
+  public ExportFile(Path path, boolean replace, Env env) throws IOException {
+    this.replace = replace;
+    this.env = env;
+    target = resolve(path.toAbsolutePath());
+    check();
+    String name = target.getFileName().toString();
+    int kept = Math.min(name.codePointCount(0, name.length()), MAX_PREFIX_CHARACTERS);
+    temporary =
+        target.resolveSibling(
+            "%s.%s.partial"
+                .formatted(
+                    name.substring(0, name.offsetByCodePoints(0, kept)),
+                    HexFormat.of().toHexDigits(env.random().nextInt())));
+  }
+
+  /** Follows symbolic links, so that the checks apply to the file that would be replaced. */
+  private static Path resolve(Path path) throws IOException {
+    if (Files.isDirectory(path)) {
+      throw ArrayException.failed("%s is a directory; name a file in it".formatted(path));
+    }
+    if (Files.isRegularFile(path)) {
+      return path.toRealPath();
+    }
+    Path directory = path.resolveSibling(".").toRealPath();
+    return directory.resolve(path.getFileName());
+  }
+
+  private void check() throws IOException {
+    boolean exists = Files.exists(target, NOFOLLOW_LINKS);
+    if ((exists && !Files.isRegularFile(target, NOFOLLOW_LINKS))
+        || (target.startsWith("/dev") && !target.startsWith("/dev/shm"))) {
+      throw ArrayException.refused(
+          "%s is not a regular file, and export never replaces a device, a pipe or a broken link; name a file, or - for standard output"
+              .formatted(target));
+    }
+    for (Path above = target.getParent(); above != null; above = above.getParent()) {
+      if (Files.exists(above.resolve(PoolMarker.FILE_NAME), NOFOLLOW_LINKS)) {
+        throw ArrayException.refused(
+            "%s is in the pool at %s, where export never writes; name a file on other storage"
+                .formatted(target, above));
+      }
+    }
+    if (exists && !replace) {
+      throw exists();
+    }
+  }
+
+  private ArrayException exists() {
+    return ArrayException.refused(
+        "%s already exists; name another file, or add --force to replace it".formatted(target));
+  }
+
+  /** Returns the path that the finished image has. */
+  public Path path() {
+    return target;
+  }
+
+  private synchronized FileChannel channel() throws IOException {
+    if (closed) {
+      throw new IOException("the export was interrupted");
+    }
+    if (channel == null) {
+      channel =
+          FileChannel.open(
+              temporary,
+              Set.of(StandardOpenOption.CREATE_NEW, StandardOpenOption.WRITE),
+              PosixFilePermissions.asFileAttribute(PosixFilePermissions.fromString("rw-------")));
+    }
+    return channel;
+  }
+
+  @Override
+  public void accept(long offset, ByteBuffer data) throws IOException {
+    FileChannel file = channel();
+    try {
+      DataRuns.forEach(offset, data, (at, run) -> write(file, at, run));
+      if (unsyncedBytes >= WRITEBACK_BYTES && writeback.isDone()) {
+        // The kernel reports an error of the writeback only once.
+        boolean _ = Await.join(writeback);
+        unsyncedBytes = 0;
+        writeback =
+            Await.start(
+                env.ioOrHere(),
+                () -> {
+                  file.force(false);
+                  return true;
+                });
+      }
+    } catch (IOException e) {
+      throw writeFailure(e);
+    }
+  }
+
+  private void write(FileChannel file, long offset, ByteBuffer data) throws IOException {
+    unsyncedBytes += data.remaining();
+    for (endOfData = offset; data.hasRemaining(); ) {
+      endOfData += file.write(data, endOfData);
+    }
+  }
+
+  @Override
+  public void finish(long sizeBytes) throws IOException {
+    FileChannel file = channel();
+    try {
+      if (endOfData < sizeBytes) {
+        // A channel cannot extend a file without writing, and truncating frees the written block.
+        write(file, sizeBytes, ByteBuffer.allocate(1));
+        file.truncate(sizeBytes);
+      }
+      boolean _ = Await.join(writeback);
+      file.force(true);
+      file.close();
+    } catch (IOException e) {
+      throw writeFailure(e);
+    }
+    check();
+    rename();
+    try (FileChannel directory = FileChannel.open(target.resolveSibling("."))) {
+      directory.force(true);
+    }
+  }
+
+  private void rename() throws IOException {
+    if (replace) {
+      Files.move(temporary, target, StandardCopyOption.ATOMIC_MOVE);
+      return;
+    }
+    try {
+      // Unlike a rename, a link never replaces a file that has appeared since the check.
+      Files.createLink(target, temporary);
+      Files.deleteIfExists(temporary);
+    } catch (FileAlreadyExistsException _) {
+      throw exists();
+    } catch (FileSystemException noHardLinks) {
+      Files.move(temporary, target);
+    }
+  }
+
+  private IOException writeFailure(IOException cause) {
+    return new IOException(
+        "%s cannot be written: %s; check the free space and the largest file size of its file system, and repeat the command"
+            .formatted(target, cause.getMessage() == null ? "interrupted" : cause.getMessage()),
+        cause);
+  }
+
+  @Override
+  public synchronized void close() {
+    closed = true;
+    try (FileChannel file = channel) {
+      if (file != null) {
+        Files.deleteIfExists(temporary);
+      }
+    } catch (IOException e) {
+      System.getLogger(ExportFile.class.getName())
+          .log(Level.WARNING, "cannot remove {0}: {1}", temporary, e.getMessage());
+    }
+  }
+}

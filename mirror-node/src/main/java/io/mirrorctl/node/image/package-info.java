@@ -1,0 +1,10 @@
+/**
+ * The files of raw images, which an import reads and an export writes in the process of the command
+ * rather than that of the node.
+ *
+ * <p>Not API: may change in any release.
+ */
+@NullMarked
+package io.mirrorctl.node.image;
+
+import org.jspecify.annotations.NullMarked;
