@@ -50,14 +50,21 @@ class SnapshotCrashSimulationTest {
   /** The nodes whose clients may see errors, because a fault was injected into them. */
   private final List<SimulatedVolumeNode> victims = new ArrayList<>();
 
-  private int setUp(Fault fault, long seed) throws IOException {
+  private static int firstStep(Fault fault, long seed) {
+    return Math.floorMod(seed + fault.name().hashCode(), STRIDE);
+  }
+
+  private void prepare(Fault fault, long seed) throws IOException {
+    // A member that fails too often is not re-added, so each such fault gets a new cluster.
+    if (world != null && fault != Fault.KILL_POOL && fault != Fault.HANG_POOL) {
+      return;
+    }
     world =
         fault == Fault.KILL_SINGLE_HOST
             ? SimulatedVolumes.singleHost(seed, 2)
             : SimulatedVolumes.cluster(seed, 2);
     world.setReplaceAfter(Optional.empty());
     snapshots = new SimulatedSnapshots(world);
-    return Math.floorMod(seed + fault.name().hashCode(), STRIDE);
   }
 
   private void inject(Fault fault, SimulatedVolumes.Step step) {
@@ -108,6 +115,9 @@ class SnapshotCrashSimulationTest {
     assertThat(snapshots.writes().failedOn())
         .as("the nodes on which writes failed")
         .isSubsetOf(victims);
+    if (fault == Fault.KILL_POOL || fault == Fault.RESTART_POOL || fault == Fault.HANG_POOL) {
+      assertThat(world.incarnations()).as("no node has halted").hasSize(3);
+    }
     if (result.isDone() && !result.isCompletedExceptionally()) {
       results.add(result.join());
     }
@@ -117,8 +127,9 @@ class SnapshotCrashSimulationTest {
   @ParameterizedTest
   @MethodSource("faults")
   void anInterruptedSnapshotIsConsistentOrLeavesNothing(Fault fault, long seed) throws IOException {
-    int step = setUp(fault, seed);
+    int step = firstStep(fault, seed);
     for (boolean interrupted = true; interrupted; step += STRIDE) {
+      prepare(fault, seed);
       List<Object> results = new ArrayList<>();
       interrupted = interrupt(fault, step, snapshots.taking("s"), results);
       List<SnapshotInfo> all = snapshots.awaitSettled();
@@ -132,16 +143,14 @@ class SnapshotCrashSimulationTest {
       assertThat(snapshots.awaitSettled()).isEmpty();
     }
     assertThat(step).isGreaterThanOrEqualTo(18);
-    if (fault == Fault.KILL_POOL || fault == Fault.RESTART_POOL || fault == Fault.HANG_POOL) {
-      assertThat(world.incarnations()).as("no node has halted").hasSize(3);
-    }
   }
 
   @ParameterizedTest
   @MethodSource("faults")
   void anInterruptedDeleteRemovesAllCopiesOrNone(Fault fault, long seed) throws IOException {
-    int step = setUp(fault, seed);
+    int step = firstStep(fault, seed);
     for (boolean interrupted = true; interrupted; step += 2 * STRIDE - 1) {
+      prepare(fault, seed);
       var _ = snapshots.take("s");
       List<Object> results = new ArrayList<>();
       interrupted =
