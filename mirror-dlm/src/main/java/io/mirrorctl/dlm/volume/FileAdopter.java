@@ -68,7 +68,8 @@ final class FileAdopter {
           name,
           array,
           survey,
-          "if the recorded volume is the current one, run mirrorctl assemble " + name);
+          "if the recorded volume is the current one, run mirrorctl assemble %s --remember"
+              .formatted(name));
     }
     VolumeRecord complete = finishRenames(claimUnlisted(record, survey));
     PoolListings listings = complete.equals(record) ? survey.pools() : pools.refresh();

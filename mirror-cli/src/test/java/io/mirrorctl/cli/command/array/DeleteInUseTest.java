@@ -153,7 +153,7 @@ class DeleteInUseTest {
     stopEverywhere();
     assertRefused();
 
-    serving.run(0, "assemble", "db");
+    serving.run(0, "assemble", "db", "--remember");
     admitted(() -> NbdDevice.attach(serving.uri("db"), CONFIG, CLIENT, true, env)).detach();
     eventually(() -> serving.run(0, "stop", "db"));
     deleting.run(0, "delete", "db", "--force");

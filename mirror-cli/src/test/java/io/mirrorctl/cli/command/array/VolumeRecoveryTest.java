@@ -82,6 +82,28 @@ class VolumeRecoveryTest {
   }
 
   @Test
+  void theOldVolumeOfAReusedNameWaitsForThePoolOfTheNewOne() throws Exception {
+    create("db", "a");
+    host.write("db", 1);
+    String backup = Files.readString(record);
+    host.run(0, "stop", "db", "--forget");
+    Path old = host.files("a").getFirst();
+    Path away = Files.move(old, directory.resolve("away"));
+    create("db", "b");
+    host.write("db", 2);
+    host.stop();
+    Files.move(away, old);
+    Files.writeString(record, backup);
+    Files.move(host.pool("b"), away);
+    host.start();
+
+    host.run(1, "assemble", "--volumes");
+    host.run(1, "detail", "db");
+    host.run(0, "assemble", "db", "--remember");
+    host.assertContents("db", 1);
+  }
+
+  @Test
   void deletingOneUnclaimedFileKeepsWhatTheNodeKnowsAboutTheOthers() throws Exception {
     Path saved = saveCopy(create("db", "a", "b"));
     Path savedOfOther = saveCopy(create("other", "a"));

@@ -163,7 +163,7 @@ public final class VolumeUsers {
     return hosts.isEmpty()
         ? Optional.empty()
         : Optional.of(
-            "it is attached on %2$s, although it is not running; start it with mirrorctl assemble %1$s, and run mirrorctl detach %1$s --forget there; if it cannot start, run mirrorctl stop %1$s --forget, and delete the files that mirrorctl status lists as unclaimed"
+            "it is attached on %2$s, although it is not running; start it with mirrorctl assemble %1$s --remember, and run mirrorctl detach %1$s --forget there; if it cannot start, run mirrorctl stop %1$s --forget, and delete the files that mirrorctl status lists as unclaimed"
                 .formatted(volume, String.join(", ", hosts)));
   }
 
