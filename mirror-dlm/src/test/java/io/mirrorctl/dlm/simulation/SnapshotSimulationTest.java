@@ -268,7 +268,7 @@ class SnapshotSimulationTest {
   @Test
   void growAndDeleteWaitForASnapshot() throws IOException {
     startCluster();
-    slowDownSweeps();
+    snapshots.once("before progress", step -> step.node().sleep(Duration.ofSeconds(10)));
     CompletableFuture<SnapshotInfo> small = snapshots.start("small");
     world.await("the images exist", () -> snapshots.images().size() == 2);
     world.execute(node -> node.volumes().grow("v", 2 * VOLUME_BYTES, false));
@@ -278,9 +278,11 @@ class SnapshotSimulationTest {
         .noneMatch(image -> image.temporary());
     world.await("the snapshot has ended", small::isDone);
 
+    snapshots.once("before progress", step -> step.node().sleep(Duration.ofSeconds(10)));
     CompletableFuture<SnapshotInfo> large = snapshots.start("large");
     world.await("the images exist", () -> snapshots.images().size() == 4);
     world.delete("v");
+    assertThat(snapshots.images()).hasSize(4).noneMatch(image -> image.temporary());
     world.await("the snapshot has ended", large::isDone);
     world.awaitTidy();
     var _ = world.create("v");
