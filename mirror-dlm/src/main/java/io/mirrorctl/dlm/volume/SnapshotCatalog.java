@@ -38,14 +38,16 @@ final class SnapshotCatalog {
               .thenComparingLong(SnapshotRecord::timeMillis)
               .thenComparing(SnapshotRecord::uuid));
 
+  private final VolumeHost host;
   private final PoolInventory pools;
   private final SnapshotRecords records;
 
   /** What the manifests say about the snapshots without a record. */
   private final Map<UUID, SnapshotDescription> descriptions = new ConcurrentHashMap<>();
 
-  SnapshotCatalog(PoolInventory pools, SnapshotRecords records) {
-    this.pools = pools;
+  SnapshotCatalog(VolumeContext context, SnapshotRecords records) {
+    this.host = context.host();
+    this.pools = context.pools();
     this.records = records;
   }
 
@@ -98,7 +100,7 @@ final class SnapshotCatalog {
         List.of());
   }
 
-  private static List<Copy> copies(SnapshotRecord record, PoolInventory.SnapshotListings listings) {
+  private List<Copy> copies(SnapshotRecord record, PoolInventory.SnapshotListings listings) {
     PoolListings pools = listings.pools();
     Set<UUID> holders = new TreeSet<>(record.pools());
     pools.all().stream()
@@ -120,10 +122,11 @@ final class SnapshotCatalog {
   }
 
   /** Returns the state of a copy that no listing shows. */
-  private static CopyState absence(
+  private CopyState absence(
       SnapshotRecord record, UUID pool, PoolInventory.SnapshotListings listings) {
     if (listings.pools().find(pool).isEmpty()) {
-      return CopyState.POOL_REMOVED;
+      // A node that is starting or cut off may not know all pools.
+      return host.mayAct() ? CopyState.POOL_REMOVED : CopyState.UNAVAILABLE;
     }
     SnapshotRecord before = listings.recordsBefore(pool).get(record.uuid());
     return listings

@@ -41,7 +41,7 @@ public final class Snapshots {
   Snapshots(VolumeContext context, SnapshotRecords records) {
     this.context = context;
     this.records = records;
-    this.catalog = new SnapshotCatalog(context.pools(), records);
+    this.catalog = new SnapshotCatalog(context, records);
     this.cleaner = new SnapshotCleaner(context.pools(), records, catalog);
   }
 

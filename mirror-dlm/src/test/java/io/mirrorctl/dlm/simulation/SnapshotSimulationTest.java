@@ -359,6 +359,23 @@ class SnapshotSimulationTest {
   }
 
   @Test
+  void aNodeOutsideTheClusterReportsNoPoolAsRemoved() throws IOException {
+    startCluster();
+    var _ = snapshots.take("s");
+    var _ = snapshots.awaitSettled();
+    world.zooKeeper().stop();
+    world.await("the node has lost its lease", () -> !world.node(1).mayAct());
+    world.pools().clear();
+    assertThat(
+            world
+                .call(world.node(1), node -> node.volumes().snapshots().list())
+                .getFirst()
+                .copies())
+        .extracting(Copy::state)
+        .containsExactly(CopyState.UNAVAILABLE, CopyState.UNAVAILABLE);
+  }
+
+  @Test
   void theManifestsSufficeAfterZooKeeperWasErased() throws IOException {
     startCluster();
     SnapshotInfo taken = snapshots.take("s");
