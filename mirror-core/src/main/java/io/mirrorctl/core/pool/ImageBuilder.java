@@ -7,6 +7,7 @@ import com.google.errorprone.annotations.concurrent.GuardedBy;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.Holes;
 import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.checksum.BlockChecksums;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.pool.PoolException.Reason;
@@ -152,12 +153,17 @@ final class ImageBuilder {
             storage.manifest(),
             new SnapshotDescription(id, geometry.array(), time, geometry.sizeBytes(), sectorBytes));
     var checksummer = new ImageChecksummer(storage.image());
-    for (int page = 0; page < valid.pages(); page++) {
+    for (int page = 0; page < valid.area().pages(); page++) {
       checkActive();
-      BlockChecksums checksums = valid.of(page);
-      checksummer.complete(checksums);
-      manifest.append(checksums);
-      checksummedBytes = checksums.endBlock() * BLOCK_BYTES;
+      SectorRange range = valid.area().rangeOf(page);
+      if (valid.permitsZeroes(page) && checksummer.isHole(range.startBytes(), range.lengthBytes())) {
+        manifest.appendZeroes(range.lengthBytes() / BLOCK_BYTES);
+      } else {
+        BlockChecksums checksums = valid.of(page);
+        checksummer.complete(checksums);
+        manifest.append(checksums);
+      }
+      checksummedBytes = range.startBytes() + range.lengthBytes();
     }
     return manifest.finish();
   }

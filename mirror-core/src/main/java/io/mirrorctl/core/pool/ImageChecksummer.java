@@ -42,12 +42,17 @@ final class ImageChecksummer {
     }
   }
 
-  private void compute(BlockChecksums into, long first, long end) throws IOException {
-    long offset = first * BLOCK_BYTES;
+  /** Returns whether a range is a hole. It must not begin before that of an earlier call. */
+  boolean isHole(long offset, long length) throws IOException {
     if (nextData <= offset) {
       nextData = Holes.nextData(image, offset);
     }
-    if (nextData >= end * BLOCK_BYTES) {
+    return nextData >= offset + length;
+  }
+
+  private void compute(BlockChecksums into, long first, long end) throws IOException {
+    long offset = first * BLOCK_BYTES;
+    if (isHole(offset, (end - first) * BLOCK_BYTES)) {
       for (long block = first; block < end; block++) {
         into.set(block, ManifestLayout.ZERO_BLOCK);
       }

@@ -67,6 +67,20 @@ public final class ManifestWriter {
     }
   }
 
+  /** Adds the checksums of the next blocks, which are all zero. */
+  public void appendZeroes(long blocks) throws IOException {
+    long end = nextBlock + blocks;
+    checkArgument(blocks >= 0 && end <= layout.blocks(), "the image has no block %s", end - 1);
+    while (nextBlock < end) {
+      ByteBuffer page = pages[0];
+      int count = (int) Math.min(end - nextBlock, page.remaining() / Integer.BYTES);
+      nextBlock += count;
+      if (!page.position(page.position() + count * Integer.BYTES).hasRemaining()) {
+        endPage(0);
+      }
+    }
+  }
+
   /**
    * Writes the header, and makes the manifest durable.
    *

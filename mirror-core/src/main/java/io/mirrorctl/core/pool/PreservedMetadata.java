@@ -180,8 +180,13 @@ final class PreservedMetadata {
       }
     }
 
-    int pages() {
-      return area.pages();
+    ChecksumArea area() {
+      return area;
+    }
+
+    /** Returns true only if no valid checksum of a page describes anything but zeroes. */
+    boolean permitsZeroes(int page) {
+      return marked.get(page) || zeroPages.get(page);
     }
 
     /** Returns the checksums of the blocks that a page covers, without the invalid ones. */

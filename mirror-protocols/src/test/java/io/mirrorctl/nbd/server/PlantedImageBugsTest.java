@@ -1,0 +1,69 @@
+package io.mirrorctl.nbd.server;
+
+import io.mirrorctl.core.SuppressLogging;
+import io.mirrorctl.planted.PlantedBug;
+import org.junit.jupiter.api.Tag;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.extension.ExtendWith;
+
+/** Verifies that a test fails when a rule by which a pool takes a snapshot is removed. */
+@ExtendWith(SuppressLogging.class)
+@Tag("slow")
+class PlantedImageBugsTest {
+  private static final String DEVICE = "core/pool/PreservingDevice";
+  private static final String METADATA = "core/pool/PreservedMetadata";
+  private static final String SLOT = "core.pool.ImageSlotTest#";
+  private static final String CHECKSUMS = "core.pool.ImageChecksumsTest#";
+
+  @Test
+  void anUnpreservedDiscardIsFound() throws Exception {
+    PlantedBug.of(
+            "a discard does not wait for a snapshot to clone its range",
+            DEVICE,
+            "change(snapshot, offset, length, () -> file.discard(offset, length, options));",
+            "file.discard(offset, length, options);")
+        .assertFoundBy(SLOT + "aDiscardWaits", "the first wrong byte");
+  }
+
+  @Test
+  void aWriteThatASnapshotFailsIsFound() throws Exception {
+    PlantedBug.of(
+            "an unfinished image makes a write fail for lack of space",
+            DEVICE,
+            "if (e.failure() != IoFailure.NO_SPACE) {",
+            "if (e.failure() == IoFailure.NO_SPACE) {")
+        .assertFoundBy(SLOT + "aFullPoolCostsTheImageAndNotTheWriteOfAnyMember", "injected");
+  }
+
+  @Test
+  void anIgnoredBitmapIsFound() throws Exception {
+    PlantedBug.of(
+            "a manifest takes over the checksums of a dirty chunk",
+            METADATA,
+            "addBits(metadata.readSlot(scratch, slot));",
+            "addBits(metadata.readSlot(scratch, 0));")
+        .assertFoundBy(CHECKSUMS + "aBitInAnySlotInvalidatesItsChunk", "mismatching blocks");
+  }
+
+  @Test
+  void aManifestThatHidesCorruptionIsFound() throws Exception {
+    PlantedBug.of(
+            "a manifest computes checksums although valid ones are stored",
+            METADATA,
+            "if (marked.get(page)) {",
+            "if (page >= 0) {")
+        .assertFoundBy(CHECKSUMS + "aMarkInAnySlotInvalidatesItsPage", "mismatching blocks");
+  }
+
+  @Test
+  void aLostPageOfAManifestIsFound() throws Exception {
+    PlantedBug.of(
+            "the pages of a manifest are not verified",
+            "core/pool/Manifest",
+            "ManifestLayout.entryFor(page) != expected",
+            "false")
+        .assertFoundBy(
+            "core.pool.ManifestTest#aLostPageNeverReadsAsZeroes",
+            "Expecting code to raise a throwable");
+  }
+}
