@@ -83,9 +83,7 @@ public interface Pool {
   BlockDevice open(MemberFileName file, DeviceAccess access) throws IOException;
 
   /** Returns the operations on the pool's snapshots. This method does not block. */
-  default PoolImages images() {
-    throw new UnsupportedOperationException("this pool has no images");
-  }
+  PoolImages images();
 
   /**
    * Fences nodes of the caller's cluster. When this method returns, none of their changes or writes
