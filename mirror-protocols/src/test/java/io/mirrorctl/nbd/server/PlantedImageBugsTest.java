@@ -16,13 +16,26 @@ class PlantedImageBugsTest {
   private static final String CHECKSUMS = "core.pool.ImageChecksumsTest#";
 
   @Test
-  void anUnpreservedDiscardIsFound() throws Exception {
+  void anUnpreservedAsynchronousWriteIsFound() throws Exception {
     PlantedBug.of(
-            "a discard does not wait for a snapshot to clone its range",
+            "an asynchronous write does not wait for a snapshot to clone its range",
             DEVICE,
-            "change(snapshot, offset, length, () -> file.discard(offset, length, options));",
-            "file.discard(offset, length, options);")
-        .assertFoundBy(SLOT + "aDiscardWaits", "the first wrong byte");
+            "snapshot.mayChange(offset, buffer.remaining())",
+            "true")
+        .assertFoundBy(
+            "core.pool.PoolImagesTest#anAsynchronousWriteStartsOnlyOnAPreservedPiece",
+            "the early write");
+  }
+
+  @Test
+  void aSnapshotThatSurvivesATimeoutIsFound() throws Exception {
+    PlantedBug.of(
+            "a write stops waiting for a snapshot without abandoning it",
+            "core/pool/ImageBuilder",
+            "!pieces.await(offset, length, MAX_DELAY)",
+            "!pieces.await(offset, length, MAX_DELAY) && length < 0")
+        .assertFoundBy(
+            SLOT + "aWriteWaitsForAHungCloneOnlyFiveSeconds", "Expecting code to raise a throwable");
   }
 
   @Test
