@@ -156,7 +156,8 @@ final class ImageBuilder {
     for (int page = 0; page < valid.area().pages(); page++) {
       checkActive();
       SectorRange range = valid.area().rangeOf(page);
-      if (valid.permitsZeroes(page) && checksummer.isHole(range.startBytes(), range.lengthBytes())) {
+      if (valid.permitsZeroes(page)
+          && checksummer.isHole(range.startBytes(), range.lengthBytes())) {
         manifest.appendZeroes(range.lengthBytes() / BLOCK_BYTES);
       } else {
         BlockChecksums checksums = valid.of(page);

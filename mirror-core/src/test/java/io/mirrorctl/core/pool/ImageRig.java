@@ -15,8 +15,10 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.StallTolerantClock;
 import io.mirrorctl.core.format.VolumeLayout;
 import io.mirrorctl.core.simulation.SimDisk;
+import java.io.Closeable;
 import java.io.IOException;
 import java.nio.ByteBuffer;
+import java.nio.file.Path;
 import java.time.Duration;
 import java.time.Instant;
 import java.util.ArrayList;
@@ -134,7 +136,8 @@ public final class ImageRig {
     var layout = new VolumeLayout(bytes, 1);
     List<BlockDevice> members = new ArrayList<>();
     for (MemberFileName file : files) {
-      pool.create(file, new MemberFileSize(layout.fileBytes(), MIB, layout.fileBytes() - MIB - bytes));
+      pool.create(
+          file, new MemberFileSize(layout.fileBytes(), MIB, layout.fileBytes() - MIB - bytes));
       members.add(pool.open(file, new DeviceAccess.Exclusive()));
     }
     format(layout, members);
@@ -159,6 +162,17 @@ public final class ImageRig {
     pool.images().activate(id, TIME);
     var _ = awaitDigest(() -> pool.images().progress(id));
     pool.images().finish(id);
+  }
+
+  /**
+   * Returns a resource whose closing waits until a pool takes no snapshot. The next file system can
+   * get the same device number, and would then share the slot.
+   */
+  public static Closeable idleness(Path pool) throws IOException {
+    ImageSlot slot = OpenMembers.of(pool).slot();
+    return () -> {
+      var _ = await(() -> slot.running() == null, idle -> idle);
+    };
   }
 
   public static <T> T await(Callable<T> value, Predicate<T> condition) {

@@ -63,7 +63,8 @@ class ManifestFuzzTest {
       assertThat(manifest.description()).isEqualTo(ManifestTest.description(SIZE));
       BlockChecksums found = manifest.checksums(0, SIZE);
       for (long block = 0; block < found.endBlock(); block++) {
-        assertThat(found.get(block)).isEqualTo(VALUES.getOrDefault(block, ManifestLayout.ZERO_BLOCK));
+        assertThat(found.get(block))
+            .isEqualTo(VALUES.getOrDefault(block, ManifestLayout.ZERO_BLOCK));
       }
     } catch (DeviceException e) {
       assertThat(e.failure()).isEqualTo(IoFailure.MEDIUM);

@@ -27,7 +27,12 @@ final class MemoryImage implements ImageStorage {
   volatile boolean discarded;
 
   private final CompletableFuture<Void> started = new CompletableFuture<>();
-  private final Env env = ImageRig.env(nanos, task -> { var _ = started.thenRunAsync(task, Env.system().io()); });
+  private final Env env =
+      ImageRig.env(
+          nanos,
+          task -> {
+            var _ = started.thenRunAsync(task, Env.system().io());
+          });
   private final long bytes;
   private final SimDisk image;
   private final SimDisk manifest;

@@ -31,6 +31,7 @@ import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.VolumeLayout;
 import io.mirrorctl.core.pool.PoolException.Reason;
+import java.io.Closeable;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.nio.file.Files;
@@ -65,13 +66,20 @@ class PoolImagesTest {
   private volatile CompletableFuture<Void> gate = CompletableFuture.completedFuture(null);
 
   private MountedImage disk;
+  private Closeable idleness;
   private Pool pool;
   private PoolImages images;
   private BlockDevice member;
 
   private void mount(String type) throws IOException {
     disk = MountedImage.create(root, type, 512);
-    Env env = ImageRig.env(new AtomicLong(), task -> { var _ = gate.thenRunAsync(task, Env.system().io()); });
+    idleness = ImageRig.idleness(disk.directory());
+    Env env =
+        ImageRig.env(
+            new AtomicLong(),
+            task -> {
+              var _ = gate.thenRunAsync(task, Env.system().io());
+            });
     PoolMarker marker =
         PoolMarker.adopt(disk.directory(), Optional.empty(), OptionalDouble.empty(), Env.system());
     pool = DirectoryPool.standalone(disk.directory(), marker.uuid(), env);
@@ -88,6 +96,7 @@ class PoolImagesTest {
   void unmount() throws IOException {
     gate.complete(null);
     try (MountedImage _ = disk;
+        Closeable _ = idleness;
         BlockDevice _ = member) {
       // Both are closed if they exist.
     }
@@ -113,7 +122,10 @@ class PoolImagesTest {
       for (int client = 0; client < 4; client++) {
         int start = client * (SIZE / 4);
         var random = new Random(id.name().hashCode() + client);
-        clients.add(ImageRig.start(() -> change(array.device(), live, start, random), thread -> thread.getState() != Thread.State.RUNNABLE));
+        clients.add(
+            ImageRig.start(
+                () -> change(array.device(), live, start, random),
+                thread -> thread.getState() != Thread.State.RUNNABLE));
       }
       gate.complete(null);
       var _ = awaitDigest(() -> images.progress(id));
@@ -204,7 +216,8 @@ class PoolImagesTest {
             DeviceException.class, e -> assertThat(e.failure()).isEqualTo(IoFailure.NO_SPACE));
     for (long offset : List.of(4096L, MIB - 4096L, MIB + (long) SIZE, member.sizeBytes() - 4096)) {
       for (int length : List.of(512, 4096)) {
-        member.write(offset, ByteBuffer.wrap(read(member, offset, length)), WriteOption.ONLY_DURABLE);
+        member.write(
+            offset, ByteBuffer.wrap(read(member, offset, length)), WriteOption.ONLY_DURABLE);
       }
     }
     try (BlockDevice image = images.openImage(TUESDAY)) {
@@ -230,6 +243,7 @@ class PoolImagesTest {
 
     disk.crash();
     member.close();
+    idleness.close();
     disk.unmount();
     disk.mount();
     // A failure between the two renames leaves this state.
@@ -306,8 +320,12 @@ class PoolImagesTest {
     HostCommands.run("losetup", "--set-capacity", disk.device().toString());
     HostCommands.run("mkfs.xfs", "-qf", "-m", "reflink=0", disk.device().toString());
     disk.mount();
-    var marker = PoolMarker.adopt(disk.directory(), Optional.empty(), OptionalDouble.empty(), Env.system());
-    assertThat(DirectoryPool.standalone(disk.directory(), marker.uuid(), Env.system()).status().reflinks())
+    var marker =
+        PoolMarker.adopt(disk.directory(), Optional.empty(), OptionalDouble.empty(), Env.system());
+    assertThat(
+            DirectoryPool.standalone(disk.directory(), marker.uuid(), Env.system())
+                .status()
+                .reflinks())
         .isFalse();
   }
 }

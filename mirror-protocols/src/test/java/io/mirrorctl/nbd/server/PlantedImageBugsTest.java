@@ -1,6 +1,7 @@
 package io.mirrorctl.nbd.server;
 
 import io.mirrorctl.core.SuppressLogging;
+import io.mirrorctl.core.block.HostPrerequisites;
 import io.mirrorctl.planted.PlantedBug;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
@@ -17,6 +18,8 @@ class PlantedImageBugsTest {
 
   @Test
   void anUnpreservedAsynchronousWriteIsFound() throws Exception {
+    HostPrerequisites.requireRoot();
+    HostPrerequisites.requirePrograms("mkfs.xfs", "xfs_io");
     PlantedBug.of(
             "an asynchronous write does not wait for a snapshot to clone its range",
             DEVICE,
@@ -35,7 +38,8 @@ class PlantedImageBugsTest {
             "!pieces.await(offset, length, MAX_DELAY)",
             "!pieces.await(offset, length, MAX_DELAY) && length < 0")
         .assertFoundBy(
-            SLOT + "aWriteWaitsForAHungCloneOnlyFiveSeconds", "Expecting code to raise a throwable");
+            SLOT + "aWriteWaitsForAHungCloneOnlyFiveSeconds",
+            "Expecting code to raise a throwable");
   }
 
   @Test

@@ -29,6 +29,7 @@ import io.mirrorctl.nbd.NodeIdentity;
 import io.mirrorctl.nbd.PoolServerFixture;
 import io.mirrorctl.nbd.client.NbdClientConfig;
 import io.mirrorctl.nbd.client.NbdDevice;
+import java.io.Closeable;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.nio.file.Path;
@@ -53,6 +54,7 @@ class ServedImagesTest {
 
   @TempDir Path root;
   private MountedImage disk;
+  private Closeable idleness;
   private PoolServerFixture served;
   private Pool pool;
   private PoolImages images;
@@ -61,6 +63,7 @@ class ServedImagesTest {
   @BeforeEach
   void start() throws IOException {
     disk = MountedImage.create(root, "xfs", 512);
+    idleness = ImageRig.idleness(disk.directory());
     served = new PoolServerFixture(disk.directory(), root.resolve("socket"));
     pool = served.as(FIRST);
     images = pool.images();
@@ -74,6 +77,7 @@ class ServedImagesTest {
   @AfterEach
   void stop() throws IOException {
     try (MountedImage _ = disk;
+        Closeable _ = idleness;
         PoolServerFixture _ = served;
         BlockDevice _ = member) {
       // All are closed if they exist.
@@ -124,7 +128,8 @@ class ServedImagesTest {
   }
 
   private BlockDevice connect(String export) throws IOException {
-    return NbdDevice.connect(served.uri(export), NbdClientConfig.DEFAULT.withNode(FIRST), served.env);
+    return NbdDevice.connect(
+        served.uri(export), NbdClientConfig.DEFAULT.withNode(FIRST), served.env);
   }
 
   @Test
@@ -136,7 +141,8 @@ class ServedImagesTest {
 
     assertChangesNothing(served.as(SECOND).images(), Reason.FENCED);
     assertChangesNothing(served.anonymous().images(), Reason.NOT_OWNER);
-    assertChangesNothing(served.as(new NodeIdentity(new UUID(3, 4), 1, 1)).images(), Reason.NOT_OWNER);
+    assertChangesNothing(
+        served.as(new NodeIdentity(new UUID(3, 4), 1, 1)).images(), Reason.NOT_OWNER);
     assertThat(images.progress(TUESDAY).doneBytes()).isZero();
 
     member.close();
