@@ -62,6 +62,11 @@ public final class DirectoryFile implements Closeable {
     }
   }
 
+  /** Empties the file. Unlike its removal, this releases the storage before the call returns. */
+  public void clear() throws DeviceException {
+    check(Libc.truncate(descriptor, 0), "emptying");
+  }
+
   void cloneFrom(int source, long sourceOffset, long offset, long length) throws DeviceException {
     try (Arena arena = Arena.ofConfined()) {
       MemorySegment range =

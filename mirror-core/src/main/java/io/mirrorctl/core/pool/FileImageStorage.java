@@ -93,7 +93,13 @@ final class FileImageStorage implements ImageStorage {
     try (directory;
         files) {
       for (Kind kind : unwanted) {
-        Files.deleteIfExists(directory.resolve(name(kind)));
+        if (directory.sizeOf(name(kind)).isPresent()) {
+          try (DirectoryFile file = directory.openFile(name(kind))) {
+            Files.delete(directory.resolve(name(kind)));
+            // XFS frees a removed file in the background, but a write may be waiting for the space.
+            file.clear();
+          }
+        }
       }
     }
   }

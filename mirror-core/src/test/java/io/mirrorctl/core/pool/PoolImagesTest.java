@@ -17,6 +17,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import io.mirrorctl.core.SuppressLogging;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.array.MirrorArray;
 import io.mirrorctl.core.block.AioEngine;
 import io.mirrorctl.core.block.AlignedBuffers;
@@ -46,6 +47,7 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Future;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.stream.Stream;
+import org.awaitility.Awaitility;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
@@ -225,7 +227,10 @@ class PoolImagesTest {
     }
     images.remove(TUESDAY);
     assertThat(snapshotFiles()).isEmpty();
-    write(member, MIB, OLD);
+    Awaitility.await("the space has returned")
+        .atMost(TestTimeout.AFTER)
+        .ignoreException(DeviceException.class)
+        .untilAsserted(() -> write(member, MIB, OLD));
   }
 
   @Test

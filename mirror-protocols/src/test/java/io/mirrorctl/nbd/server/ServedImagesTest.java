@@ -92,7 +92,7 @@ class ServedImagesTest {
     assertThatIOException().isThrownBy(() -> connect(MONDAY.imageFileName() + ".tmp").close());
     images.activate(MONDAY, TIME);
     try (BlockDevice later = served.as(SECOND).open(MEMBER, WRITE)) {
-      for (int piece = 16; piece > 0; piece--) {
+      for (long piece = 16; piece > 0; piece--) {
         later.write(piece * MIB + 512L, ByteBuffer.allocate(512), WriteOption.ONLY_DURABLE);
         member.discard(piece * MIB + 8192L, 8192, WriteOption.NONE);
       }
