@@ -1,5 +1,6 @@
 package io.mirrorctl.cli.setup;
 
+import io.mirrorctl.node.daemon.SnapshotDetail;
 import io.mirrorctl.cli.host.HostSystem;
 import io.mirrorctl.core.pool.ImageFileName;
 import io.mirrorctl.core.pool.MemberFileName;
@@ -132,19 +133,33 @@ record ServiceRemovalGuard(HostSystem host, HostNetwork network, NodeClient node
     boolean nodeRuns = host.succeeds("systemctl", "is-active", HostConfigFileGenerator.NODE_UNIT);
     PoolOverview overview = nodeRuns ? node.call(new NodeRequest.Pools()) : PoolOverview.NONE;
     List<String> labels = new ArrayList<>();
+    boolean hasImages = false;
     for (HostPools.Entry pool : pools) {
       String label = settings.name() + ":" + pool.name();
       Optional<PoolOverview.Pool> known =
           overview.pools().stream().filter(one -> one.name().equals(label)).findFirst();
-      if (known.isEmpty() && hasFile(pool, ServiceRemovalGuard::isFinishedImage)) {
-        throw new CommandException(
-            ExitCode.PROTECTED,
-            "the pool %s may have the last copy of a snapshot. This cannot be checked, because the node on this host does not report the pool; run systemctl start %s"
-                .formatted(label, HostConfigFileGenerator.NODE_UNIT + alternative));
+      // The directory of a pool with a fault may hang.
+      boolean hasImage =
+          known.flatMap(PoolOverview.Pool::fault).isEmpty()
+              && hasFile(pool, ServiceRemovalGuard::isFinishedImage);
+      if (known.isEmpty() && hasImage) {
+        throw uncheckedSnapshots(
+            "the node on this host does not report the pool %s; run systemctl start %s"
+                    .formatted(label, HostConfigFileGenerator.NODE_UNIT)
+                + alternative);
       }
+      hasImages |= hasImage;
       known.filter(one -> !one.duplicate()).ifPresent(_ -> labels.add(label));
     }
-    List<String> snapshots = overview.snapshotsDependingOn(labels);
+    List<SnapshotDetail> all;
+    try {
+      // The overview may be incomplete, but unlike the list, it does not need ZooKeeper.
+      all = hasImages ? node.call(new NodeRequest.Snapshots()) : overview.snapshots();
+    } catch (CommandException e) {
+      throw uncheckedSnapshots(e.getMessage() + alternative);
+    }
+    List<String> snapshots =
+        all.stream().filter(one -> one.dependsOn(labels)).map(SnapshotDetail::name).toList();
     if (!snapshots.isEmpty()) {
       throw new CommandException(
           ExitCode.PROTECTED,
@@ -152,6 +167,12 @@ record ServiceRemovalGuard(HostSystem host, HostNetwork network, NodeClient node
                   .formatted(PoolOverview.abbreviate(snapshots), String.join(" and ", labels))
               + alternative);
     }
+  }
+
+  private static CommandException uncheckedSnapshots(String reason) {
+    return new CommandException(
+        ExitCode.PROTECTED,
+        "this host may have the last copy of a snapshot. This cannot be checked, because " + reason);
   }
 
   private static boolean isFinishedImage(String name) {

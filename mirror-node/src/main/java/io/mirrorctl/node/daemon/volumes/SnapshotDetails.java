@@ -17,8 +17,12 @@ import java.util.Optional;
 final class SnapshotDetails {
   private final Map<String, String> hostsByPool = new HashMap<>();
 
+  /** Whether an unknown pool has been removed, rather than not been read from ZooKeeper yet. */
+  private final boolean knowsAllPools;
+
   /** Creates a converter for the pools that exist now. */
   SnapshotDetails(PoolCatalog pools) {
+    knowsAllPools = pools.isLoaded();
     for (PoolView pool : pools.pools()) {
       hostsByPool.put(pool.label(), pool.node());
     }
@@ -69,7 +73,8 @@ final class SnapshotDetails {
           case PRESENT -> Copy.PRESENT;
           case PENDING -> Copy.PENDING;
           case UNAVAILABLE -> Copy.UNAVAILABLE;
-          case MISSING, POOL_REMOVED -> Copy.MISSING;
+          case MISSING -> Copy.MISSING;
+case POOL_REMOVED -> knowsAllPools ? Copy.MISSING : Copy.UNAVAILABLE;
         });
   }
 }
