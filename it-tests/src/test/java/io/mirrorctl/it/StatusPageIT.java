@@ -2,6 +2,12 @@ package io.mirrorctl.it;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
+import io.mirrorctl.node.daemon.control.NodeClient;
+import io.mirrorctl.node.daemon.VolumeChange;
+import io.mirrorctl.node.daemon.SnapshotChange;
+import io.mirrorctl.core.pool.MountedImage;
+import io.mirrorctl.core.block.HostPrerequisites;
+import java.io.IOException;
 import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.daemon.PoolConfig;
@@ -52,16 +58,7 @@ class StatusPageIT {
   @Tag("slow")
   @Test
   void eachOfManyVolumesTakesOneLineThatExpands() throws Exception {
-    var config =
-        new StringBuilder("name: h\nhttp: \":0\"\nsocket: %s/s\npools:\n".formatted(directory));
-    for (String name : List.of("a", "b")) {
-      PoolConfig pool =
-          PoolConfig.ofDirectory(
-              name, Files.createDirectory(directory.resolve(name)), Env.system());
-      config.append(
-          "  - {name: %s, uuid: %s, path: %s}\n".formatted(name, pool.uuid(), pool.location()));
-    }
-    Path file = Files.writeString(directory.resolve("node.yaml"), config);
+    Path file = configWithPoolsIn(directory);
     try (Browser browser = Browser.start(directory);
         NodeProcess node =
             NodeProcess.startIn(directory, directory.resolve("log"), "--config", file)) {
@@ -82,6 +79,45 @@ class StatusPageIT {
       assertThat(browser.text()).doesNotContain("NaN", "undefined", "null");
       assertThat(browser.value("document.documentElement.scrollWidth")).isEqualTo("390");
     }
+  }
+
+  @Tag("slow")
+  @Test
+  void theSnapshotsOfAVolumeTakeOneLineThatExpands() throws Exception {
+    HostPrerequisites.requireRoot();
+    try (MountedImage xfs = MountedImage.create(directory, "xfs", 512);
+        Browser browser = Browser.start(directory);
+        NodeProcess node =
+            NodeProcess.startIn(
+                directory, directory.resolve("log"), "--config", configWithPoolsIn(xfs.directory()))) {
+      var client = new NodeClient(directory.resolve("s"));
+      var _ = client.call(VolumeChange.Create.of("db", 4 << 20).withPools("a", "b"));
+      var _ = client.call(new SnapshotChange.Create("db", "monday"));
+      var _ = client.call(new SnapshotChange.Create("db", "x".repeat(64)));
+      browser.open(address(node));
+      browser.await("2 snapshots");
+      assertThat(browser.text()).doesNotContain("db@monday");
+
+      var _ = browser.value("document.querySelector('summary').click()");
+
+      browser.await("db@monday");
+      assertThat(browser.text()).doesNotContain("NaN", "undefined", "null");
+      assertThat(browser.value("document.documentElement.scrollWidth")).isEqualTo("390");
+    }
+  }
+
+  /** Writes the configuration of the node h, which has the pools a and b. */
+  private Path configWithPoolsIn(Path parent) throws IOException {
+    var config =
+        new StringBuilder("name: h\nhttp: \":0\"\nsocket: %s/s\npools:\n".formatted(directory));
+    for (String name : List.of("a", "b")) {
+      PoolConfig pool =
+          PoolConfig.ofDirectory(
+              name, Files.createDirectory(parent.resolve(name)), Env.system());
+      config.append(
+          "  - {name: %s, uuid: %s, path: %s}\n".formatted(name, pool.uuid(), pool.location()));
+    }
+    return Files.writeString(directory.resolve("node.yaml"), config);
   }
 
   @Test
