@@ -135,6 +135,6 @@ record PoolDrainReporter(NodeClient node, String typed, Console console) {
         pool,
         overview.volumes().stream().filter(one -> one.pools().contains(pool.name())).toList(),
         overview.files().stream().filter(file -> file.pool().equals(pool.name())).toList(),
-        overview.snapshotsIn(pool));
+        pool.draining() ? overview.snapshotsIn(pool) : List.of());
   }
 }
