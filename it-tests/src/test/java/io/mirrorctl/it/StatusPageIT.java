@@ -96,11 +96,11 @@ class StatusPageIT {
       var _ = client.call(new SnapshotChange.Create("db", "x".repeat(64)));
       browser.open(address(node));
       browser.await("2 snapshots");
-      assertThat(browser.text()).doesNotContain("db@monday");
+      assertThat(browser.value("document.querySelectorAll('details td:first-child').length")).isEqualTo("0");
 
       var _ = browser.value("document.querySelector('summary').click()");
 
-      browser.await("db@monday");
+      assertThat(browser.value("document.querySelectorAll('details td:first-child').length")).isEqualTo("2");
       assertThat(browser.text()).doesNotContain("NaN", "undefined", "null");
       assertThat(browser.value("document.documentElement.scrollWidth")).isEqualTo("390");
     }
