@@ -2,15 +2,15 @@ package io.mirrorctl.it;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.node.daemon.control.NodeClient;
-import io.mirrorctl.node.daemon.VolumeChange;
-import io.mirrorctl.node.daemon.SnapshotChange;
-import io.mirrorctl.core.pool.MountedImage;
-import io.mirrorctl.core.block.HostPrerequisites;
-import java.io.IOException;
 import io.mirrorctl.core.TestTimeout;
+import io.mirrorctl.core.block.HostPrerequisites;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.pool.MountedImage;
 import io.mirrorctl.node.daemon.PoolConfig;
+import io.mirrorctl.node.daemon.SnapshotChange;
+import io.mirrorctl.node.daemon.VolumeChange;
+import io.mirrorctl.node.daemon.control.NodeClient;
+import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
@@ -89,18 +89,23 @@ class StatusPageIT {
         Browser browser = Browser.start(directory);
         NodeProcess node =
             NodeProcess.startIn(
-                directory, directory.resolve("log"), "--config", configWithPoolsIn(xfs.directory()))) {
+                directory,
+                directory.resolve("log"),
+                "--config",
+                configWithPoolsIn(xfs.directory()))) {
       var client = new NodeClient(directory.resolve("s"));
       var _ = client.call(VolumeChange.Create.of("db", 4 << 20).withPools("a", "b"));
       var _ = client.call(new SnapshotChange.Create("db", "monday"));
       var _ = client.call(new SnapshotChange.Create("db", "x".repeat(64)));
       browser.open(address(node));
       browser.await("2 snapshots");
-      assertThat(browser.value("document.querySelectorAll('details td:first-child').length")).isEqualTo("0");
+      assertThat(browser.value("document.querySelectorAll('details td:first-child').length"))
+          .isEqualTo("0");
 
       var _ = browser.value("document.querySelector('summary').click()");
 
-      assertThat(browser.value("document.querySelectorAll('details td:first-child').length")).isEqualTo("2");
+      assertThat(browser.value("document.querySelectorAll('details td:first-child').length"))
+          .isEqualTo("2");
       assertThat(browser.text()).doesNotContain("NaN", "undefined", "null");
       assertThat(browser.value("document.documentElement.scrollWidth")).isEqualTo("390");
     }
@@ -112,8 +117,7 @@ class StatusPageIT {
         new StringBuilder("name: h\nhttp: \":0\"\nsocket: %s/s\npools:\n".formatted(directory));
     for (String name : List.of("a", "b")) {
       PoolConfig pool =
-          PoolConfig.ofDirectory(
-              name, Files.createDirectory(parent.resolve(name)), Env.system());
+          PoolConfig.ofDirectory(name, Files.createDirectory(parent.resolve(name)), Env.system());
       config.append(
           "  - {name: %s, uuid: %s, path: %s}\n".formatted(name, pool.uuid(), pool.location()));
     }

@@ -1,6 +1,5 @@
 package io.mirrorctl.cli.setup;
 
-import io.mirrorctl.node.daemon.SnapshotDetail;
 import io.mirrorctl.cli.host.HostSystem;
 import io.mirrorctl.core.pool.ImageFileName;
 import io.mirrorctl.core.pool.MemberFileName;
@@ -10,6 +9,7 @@ import io.mirrorctl.node.answer.ReportedState.OfMember;
 import io.mirrorctl.node.daemon.ArrayDetail;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.PoolOverview;
+import io.mirrorctl.node.daemon.SnapshotDetail;
 import io.mirrorctl.node.daemon.control.NodeClient;
 import java.io.IOException;
 import java.nio.file.Files;
@@ -163,7 +163,7 @@ record ServiceRemovalGuard(HostSystem host, HostNetwork network, NodeClient node
     if (!snapshots.isEmpty()) {
       throw new CommandException(
           ExitCode.PROTECTED,
-          "the last available copy of %s is in %s, and snapshots cannot be moved; save what you need with mirrorctl export SNAPSHOT FILE, and remove each with mirrorctl delete SNAPSHOT --force"
+          "the last available copy of %s is in %s, and snapshots cannot be moved; save what you need with mirrorctl export VOLUME@NAME FILE, and remove each with mirrorctl delete VOLUME@NAME --force"
                   .formatted(PoolOverview.abbreviate(snapshots), String.join(" and ", labels))
               + alternative);
     }
@@ -172,7 +172,8 @@ record ServiceRemovalGuard(HostSystem host, HostNetwork network, NodeClient node
   private static CommandException uncheckedSnapshots(String reason) {
     return new CommandException(
         ExitCode.PROTECTED,
-        "this host may have the last copy of a snapshot. This cannot be checked, because " + reason);
+        "this host may have the last copy of a snapshot. This cannot be checked, because "
+            + reason);
   }
 
   private static boolean isFinishedImage(String name) {

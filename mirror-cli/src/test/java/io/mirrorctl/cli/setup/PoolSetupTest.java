@@ -2,11 +2,13 @@ package io.mirrorctl.cli.setup;
 
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
+import static org.awaitility.Awaitility.await;
 
 import io.mirrorctl.cli.command.Mirrorctl;
 import io.mirrorctl.cli.command.NodeRig;
 import io.mirrorctl.cli.host.FakeSystemd;
 import io.mirrorctl.cli.host.HostSystem;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.HostPrerequisites;
 import io.mirrorctl.core.pool.MemberFileName;
 import io.mirrorctl.core.pool.MountedImage;
@@ -151,6 +153,7 @@ class PoolSetupTest {
         var _ = node.createVolume(VolumeChange.Create.of("db", 2 << 20).withPools("a", "b"));
         var _ = node.createSnapshot("db@x");
         var _ = node.deleteVolume("db");
+        await().atMost(TestTimeout.AFTER).until(() -> node.pools().volumes().isEmpty());
 
         setupWithoutChanges(0, "--remove-pool", "b", "--dry-run");
         setupWithoutChanges(4, "--remove-pool", "a", "--remove-pool", "b");
@@ -160,6 +163,7 @@ class PoolSetupTest {
         system.active.add(HostConfigFileGenerator.NODE_UNIT);
 
         var _ = node.deleteSnapshot("db@x");
+        await().atMost(TestTimeout.AFTER).until(() -> node.pools().snapshots().isEmpty());
         setupWithoutChanges(0, "--remove-pool", "a", "--remove-pool", "b", "--dry-run");
       }
     }

@@ -81,12 +81,14 @@ public final class DeleteCommand extends NodeSubcommand {
       return performDryRun(console, request);
     }
     checkConfirmed(console, request);
-    VolumeChange.Deleted volume = send(console, request);
+    // The query comes first, so that its failure cannot make a deletion look unsuccessful.
     List<String> snapshots =
-        send(console, new NodeRequest.Pools()).snapshotsOf(target).stream()
-            .filter(SnapshotDetail::finished)
+        send(console, new NodeRequest.Snapshots()).stream()
+            .filter(
+                one -> one.volume().equals(target) && !one.state().equals(SnapshotDetail.DELETING))
             .map(SnapshotDetail::name)
             .toList();
+    VolumeChange.Deleted volume = send(console, request);
     console.print(
         deleted(console, MdUuid.format(volume.uuid()), volume.pendingFiles())
             .data("snapshots", snapshots)

@@ -5,6 +5,7 @@ import static io.mirrorctl.cli.command.array.VolumeHosts.eventually;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.cli.command.array.VolumeHosts.Host;
+import io.mirrorctl.node.daemon.PoolOverview;
 import io.mirrorctl.node.daemon.ProblemCode;
 import io.mirrorctl.node.daemon.SnapshotDetail;
 import io.mirrorctl.node.daemon.SnapshotDetail.Copy;
@@ -56,7 +57,7 @@ class ClusterSnapshotsTest {
     h2.run(0, "snapshot", "db@x");
     assertImages(h1.snapshot("db", "x"), 8);
     h2.run(0, "delete", "db@x", "--force");
-    assertThat(hosts.files()).noneMatch(file -> file.contains("@"));
+    eventually(() -> assertThat(hosts.files()).noneMatch(file -> file.contains("@")));
     eventually(() -> assertThat(hosts.entries()).noneMatch(path -> path.contains("/snapshots/")));
   }
 
@@ -65,14 +66,35 @@ class ClusterSnapshotsTest {
   void aSnapshotStaysInADrainedPoolAndSurvivesTheLossOfItsHost() throws Exception {
     h1.run(0, "snapshot", "db@x");
     h1.run(0, "delete", "db", "--force");
+    awaitCopies(Copy.PRESENT, Copy.PRESENT);
+    h1.run(0, "replace", "--pool", "h2:p");
+    eventually(() -> assertThat(h1.overview().pools()).anyMatch(PoolOverview.Pool::draining));
     JsonNode drained = h1.run(0, "replace", "--pool", "h2:p", "--wait", "--json").json();
     assertThat(drained.get("snapshots").findValuesAsString("name")).containsExactly("db@x");
-    assertThat(h1.overview().snapshotsDependingOn(List.of("h1:p"))).isEmpty();
+    eventually(() -> assertThat(h1.overview().snapshotsDependingOn(List.of("h1:p"))).isEmpty());
+
+    h1.run(0, "replace", "--pool", "h2:p", "--cancel");
+    eventually(() -> assertThat(h2.overview().pools()).noneMatch(PoolOverview.Pool::draining));
+    h2.run(0, "create", "solo", "--size=4M", "h2:p");
+    h2.run(0, "snapshot", "solo@x");
+    h2.run(0, "delete", "solo", "--force");
 
     h2.stop();
     awaitCopies(Copy.PRESENT, Copy.UNAVAILABLE);
     assertThat(h1.overview().snapshotsDependingOn(List.of("h1:p"))).containsExactly("db@x");
     assertThat(h1.problems()).noneMatch(ProblemCode.SNAPSHOT_DEGRADED::matches);
+
+    eventually(() ->
+        assertThat(h1.problems())
+            .filteredOn(ProblemCode.POOL_DEGRADED::matches)
+            .anyMatch(problem -> problem.advice().contains("solo@x")));
+    assertThat(h1.snapshot("solo", "x").state()).isEqualTo(SnapshotDetail.UNAVAILABLE);
+    assertThat(h1.run(0, "eject", "h2", "--dry-run").err())
+        .contains("solo@x")
+        .doesNotContain("db@x");
+    assertThat(h1.run(0, "delete", "solo@x", "--force", "--json").json().get("pendingFiles"))
+        .hasSize(1);
+    eventually(() -> assertThat(h1.overview().snapshotsDependingOn(List.of("h2:p"))).isEmpty());
 
     h1.run(0, "eject", "h2");
     awaitCopies(Copy.PRESENT, Copy.MISSING);
@@ -83,7 +105,7 @@ class ClusterSnapshotsTest {
 
   private void awaitCopies(String... states) {
     eventually(() -> {
-      SnapshotDetail snapshot = h1.overview().snapshots().getFirst();
+      SnapshotDetail snapshot = h1.overview().snapshotsOf("db").getFirst();
       assertThat(snapshot.copies()).extracting(Copy::state).containsExactlyInAnyOrder(states);
       assertThat(snapshot.state()).isEqualTo(SnapshotDetail.READY);
     });

@@ -20,6 +20,7 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Instant;
 import java.util.List;
+import java.util.Optional;
 import java.util.concurrent.CopyOnWriteArrayList;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
@@ -68,7 +69,8 @@ class SingleHostSnapshotsTest {
     host.write("db", 8);
     host.run(1, "snapshot", "db@monday");
     host.run(0, "snapshot", "db@friday");
-    assertThat(listed("detail", "db", "--json")).containsExactly("db@monday", "db@friday");
+    eventually(() ->
+        assertThat(listed("detail", "db", "--json")).containsExactly("db@monday", "db@friday"));
     host.run(4, "delete", "db@friday");
     host.run(0, "delete", "db@friday", "--dry-run");
     assertImages(host.snapshot("db", "friday"), 8);
@@ -86,10 +88,11 @@ class SingleHostSnapshotsTest {
     host.assertContents("db", 8);
     Cli.Run deleted = host.run(0, "delete", "db", "--force", "--json");
     assertThat(deleted.json().get("snapshots").toString()).isEqualTo("[\"db@monday\"]");
-    assertThat(listed("status", "--json")).containsExactly("db@monday");
+    eventually(() -> assertThat(listed("status", "--json")).containsExactly("db@monday"));
     assertThat(listed("snapshot", "--list", "db", "--json")).containsExactly("db@monday");
     assertThat(listed("snapshot", "--list", "other", "--json")).isEmpty();
-    assertThat(host.run(0, "completion-words", "snapshots").out()).isEqualTo("db@monday\n");
+    eventually(() ->
+        assertThat(host.run(0, "completion-words", "snapshots").out()).isEqualTo("db@monday\n"));
     JsonNode shown = host.run(0, "detail", "db@monday", "--json").json();
     for (String key : List.of("uuid", "time", "state", "recorded", "copies")) {
       assertThat(shown.get(key)).as(key).isEqualTo(taken.get(key));
@@ -162,6 +165,7 @@ class SingleHostSnapshotsTest {
   void aLostCopyIsReportedUntilThePrintedCommandIsRun() throws Exception {
     host.run(0, "snapshot", "db@x");
     SnapshotDetail snapshot = host.snapshot("db", "x");
+    eventually(() -> assertThat(host.overview().snapshots()).containsExactly(snapshot));
     String metrics = Http.get(host.node().httpAddress().orElseThrow(), "/metrics").body();
     assertThat(Http.names(metrics)).containsAll(Http.documented("mirrorctl_snapshot_"));
     assertThat(Http.value(metrics, "mirrorctl_snapshot_count{array=\"db\",state=\"ready\"}"))
@@ -176,11 +180,12 @@ class SingleHostSnapshotsTest {
     Files.delete(Path.of(snapshot.copies().getLast().path().orElseThrow()));
     eventually(() -> assertThat(host.snapshot("db", "x").state()).isEqualTo(SnapshotDetail.LOST));
 
-    Problem problem =
-        host.problems().stream().filter(ProblemCode.SNAPSHOT_DEGRADED::matches).findAny().get();
-    host.run(
-        0,
-        (Object[]) problem.command().orElseThrow().substring("mirrorctl ".length()).split(" ", -1));
+    eventually(() ->
+        assertThat(host.problems())
+            .filteredOn(ProblemCode.SNAPSHOT_DEGRADED::matches)
+            .extracting(Problem::command)
+            .containsExactly(Optional.of("mirrorctl delete db@x --force")));
+    host.run(0, "delete", "db@x", "--force");
     eventually(() -> assertThat(host.problems()).noneMatch(ProblemCode.SNAPSHOT_DEGRADED::matches));
     eventually(() -> assertThat(snapshotFiles()).isEmpty());
   }

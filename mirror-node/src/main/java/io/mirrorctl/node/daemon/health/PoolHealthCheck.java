@@ -184,7 +184,7 @@ final class PoolHealthCheck {
           "The copies are restored automatically while the pool works and has space. Keep the other pools running until then.");
     } else if (overview.volumesIn(pool).isEmpty() && !stranded.isEmpty()) {
       return finding.advice(
-          "Restore the pool, because no other copy of %s is available. If the pool is lost for good, remove each of these snapshots with mirrorctl delete SNAPSHOT --force."
+          "Restore the pool, because no other copy of %s is available. If the pool is lost for good, remove each of these snapshots with mirrorctl delete VOLUME@NAME --force."
               .formatted(abbreviate(stranded)));
     } else if (overview.volumesIn(pool).isEmpty()) {
       return finding.advice(

@@ -36,7 +36,7 @@ final class SnapshotHealthCheck {
     return Optional.of(
         new HealthFinding(ProblemCode.SNAPSHOT_DEGRADED, "", "snapshots", message)
             .advice(
-                "Lost copies are not rebuilt. If a snapshot is still needed, first save it with mirrorctl export SNAPSHOT FILE or mirrorctl create NAME --from SNAPSHOT. Then delete it:")
+                "Lost copies are not rebuilt. If a snapshot is still needed, first save it with mirrorctl export VOLUME@NAME FILE, or with mirrorctl create CLONE --from VOLUME@NAME. Then delete it:")
             .command("mirrorctl delete %s --force", names.getFirst()));
   }
 }

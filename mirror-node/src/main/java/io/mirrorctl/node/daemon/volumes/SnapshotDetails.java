@@ -74,7 +74,7 @@ final class SnapshotDetails {
           case PENDING -> Copy.PENDING;
           case UNAVAILABLE -> Copy.UNAVAILABLE;
           case MISSING -> Copy.MISSING;
-case POOL_REMOVED -> knowsAllPools ? Copy.MISSING : Copy.UNAVAILABLE;
+          case POOL_REMOVED -> knowsAllPools ? Copy.MISSING : Copy.UNAVAILABLE;
         });
   }
 }
