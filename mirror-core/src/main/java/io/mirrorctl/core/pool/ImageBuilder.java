@@ -264,7 +264,7 @@ final class ImageBuilder {
     try {
       onRequest();
       return new ImageProgress(
-          pieces.sweptBytes() + checksummedBytes, memberBytes + geometry.sizeBytes(), digest);
+          pieces.preservedBytes() + checksummedBytes, memberBytes + geometry.sizeBytes(), digest);
     } finally {
       lock.unlock();
     }

@@ -173,11 +173,11 @@ final class PieceScheduler {
     }
   }
 
-  /** Returns the position that the sweep has reached. */
-  long sweptBytes() {
+  /** Returns how much has been preserved. Waiting requests can keep the sweep from advancing. */
+  long preservedBytes() {
     lock.lock();
     try {
-      return Math.min(bytes, (long) sweep.next * PIECE_BYTES);
+      return Math.min(bytes, (long) preserved.cardinality() * PIECE_BYTES);
     } finally {
       lock.unlock();
     }

@@ -21,6 +21,7 @@ import io.mirrorctl.core.simulation.SimDisk;
 import java.io.IOException;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.Future;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
@@ -92,6 +93,16 @@ class ImageSlotTest {
     write.get();
 
     assertThat(snapshot.clones).startsWith(0L, 5L * MIB);
+  }
+
+  @Test
+  void piecesThatRequestsNeedCountAsProgress() throws Exception {
+    List<Long> reported = new CopyOnWriteArrayList<>();
+    snapshot.beforeClone = () -> reported.add(slot.progress(MONDAY).doneBytes());
+
+    assertPreservedDespite(() -> member.discard(3 * MIB, 3 * MIB, WriteOption.NONE));
+
+    assertThat(reported).startsWith(0L, (long) MIB, 2L * MIB);
   }
 
   @Test
