@@ -95,7 +95,7 @@ public final class SnapshotReader implements ImageSource, AutoCloseable {
       for (long offset = 0; offset < size && !isHopeless(); ) {
         long start = offset;
         if (zeroesEnd <= start) {
-          zeroesEnd = query(manifest -> manifest.nextNonZero(start));
+          zeroesEnd = endOfZeroes(start);
         }
         if (zeroesEnd - start >= MIN_HOLE_BYTES) {
           offset = Math.min(zeroesEnd, skipHole(start));
@@ -124,6 +124,15 @@ public final class SnapshotReader implements ImageSource, AutoCloseable {
   private boolean isHopeless() {
     return !damage.isEmpty()
         && (damage.isFull() || copies.stream().noneMatch(SnapshotCopy::isReadable));
+  }
+
+  private long endOfZeroes(long offset) {
+    try {
+      return query(manifest -> manifest.nextNonZero(offset));
+    } catch (IOException _) {
+      // The search can meet different damage in each manifest, which the next piece may not need.
+      return offset;
+    }
   }
 
   private long skipHole(long offset) {

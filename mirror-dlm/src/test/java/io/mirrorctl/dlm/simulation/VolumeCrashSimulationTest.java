@@ -68,7 +68,7 @@ class VolumeCrashSimulationTest {
    * @param finished whether the work that the command has caused is complete
    * @return false if the work has fewer steps
    */
-  private static boolean interrupt(
+  static boolean interrupt(
       SimulatedVolumes world,
       Fault fault,
       int step,

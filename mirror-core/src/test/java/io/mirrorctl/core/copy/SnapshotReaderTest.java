@@ -1,0 +1,188 @@
+package io.mirrorctl.core.copy;
+
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
+
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.checksum.BlockChecksums;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.pool.Manifest;
+import io.mirrorctl.core.pool.ManifestWriter;
+import io.mirrorctl.core.pool.SnapshotDescription;
+import io.mirrorctl.core.pool.SnapshotId;
+import io.mirrorctl.core.simulation.SimDisk;
+import io.mirrorctl.core.simulation.SimOperation;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.nio.ByteOrder;
+import java.time.Instant;
+import java.util.ArrayList;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.SplittableRandom;
+import java.util.TreeMap;
+import java.util.UUID;
+import org.junit.jupiter.api.Test;
+
+class SnapshotReaderTest {
+  private static final int BLOCK = 4096;
+  private static final int MIB = 1 << 20;
+  private static final SnapshotId ID = new SnapshotId("db", "a", new UUID(1, 2));
+
+  /** The blocks that are not zeroes, by their offsets. */
+  private final TreeMap<Long, ByteBuffer> blocks = new TreeMap<>();
+
+  private final List<SimDisk> images = new ArrayList<>();
+  private final List<SimDisk> manifests = new ArrayList<>();
+
+  private void addBlocks(long first, int count) {
+    for (long block = first; block < first + count; block++) {
+      byte[] data = new byte[BLOCK];
+      new SplittableRandom(block).nextBytes(data);
+      blocks.put(block * BLOCK, ByteBuffer.wrap(data));
+    }
+  }
+
+  private void store(long size, int copies) throws IOException {
+    for (int copy = 0; copy < copies; copy++) {
+      var image = new SimDisk("image" + copy, size);
+      var manifest = new SimDisk("manifest" + copy, Manifest.fileBytes(size));
+      var writer =
+          new ManifestWriter(
+              manifest, new SnapshotDescription(ID, new UUID(3, 4), Instant.EPOCH, size, 512));
+      BlockChecksums checksums = BlockChecksums.ofZeroes(SectorRange.coveringBytes(0, size));
+      for (var block : blocks.entrySet()) {
+        long number = block.getKey() / BLOCK;
+        image.write(block.getKey(), block.getValue().duplicate());
+        checksums.set(number, BlockChecksums.of(block.getKey(), block.getValue()).get(number));
+      }
+      writer.append(checksums);
+      writer.finish();
+      image.flush();
+      images.add(image);
+      manifests.add(manifest);
+    }
+  }
+
+  private SnapshotReader open() throws IOException {
+    List<SnapshotCopy> copies = new ArrayList<>();
+    for (int copy = 0; copy < images.size(); copy++) {
+      SimDisk image = images.get(copy);
+      SimDisk manifest = manifests.get(copy);
+      copies.add(new SnapshotCopy(image.name(), () -> image, () -> manifest));
+    }
+    return new SnapshotReader(ID, copies, Env.system());
+  }
+
+  private static ImageSink collecting(Map<Long, ByteBuffer> into) {
+    return (offset, piece) ->
+        DataRuns.forEach(
+            offset,
+            piece,
+            (start, run) -> {
+              for (int at = 0; at < run.remaining(); at += BLOCK) {
+                into.put(start + at, ByteBuffer.allocate(BLOCK).put(run.slice(at, BLOCK)).flip());
+              }
+            });
+  }
+
+  private List<CopyFault> assertReadsCorrectly() throws IOException {
+    Map<Long, ByteBuffer> found = new HashMap<>();
+    try (SnapshotReader reader = open()) {
+      reader.transferTo(collecting(found));
+      assertThat(found.equals(blocks)).as("the image is correct").isTrue();
+      return reader.faults();
+    }
+  }
+
+  @Test
+  void holesAreNotRead() throws IOException {
+    addBlocks(0, 1);
+    addBlocks(1_000_003, 2);
+    addBlocks((16L << 30) / BLOCK - 1, 1);
+    store(16L << 30, 2);
+
+    assertThat(assertReadsCorrectly()).isEmpty();
+
+    assertThat(images.getFirst().count(SimOperation.Kind.READ)).isLessThan(8);
+    assertThat(images.getLast().count(SimOperation.Kind.READ)).isZero();
+    assertThat(manifests.getFirst().count(SimOperation.Kind.READ)).isLessThan(20);
+  }
+
+  @Test
+  void dataWithTheChecksumOfZeroesIsKept() throws IOException {
+    // A multiple of the CRC-32C polynomial does not change the checksum.
+    ByteBuffer twin =
+        ByteBuffer.allocate(BLOCK).order(ByteOrder.LITTLE_ENDIAN).putLong(0, 0x105ec76f1L);
+    assertThat(BlockChecksums.of(0, twin).contradictsZeroes()).isFalse();
+    blocks.put(5L * MIB, twin);
+    store(8 * MIB, 1);
+
+    assertThat(assertReadsCorrectly()).isEmpty();
+  }
+
+  @Test
+  void aHostThatIsLostDuringTheTransferIsReplaced() throws IOException {
+    addBlocks(0, 24 * MIB / BLOCK);
+    store(32 * MIB, 2);
+    Map<Long, ByteBuffer> found = new HashMap<>();
+
+    try (SnapshotReader reader = open()) {
+      reader.transferTo((offset, data) -> {
+        if (offset == 0) {
+          images.getFirst().close();
+          manifests.getFirst().close();
+        }
+        collecting(found).accept(offset, data);
+      });
+      assertThat(reader.faults()).extracting(CopyFault::location).containsExactly("image0");
+    }
+    assertThat(found.equals(blocks)).isTrue();
+  }
+
+  @Test
+  void eachManifestMakesUpForTheDamageOfTheOther() throws IOException {
+    addBlocks(0, 1);
+    addBlocks(1500, 1);
+    store(8 * MIB, 2);
+    long end = manifests.getFirst().sizeBytes();
+    for (long page = end - 2 * BLOCK; page < end; page += BLOCK) {
+      manifests
+          .get((int) (page / BLOCK % 2))
+          .corrupt(page, ByteBuffer.allocate(512).putInt(7).array());
+    }
+
+    assertThat(assertReadsCorrectly()).hasSize(2).allMatch(fault -> fault.error().isPresent());
+  }
+
+  @Test
+  void withoutAManifestNothingIsRead() throws IOException {
+    store(MIB, 1);
+    manifests.getFirst().corrupt(0, new byte[BLOCK]);
+
+    assertThatThrownBy(this::open).isInstanceOf(ArrayException.class);
+  }
+
+  @Test
+  void aFailureListsAllDamageAndPassesNoneOn() throws IOException {
+    addBlocks(0, 1);
+    addBlocks(600, 2);
+    addBlocks(5000, 1);
+    addBlocks(6000, 1);
+    store(32 * MIB, 2);
+    for (SimDisk image : images) {
+      image.corrupt(601L * BLOCK, new byte[512]);
+      image.corrupt(5000L * BLOCK, new byte[512]);
+    }
+    Map<Long, ByteBuffer> found = new HashMap<>();
+
+    try (SnapshotReader reader = open()) {
+      assertThatThrownBy(() -> reader.transferTo(collecting(found)))
+          .isInstanceOf(ArrayException.class)
+          .hasMessageContainingAll("4808-4815, 40000-40007", "image0", "image1");
+    }
+    assertThat(found).containsOnlyKeys(0L);
+  }
+}
