@@ -198,11 +198,16 @@ public final class VolumeCopies {
                         pool.images()
                             .cloneInto(
                                 image.id(), file.fileName().asTemporary(), dataOffset, from));
+        if (next <= from) {
+          // The image is truncated, and the verification supplies the rest from another copy.
+          break;
+        }
       }
       return true;
     } catch (PoolException e) {
       // After any other failure, the request may still be running, and overwrite verified data.
       if (e.reason() != PoolException.Reason.FAILED
+          && e.reason() != PoolException.Reason.INVALID
           && e.reason() != PoolException.Reason.NOT_SUPPORTED) {
         throw e;
       }

@@ -15,6 +15,7 @@ import io.mirrorctl.node.daemon.SnapshotName;
 import io.mirrorctl.node.daemon.VolumeCopy;
 import io.mirrorctl.node.daemon.control.NodeClient;
 import java.io.IOException;
+import java.io.RandomAccessFile;
 import java.nio.ByteBuffer;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -140,6 +141,18 @@ class CloneAndExportTest {
     h1.run(1, "create", "bad", "--from=db@a");
     eventually(() -> assertThat(h1.files("p")).hasSize(2));
     assertThat(h1.overview().volume("bad")).isEmpty();
+  }
+
+  @Test
+  void aTruncatedImageIsBypassed() throws Exception {
+    for (int length : List.of(4 * MIB + 512, MIB / 2)) {
+      try (var image = new RandomAccessFile(image(h1).toFile(), "rw")) {
+        image.setLength(length);
+      }
+      h1.run(0, "create", "test" + length, "--from=db@a");
+      byte[] member = Files.readAllBytes(h1.files("p").getLast());
+      assertThat(Arrays.mismatch(member, MIB, 9 * MIB, CONTENTS, 0, 8 * MIB)).isNegative();
+    }
   }
 
   @Test
