@@ -12,6 +12,7 @@ import io.mirrorctl.core.copy.DataFinder;
 import io.mirrorctl.core.copy.ImageSink;
 import io.mirrorctl.core.copy.ImageSource;
 import io.mirrorctl.core.format.content.ImageFormatDetector;
+import io.mirrorctl.core.pool.ImageFileName;
 import io.mirrorctl.core.pool.MemberFileName;
 import java.io.Closeable;
 import java.io.IOException;
@@ -91,7 +92,12 @@ public final class ImportFile implements ImageSource, Closeable {
 
   /** Returns what the file is instead of a raw image, and how to obtain one. */
   private Optional<String> otherFormat() throws IOException {
-    if (MemberFileName.tryParse(String.valueOf(path.getFileName())).isPresent()) {
+    String name = String.valueOf(path.getFileName());
+    if (name.matches(".*\\.[0-9a-f]{8}\\.partial")
+        || ImageFileName.tryParse(name).filter(ImageFileName::temporary).isPresent()) {
+      return Optional.of("the incomplete file of an export or a snapshot; use a finished image");
+    }
+    if (MemberFileName.tryParse(name).isPresent()) {
       return Optional.of(
           "the member of a volume, which begins with metadata; clone a snapshot of that volume, or adopt the file with mirrorctl assemble VOLUME --remember");
     }

@@ -27,6 +27,7 @@ import java.util.Arrays;
 import java.util.HexFormat;
 import java.util.List;
 import java.util.SplittableRandom;
+import java.util.UUID;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
@@ -108,6 +109,9 @@ class ImportTest {
     for (Path source :
         List.of(pipe, directory, file, Files.createFile(directory.resolve("empty")))) {
       host.run(1, "create", "db", "--from", source);
+    }
+    for (String name : List.of("db.img.0123abcd.partial", "db@a." + new UUID(1, 2) + ".img.tmp")) {
+      host.run(1, "create", "db", "--from", Files.write(directory.resolve(name), filled(MIB, 1)));
     }
     host.run(2, "create", "db", "--from", "-");
     host.run(2, "create", "db", "--from", "db@");

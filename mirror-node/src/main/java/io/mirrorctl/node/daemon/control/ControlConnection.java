@@ -43,6 +43,9 @@ final class ControlConnection implements Runnable, ControlServer.Listener {
   private final ControlServer.Service service;
   private final Env env;
 
+  /** Whether the client receives an image, so that a slow pipe can also delay the final reply. */
+  private boolean isSendingImage;
+
   ControlConnection(SocketChannel client, ControlServer.Service service, Env env) {
     this.client = client;
     this.service = service;
@@ -151,6 +154,7 @@ final class ControlConnection implements Runnable, ControlServer.Listener {
 
   @Override
   public void sendPiece(long offset, ByteBuffer data) throws IOException {
+    isSendingImage = true;
     try {
       ControlStream.writePiece(client, offset, data);
     } catch (IOException e) {
@@ -173,6 +177,9 @@ final class ControlConnection implements Runnable, ControlServer.Listener {
 
   private void write(ByteBuffer bytes) throws ClientDisconnectedException {
     ScheduledFuture<?> stallTimer = startStallTimer();
+    if (isSendingImage) {
+      stallTimer.cancel(false);
+    }
     try {
       while (bytes.hasRemaining()) {
         client.write(bytes);
