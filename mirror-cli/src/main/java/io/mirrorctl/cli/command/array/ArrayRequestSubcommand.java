@@ -153,11 +153,7 @@ abstract class ArrayRequestSubcommand extends NodeSubcommand {
       throws IOException, InterruptedException {
     ShortDiskNames current = earlier.members().isEmpty() ? earlier : memberNames();
     return ArrayStatusFormatter.printOutcome(
-        console,
-        array,
-        describeChange == null
-            ? null
-            : describeChange.andThen(current::shorten).andThen(earlier::shorten));
+        console, array, describeChange, text -> earlier.shorten(current.shorten(text)));
   }
 
   @Override

@@ -13,6 +13,7 @@ import io.mirrorctl.node.daemon.SyncState;
 import java.util.List;
 import java.util.Locale;
 import java.util.function.Function;
+import java.util.function.UnaryOperator;
 import java.util.stream.Collectors;
 import org.jspecify.annotations.Nullable;
 
@@ -207,24 +208,38 @@ final class ArrayStatusFormatter {
    */
   static ExitCode printOutcome(
       Console console, ArrayDetail array, @Nullable Function<ArrayDetail, String> describeChange) {
+    return printOutcome(console, array, describeChange, UnaryOperator.identity());
+  }
+
+  /**
+   * Prints the outcome of a change.
+   *
+   * @param shorten replaces the paths in text for people with short names
+   */
+  static ExitCode printOutcome(
+      Console console,
+      ArrayDetail array,
+      @Nullable Function<ArrayDetail, String> describeChange,
+      UnaryOperator<String> shorten) {
     if (describeChange != null && console.isHumanReadable()) {
-      console.print(CommandOutputReport.builder().line(describeChange.apply(array)).build());
+      console.print(
+          CommandOutputReport.builder().line(shorten.apply(describeChange.apply(array))).build());
     }
     console.print(
         console.isHumanReadable()
-            ? summary(array)
+            ? summary(array, shorten)
             : detail(array, CommandOutputReport.builder().build()));
     return ExitCode.DONE;
   }
 
-  private static CommandOutputReport summary(ArrayDetail array) {
+  private static CommandOutputReport summary(ArrayDetail array, UnaryOperator<String> shorten) {
     long inSync = array.members().stream().filter(m -> OfMember.IN_SYNC.matches(m.state())).count();
     CommandOutputReport.Builder report =
         CommandOutputReport.builder()
             .line(
                 "%s: %s, %d of %d members in sync"
                     .formatted(array.name(), state(array), inSync, array.raidDisks()));
-    array.notices().forEach(notice -> report.line("note: " + notice));
+    array.notices().forEach(notice -> report.line("note: " + shorten.apply(notice)));
     return report.build();
   }
 

@@ -36,6 +36,8 @@ import io.mirrorctl.node.daemon.process.PoolServer;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.nio.file.Files;
+import java.nio.file.LinkOption;
+import java.nio.file.NoSuchFileException;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.ArrayList;
@@ -127,12 +129,24 @@ final class VolumeHosts implements AutoCloseable {
     List<String> all = new ArrayList<>();
     for (Host host : hosts) {
       for (Path root : Stream.of(host.home, host.storage).distinct().toList()) {
-        try (Stream<Path> files = Files.walk(root)) {
-          files.forEach(file -> all.add(directory.relativize(file).toString()));
-        }
+        addTree(root, all);
       }
     }
     return all;
+  }
+
+  /** Unlike {@link Files#walk}, this tolerates files that a node removes in the meantime. */
+  private void addTree(Path path, List<String> all) throws IOException {
+    all.add(directory.relativize(path).toString());
+    if (Files.isDirectory(path, LinkOption.NOFOLLOW_LINKS)) {
+      try (Stream<Path> entries = Files.list(path)) {
+        for (Path entry : entries.toList()) {
+          addTree(entry, all);
+        }
+      } catch (NoSuchFileException e) {
+        // The directory is gone.
+      }
+    }
   }
 
   /** Returns the paths of all ZooKeeper entries. */
