@@ -42,9 +42,8 @@ class DiskIdentityIT {
   @BeforeEach
   void startHost() throws IOException {
     HostPrerequisites.requireRoot();
-    List<String> command =
-        new ArrayList<>(
-            List.of("env", "-C", directory.toString(), "unshare", "-m", "sh", "-ec", HOST));
+    List<String> command = new ArrayList<>(List.of("env", "-C", directory.toString()));
+    command.addAll(Mounts.shellInNewNamespace("set -e; " + HOST));
     for (String name : List.of("first", "second")) {
       var disk = SectorLoopDevice.attach(file(name));
       resources.add(disk);

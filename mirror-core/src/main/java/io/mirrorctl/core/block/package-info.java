@@ -22,8 +22,9 @@
  *   <li><b>Local files and disks.</b> {@code FileDevice} accesses a {@code DeviceFileHandle}
  *       through its {@code RefCountedDescriptor} and {@code BlockingFileIo}. {@code FileStatus}
  *       describes the file, {@code TruncationDetector} detects truncation, and {@code
- *       SparseFileSpaceUsage} describes the file's space. {@code DevicePathVerifier} checks that
- *       the path still leads to the file, and {@code DiskPathCheckCache} holds the result.
+ *       SparseFileSpaceUsage} describes the file's space. {@code Holes} finds the next data. {@code
+ *       DevicePathVerifier} checks that the path still leads to the file, and {@code
+ *       DiskPathCheckCache} holds the result.
  *   <li><b>Directories of files.</b> An {@code OpenDirectory} changes its files through {@code
  *       DirectoryFile}, and {@code BackingDisks} describes the disks that store it.
  *   <li><b>Mutual exclusion.</b> {@code FileLocks} enforces the {@code DeviceAccess}. {@code

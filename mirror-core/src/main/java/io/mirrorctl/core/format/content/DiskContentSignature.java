@@ -27,6 +27,20 @@ record DiskContentSignature(
     String description, long offset, String bytes, boolean overwritesSuperblock) {
   private static final String LVM_MAGIC = "LABELONE";
   private static final String EXT_MAGIC = hex("53ef");
+  private static final ImmutableList<DiskContentSignature> DISK_IMAGES =
+      ImmutableList.of(
+          coexisting("a qcow2 disk image", 0, "QFI" + hex("fb")),
+          coexisting("a QED disk image", 0, "QED\0"),
+          coexisting("a VMDK disk image", 0, "KDMV"),
+          coexisting("a VMDK disk image", 0, "COWD"),
+          coexisting("a VMDK disk image", 0, "# Disk DescriptorFile"),
+          coexisting("a VHDX disk image", 0, "vhdxfile"),
+          coexisting("a VHD disk image", 0, "conectix"),
+          coexisting("a VHD disk image", -512, "conectix"),
+          coexisting("a VDI disk image", 64, hex("7f10dabe")),
+          coexisting("a Parallels disk image", 0, "WithoutFreeSpace"),
+          coexisting("a Parallels disk image", 0, "WithouFreSpacExt"),
+          coexisting("a DMG disk image", -512, "koly"));
   private static final ImmutableList<DiskContentSignature> ALL = all();
 
   private static ImmutableList<DiskContentSignature> all() {
@@ -48,19 +62,9 @@ record DiskContentSignature(
         overwriting("a bcachefs file system", 4120, hex("c68573f666ce90a9")),
         coexisting("a Ceph BlueStore device", 0, "bluestore block device"),
         coexisting("a VMFS volume", 0x100000, hex("0dd001c0")),
-        coexisting("a VMFS file system", 0x200000, hex("5ef1ab2f")),
-        coexisting("a qcow2 disk image", 0, "QFI" + hex("fb")),
-        coexisting("a QED disk image", 0, "QED\0"),
-        coexisting("a VMDK disk image", 0, "KDMV"),
-        coexisting("a VMDK disk image", 0, "COWD"),
-        coexisting("a VMDK disk image", 0, "# Disk DescriptorFile"),
-        coexisting("a VHDX disk image", 0, "vhdxfile"),
-        coexisting("a VHD disk image", 0, "conectix"),
-        coexisting("a VHD disk image", -512, "conectix"),
-        coexisting("a VDI disk image", 64, hex("7f10dabe")),
-        coexisting("a Parallels disk image", 0, "WithoutFreeSpace"),
-        coexisting("a Parallels disk image", 0, "WithouFreSpacExt"),
-        coexisting("a DMG disk image", -512, "koly"),
+        coexisting("a VMFS file system", 0x200000, hex("5ef1ab2f")));
+    list.addAll(DISK_IMAGES);
+    list.add(
         coexisting("a member of a DDF firmware RAID", -512, hex("de11de11")),
         coexisting("a member of an Intel firmware RAID", -1024, "Intel Raid ISM Cfg Sig. "),
         coexisting("a member of an Intel firmware RAID", -8192, "Intel Raid ISM Cfg Sig. "));
@@ -93,7 +97,7 @@ record DiskContentSignature(
   }
 
   boolean isDiskImage() {
-    return description.endsWith(" disk image");
+    return DISK_IMAGES.contains(this);
   }
 
   boolean isExt() {
