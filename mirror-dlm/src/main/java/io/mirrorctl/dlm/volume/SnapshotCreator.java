@@ -23,6 +23,11 @@ record SnapshotCreator(
     SnapshotCleaner cleaner) {
   private static final Duration TURN_POLL_INTERVAL = Duration.ofMillis(100);
 
+  /** How often a snapshot begins if its holds take too long. Each hold pauses the volume's I/O. */
+  private static final int MAX_ATTEMPTS = 3;
+
+  private static final Duration ATTEMPT_INTERVAL = Duration.ofSeconds(2);
+
   /** The outcome of an attempt to record a snapshot. */
   private sealed interface Plan {}
 
@@ -38,21 +43,27 @@ record SnapshotCreator(
   /** Implements {@link Snapshots#create}. */
   SnapshotInfo create(String volume, String name, boolean dryRun) throws IOException {
     SnapshotRules.checkName(name);
-    var id =
-        new SnapshotId(
-            context.records().latest().ready(volume).name(), name, context.env().randomUuid());
-    Recorded plan;
-    records.setOwned(id.uuid(), true);
-    try {
-      plan = awaitTurn(id, dryRun);
-      if (dryRun) {
-        return infoOf(id, catalog.combine(Map.of(id.uuid(), plan.record())));
+    for (int attempt = 1; ; attempt++) {
+      // A late activation may still arrive, so each attempt has its own UUID and images.
+      var id =
+          new SnapshotId(
+              context.records().latest().ready(volume).name(), name, context.env().randomUuid());
+      boolean isTaken;
+      records.setOwned(id.uuid(), true);
+      try {
+        Recorded plan = awaitTurn(id, dryRun);
+        if (dryRun) {
+          return infoOf(id, catalog.combine(Map.of(id.uuid(), plan.record())));
+        }
+        isTaken = take(plan, attempt < MAX_ATTEMPTS);
+      } finally {
+        records.setOwned(id.uuid(), false);
       }
-      take(plan);
-    } finally {
-      records.setOwned(id.uuid(), false);
+      if (isTaken) {
+        return infoOf(id, catalog.refresh());
+      }
+      Waits.sleep(ATTEMPT_INTERVAL, context.env());
     }
-    return infoOf(id, catalog.refresh());
   }
 
   private static SnapshotInfo infoOf(SnapshotId id, List<SnapshotInfo> all) throws ArrayException {
@@ -61,13 +72,20 @@ record SnapshotCreator(
         .orElseThrow(() -> SnapshotRules.refusal(id, "another command has deleted it"));
   }
 
-  private void take(Recorded plan) throws IOException {
+  /** Returns false if the attempt has been discarded, and should be repeated. */
+  private boolean take(Recorded plan, boolean mayRepeat) throws IOException {
+    var taker = new SnapshotTaker(context, records, plan.record(), plan.array(), plan.sources());
     try {
-      new SnapshotTaker(context, records, plan.record(), plan.array(), plan.sources()).run();
+      taker.run();
+      return true;
     } catch (IOException e) {
+      boolean repeats = mayRepeat && taker.isWorthRepeating();
       try {
         if (cleaner.resolve(plan.record())) {
-          return; // Only a response was lost.
+          return true; // Only a response was lost.
+        }
+        if (repeats) {
+          return false;
         }
       } catch (IOException cleanupFailure) {
         e.addSuppressed(cleanupFailure);

@@ -54,6 +54,8 @@ final class SnapshotTaker {
 
   private Optional<IOException> activationFailure = Optional.empty();
 
+  private boolean isLate;
+
   /**
    * Creates the steps for a record that has been stored.
    *
@@ -82,6 +84,11 @@ final class SnapshotTaker {
     hold();
     awaitImages();
     finish();
+  }
+
+  /** Returns whether {@link #run} has failed only because its hold took too long. */
+  boolean isWorthRepeating() {
+    return isLate && record.equals(records.cached().get(id.uuid()));
   }
 
   private void prepare(VolumeFile source) throws IOException {
@@ -123,6 +130,7 @@ final class SnapshotTaker {
         return;
       }
       if (time.isPresent() || obstacle.get() == Obstacle.UNSUPPORTED || env.millis() >= deadline) {
+        isLate = time.isPresent() && obstacle.get() == Obstacle.TIMEOUT;
         throw SnapshotRules.refusal(id, obstacle.get());
       }
       Waits.sleep(delay, env);
@@ -169,6 +177,7 @@ final class SnapshotTaker {
 
   private void checkActivated(UUID pool, CompletableFuture<Boolean> reply) throws IOException {
     if (!reply.isDone()) {
+      isLate = true;
       throw SnapshotRules.refusal(
           id,
           "%s did not respond within %d s; try again"

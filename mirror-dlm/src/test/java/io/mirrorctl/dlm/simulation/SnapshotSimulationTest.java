@@ -70,6 +70,14 @@ class SnapshotSimulationTest {
     world.pools().forEach(pool -> pool.images().setCloneTime(Duration.ofMillis(700)));
   }
 
+  private void delayEvery(String what) {
+    snapshots.setStepListener(step -> {
+      if (step.what().equals(what)) {
+        step.node().sleep(Duration.ofSeconds(20));
+      }
+    });
+  }
+
   private void assertRefused(String name, String why) {
     CompletableFuture<SnapshotInfo> result = snapshots.attempt(name);
     assertThat(result).as(why).isCompletedExceptionally();
@@ -98,8 +106,9 @@ class SnapshotSimulationTest {
   @Test
   void aLateActivationFailsTheSnapshotAndReleasesTheWrites() throws IOException {
     startCluster();
-    snapshots.once("before activate", step -> step.node().sleep(Duration.ofSeconds(20)));
+    delayEvery("before activate");
     assertRefused("s", "a snapshot with a late activation");
+    snapshots.setStepListener(_ -> {});
     assertUnharmed();
     assertThat(snapshots.writes().longestWait())
         .as("the longest write")
@@ -111,9 +120,19 @@ class SnapshotSimulationTest {
   }
 
   @Test
+  void aSnapshotStartsAgainAfterOneLateActivation() throws IOException {
+    startCluster();
+    snapshots.once("before activate", step -> step.node().sleep(Duration.ofSeconds(4)));
+
+    assertThat(snapshots.take("s").presentCopies()).hasSize(2);
+    assertUnharmed();
+    assertThat(snapshots.awaitSettled()).hasSize(1);
+  }
+
+  @Test
   void anActivationCountsOnlyIfItWasAcknowledgedDuringTheHold() throws IOException {
     startSingleHost();
-    snapshots.once("after activate", step -> step.node().sleep(Duration.ofSeconds(20)));
+    delayEvery("after activate");
     assertRefused("s", "a snapshot without an acknowledgement");
     assertThat(snapshots.awaitSettled()).isEmpty();
   }
