@@ -338,32 +338,39 @@ public final class BlockDeviceAttachment implements Closeable {
    * Writes back the device's cached data at the request of a server that is about to stop. If the
    * array is about to be detached, this method also waits for the detach, because unmounting writes
    * to the array.
+   *
+   * @return whether no error has occurred
    */
-  private void writeBack() {
+  private boolean writeBack() {
     long deadline = env.millis() + DetachProgress.DEVICE_BUSY_TIMEOUT.toMillis();
     try {
       boolean hostStopping;
+      boolean synced = true;
       do {
         // A signal that was sent to both the server and this process may reach this process later.
         progress.pause();
-        sync();
+        synced &= sync();
         hostStopping = Systemctl.isHostStopping();
         // After a downgrade, no unit stops the attachments of the service.
         if (hostStopping && host.isService() && device.record().mounts().isEmpty()) {
           close();
         }
       } while (!isClosed() && (detachAnnounced || (env.millis() < deadline && hostStopping)));
+      return synced;
     } catch (IOException e) {
       LOG.log(Level.WARNING, "{0}: the writeback has failed: {1}", array, e.getMessage());
+      return false;
     }
   }
 
-  private void sync() {
+  private boolean sync() {
     lifecycleLock.lock();
     try {
       device.record().withoutLostDevice().sync();
+      return true;
     } catch (IOException e) {
       LOG.log(Level.WARNING, "{0}: cannot write back cached data: {1}", array, e.getMessage());
+      return false;
     } finally {
       lifecycleLock.unlock();
     }
@@ -440,7 +447,7 @@ public final class BlockDeviceAttachment implements Closeable {
     if (aborted) {
       throw new IOException(array + ": the device was aborted while it was being detached");
     }
-    sync(); // Sync now, because the device may be aborted before it is free.
+    boolean _ = sync(); // Sync now, because the device may be aborted before it is free.
   }
 
   /**

@@ -16,7 +16,6 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.concurrent.CompletableFuture;
-import java.util.concurrent.Future;
 import java.util.function.BooleanSupplier;
 import java.util.function.Supplier;
 
@@ -26,7 +25,7 @@ import java.util.function.Supplier;
  *
  * <p>The server requests a writeback simply by connecting. The attach process sends one byte per
  * second as a heartbeat, and closes the connection when the writeback has finished or stalled. The
- * last byte after a stall is {@link #STALLED}, which earlier releases neither send nor examine. The
+ * last byte after a stall or an error is {@link #INCOMPLETE}, which earlier releases neither send nor examine. The
  * server cannot call {@code sync} itself, because that call hangs uninterruptibly while the array
  * is stalled. Ending the stall might require restarting the server, and a server that hangs in
  * {@code sync} cannot be restarted.
@@ -39,15 +38,15 @@ final class WritebackRequestSocket implements Closeable {
 
   private static final Duration HEARTBEAT_INTERVAL = Duration.ofSeconds(1);
 
-  private static final byte STALLED = 1;
+  private static final byte INCOMPLETE = 1;
 
   private final ListeningSocket listener;
-  private final Runnable writeback;
+  private final BooleanSupplier writeback;
   private final Supplier<BooleanSupplier> progress;
   private final Env env;
 
   private WritebackRequestSocket(
-      ListeningSocket listener, Runnable writeback, Supplier<BooleanSupplier> progress, Env env) {
+      ListeningSocket listener, BooleanSupplier writeback, Supplier<BooleanSupplier> progress, Env env) {
     this.listener = listener;
     this.writeback = writeback;
     this.progress = progress;
@@ -57,12 +56,12 @@ final class WritebackRequestSocket implements Closeable {
   /**
    * Starts to accept requests.
    *
-   * @param writeback runs for each request, and returns when it is safe for the server to stop
+   * @param writeback runs for each request, and returns when it is safe for the server to stop; its result is whether it has succeeded
    * @param progress creates one check per request; the check returns whether the server should keep
    *     waiting
    */
   static WritebackRequestSocket listen(
-      Path path, Runnable writeback, Supplier<BooleanSupplier> progress, Env env)
+      Path path, BooleanSupplier writeback, Supplier<BooleanSupplier> progress, Env env)
       throws IOException {
     Files.deleteIfExists(path);
     ServerSocketChannel listener = ServerSocketChannel.open(StandardProtocolFamily.UNIX);
@@ -86,23 +85,20 @@ final class WritebackRequestSocket implements Closeable {
   private void reply(SocketChannel server) {
     try (server) {
       BooleanSupplier advancing = progress.get();
-      Future<?> done =
-          Await.start(
-              env.io(),
-              () -> {
-                writeback.run();
-                return true;
-              });
+      CompletableFuture<Boolean> done = Await.start(env.io(), writeback::getAsBoolean);
       while (!Await.completesWithin(done, HEARTBEAT_INTERVAL)) {
         if (!advancing.getAsBoolean()) {
           LOG.log(
               Level.WARNING,
               "the writeback of cached data has stalled, so the process that requested it"
                   + " continues without waiting for it to finish");
-          server.write(ByteBuffer.wrap(new byte[] {STALLED}));
+          server.write(ByteBuffer.wrap(new byte[] {INCOMPLETE}));
           return;
         }
         server.write(ByteBuffer.allocate(1));
+      }
+      if (done.isCompletedExceptionally() || !done.join()) {
+        server.write(ByteBuffer.wrap(new byte[] {INCOMPLETE}));
       }
     } catch (IOException e) {
       LOG.log(Level.DEBUG, "the server that requested a writeback has exited", e);
@@ -134,7 +130,7 @@ final class WritebackRequestSocket implements Closeable {
   /**
    * Requests a writeback, and waits a limited time for it, whatever the attachment does.
    *
-   * @return whether the writeback has finished
+   * @return whether the writeback has finished without an error
    */
   static boolean requestWithin(Path path, Duration limit, Env env)
       throws IOException, InterruptedException {
@@ -147,7 +143,7 @@ final class WritebackRequestSocket implements Closeable {
                 attachment.connect(UnixDomainSocketAddress.of(path));
                 ByteBuffer received = ByteBuffer.allocate(1);
                 while (attachment.read(received.clear()) >= 0) {
-                  if (received.get(0) == STALLED) {
+                  if (received.get(0) == INCOMPLETE) {
                     return false;
                   }
                 }

@@ -24,7 +24,7 @@ class WritebackTest {
   @Test
   void aServerWaitsUntilTheWritebackStalls() throws Exception {
     Path socket = directory.resolve("sync");
-    var writeback = new CompletableFuture<Void>();
+    var writeback = new CompletableFuture<Boolean>();
     var checks = new AtomicInteger();
     try (var _ =
         WritebackRequestSocket.listen(
@@ -32,7 +32,7 @@ class WritebackTest {
       assertThat(WritebackRequestSocket.request(socket, TestTimeout.AFTER, Env.system())).isTrue();
       assertThat(checks).hasValue(2);
     } finally {
-      writeback.complete(null);
+      writeback.complete(true);
     }
   }
 
@@ -50,7 +50,7 @@ class WritebackTest {
   @Test
   void aLimitedRequestReportsWhetherTheWritebackHasFinished() throws Exception {
     Path socket = directory.resolve("sync");
-    var writeback = new CompletableFuture<Void>();
+    var writeback = new CompletableFuture<Boolean>();
     var advancing = new AtomicBoolean(true);
     Env env = Env.system();
     try (var _ =
@@ -63,10 +63,20 @@ class WritebackTest {
           .as("a stalled writeback")
           .isFalse();
       advancing.set(true);
-      writeback.complete(null);
+      writeback.complete(true);
       assertThat(WritebackRequestSocket.requestWithin(socket, TestTimeout.AFTER, env)).isTrue();
     } finally {
-      writeback.complete(null);
+      writeback.complete(true);
+    }
+  }
+
+  @Test
+  void aFailedWritebackDoesNotCountAsFinished() throws Exception {
+    Path socket = directory.resolve("sync");
+    Env env = Env.system();
+    try (var _ = WritebackRequestSocket.listen(socket, () -> false, () -> () -> true, env)) {
+      assertThat(WritebackRequestSocket.requestWithin(socket, TestTimeout.AFTER, env)).isFalse();
+      assertThat(WritebackRequestSocket.request(socket, TestTimeout.AFTER, env)).isTrue();
     }
   }
 

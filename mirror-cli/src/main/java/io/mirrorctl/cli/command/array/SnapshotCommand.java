@@ -106,7 +106,7 @@ public final class SnapshotCommand extends NodeSubcommand {
         AttachmentWritebackWaiter.writeBackWithin(volume, WRITEBACK_LIMIT, Env.system());
     if (!finished) {
       console.note(
-          "the writeback of %s has not finished, so the snapshot may lack data that was never flushed",
+          "the writeback of %s has failed or has not finished, so the snapshot may lack data that was never flushed",
           volume);
     }
     return finished;
