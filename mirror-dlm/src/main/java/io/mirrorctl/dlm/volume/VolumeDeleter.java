@@ -178,20 +178,27 @@ final class VolumeDeleter {
    * Moves the temporary files whose records were lost to the trash. No create that left such a file
    * has reported success, and no array has ever used it. As for a {@link PoolSurvey}, the records
    * must lack the file both before and after the listing.
+   *
+   * @return false if a file is left alone, because an unreadable record may list it
    */
-  void discardOrphans() throws IOException {
+  boolean discardOrphans() throws IOException {
+    boolean isComplete = true;
     VolumeRecords.Snapshot before = records.latest();
     PoolListings pools = context.pools().refresh();
     for (VolumeFile file : orphans(pools, before)) {
-      boolean _ =
+      isComplete &=
           records.locked(current -> {
+            if (!records.isReadable(file.fileName().volume())) {
+              return false;
+            }
             boolean isOrphan = !current.claimedFiles().contains(file);
             if (isOrphan) {
               moveToTrash(file, Reason.ABANDONED, current);
             }
-            return isOrphan;
+            return true;
           });
     }
+    return isComplete;
   }
 
   private void moveToTrash(VolumeFile file, Reason reason, VolumeRecords.Snapshot current)

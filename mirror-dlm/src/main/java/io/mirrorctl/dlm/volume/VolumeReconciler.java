@@ -162,10 +162,7 @@ final class VolumeReconciler {
       steps.request(
           "orphans",
           "the files of interrupted creates",
-          () -> {
-            deleter.discardOrphans();
-            return true;
-          });
+          deleter::discardOrphans);
     }
     requestTrashSteps(current, pools, isCoordinator);
     steps.endPass();

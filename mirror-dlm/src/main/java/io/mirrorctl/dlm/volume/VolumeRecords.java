@@ -234,6 +234,16 @@ final class VolumeRecords {
     write(VolumeRecord.retiredKey(record.uuid()), Optional.empty(), Optional.of(record));
   }
 
+  /** Returns whether a name has no record, or that of a readable volume. Requires the lock. */
+  boolean isReadable(String name) throws IOException {
+    try {
+      store.update(name, stored -> stored);
+      return true;
+    } catch (ArrayException e) {
+      return false;
+    }
+  }
+
   /** Removes the records of a deleted volume. The caller holds the lock. */
   void removeDeleted(Snapshot current, UUID array) throws IOException {
     for (Map.Entry<String, VolumeRecord> entry : current.byKey().entrySet()) {

@@ -5,6 +5,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.cli.command.array.VolumeHosts.Host;
 import io.mirrorctl.core.format.MdUuid;
+import io.mirrorctl.core.pool.MemberFileName;
 import io.mirrorctl.node.daemon.NodeRequest;
 import java.io.IOException;
 import java.nio.file.Files;
@@ -101,6 +102,23 @@ class VolumeRecoveryTest {
     host.run(1, "detail", "db");
     host.run(0, "assemble", "db", "--remember");
     host.assertContents("db", 1);
+  }
+
+  @Test
+  void aTemporaryFileIsLeftAloneWhileItsRecordIsUnreadable() throws Exception {
+    create("db", "a");
+    host.stop();
+    Path member = host.files("a").getFirst();
+    MemberFileName name = MemberFileName.tryParse(member.getFileName().toString()).orElseThrow();
+    Path listed = Files.move(member, member.resolveSibling(name.asTemporary().toString()));
+    var other = new MemberFileName("other", new UUID(1, 2), 1, true);
+    Path orphan = Files.copy(listed, member.resolveSibling(other.toString()));
+    Files.writeString(record, "unreadable");
+    host.start();
+
+    eventually(() -> assertThat(orphan).doesNotExist());
+    host.stop();
+    assertThat(listed).exists();
   }
 
   @Test
