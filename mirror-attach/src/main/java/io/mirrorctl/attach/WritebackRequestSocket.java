@@ -25,10 +25,10 @@ import java.util.function.Supplier;
  *
  * <p>The server requests a writeback simply by connecting. The attach process sends one byte per
  * second as a heartbeat, and closes the connection when the writeback has finished or stalled. The
- * last byte after a stall or an error is {@link #INCOMPLETE}, which earlier releases neither send nor examine. The
- * server cannot call {@code sync} itself, because that call hangs uninterruptibly while the array
- * is stalled. Ending the stall might require restarting the server, and a server that hangs in
- * {@code sync} cannot be restarted.
+ * last byte after a stall or an error is {@link #INCOMPLETE}, which earlier releases neither send
+ * nor examine. The server cannot call {@code sync} itself, because that call hangs uninterruptibly
+ * while the array is stalled. Ending the stall might require restarting the server, and a server
+ * that hangs in {@code sync} cannot be restarted.
  */
 final class WritebackRequestSocket implements Closeable {
   private static final System.Logger LOG = System.getLogger(WritebackRequestSocket.class.getName());
@@ -46,7 +46,10 @@ final class WritebackRequestSocket implements Closeable {
   private final Env env;
 
   private WritebackRequestSocket(
-      ListeningSocket listener, BooleanSupplier writeback, Supplier<BooleanSupplier> progress, Env env) {
+      ListeningSocket listener,
+      BooleanSupplier writeback,
+      Supplier<BooleanSupplier> progress,
+      Env env) {
     this.listener = listener;
     this.writeback = writeback;
     this.progress = progress;
@@ -56,7 +59,8 @@ final class WritebackRequestSocket implements Closeable {
   /**
    * Starts to accept requests.
    *
-   * @param writeback runs for each request, and returns when it is safe for the server to stop; its result is whether it has succeeded
+   * @param writeback runs for each request, and returns when it is safe for the server to stop; its
+   *     result is whether it has succeeded
    * @param progress creates one check per request; the check returns whether the server should keep
    *     waiting
    */

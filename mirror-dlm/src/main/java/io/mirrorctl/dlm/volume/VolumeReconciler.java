@@ -159,10 +159,7 @@ final class VolumeReconciler {
     }
     replacer.setLost(lost);
     if (isCoordinator && !VolumeDeleter.orphans(pools, current).isEmpty()) {
-      steps.request(
-          "orphans",
-          "the files of interrupted creates",
-          deleter::discardOrphans);
+      steps.request("orphans", "the files of interrupted creates", deleter::discardOrphans);
     }
     requestTrashSteps(current, pools, isCoordinator);
     steps.endPass();

@@ -22,6 +22,7 @@ import java.nio.file.Path;
 import java.nio.file.attribute.PosixFilePermissions;
 import java.util.Arrays;
 import java.util.List;
+import java.util.concurrent.atomic.AtomicReference;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
@@ -65,6 +66,7 @@ class CloneAndExportTest {
   @Test
   void aSnapshotIsExportedAndClonedFromAHostWithoutACopy() throws Exception {
     Host h3 = hosts.start("h3", "p");
+    h3.awaitCopiesIn("db", "h1:p", "h2:p");
     assertThat(h3.run(0, "export", "db@a", file).err()).contains("--sector-size 4096");
     assertThat(file).hasBinaryContent(CONTENTS);
     assertThat(PosixFilePermissions.toString(Files.getPosixFilePermissions(file)))
@@ -140,7 +142,7 @@ class CloneAndExportTest {
     assertThat(file).hasContent("older backup");
     h1.run(1, "create", "bad", "--from=db@a");
     eventually(() -> assertThat(h1.files("p")).hasSize(2));
-    assertThat(h1.overview().volume("bad")).isEmpty();
+    eventually(() -> assertThat(h1.overview().volume("bad")).isEmpty());
   }
 
   @Test
@@ -200,14 +202,21 @@ class CloneAndExportTest {
         .orElseThrow();
   }
 
+  /** Repeats the attempt, because a pool server closes an image only after its reader has left. */
+  private static FileDevice openImage(Host host) {
+    var opened = new AtomicReference<FileDevice>();
+    eventually(() -> opened.set(FileDevice.open(image(host), new DeviceAccess.Exclusive())));
+    return opened.get();
+  }
+
   private static void overwrite(Host host, long block) throws IOException {
-    try (var image = FileDevice.open(image(host), new DeviceAccess.Exclusive())) {
+    try (var image = openImage(host)) {
       image.write(block * BLOCK, ByteBuffer.wrap(filled(BLOCK, 0x55)));
     }
   }
 
   private static void punch(Host host, long block) throws IOException {
-    try (var image = FileDevice.open(image(host), new DeviceAccess.Exclusive())) {
+    try (var image = openImage(host)) {
       image.discard(block * BLOCK, BLOCK, WriteOption.NONE);
     }
   }
