@@ -35,6 +35,11 @@ class ManualCoverageTest {
       failover.md | apt install postgresql    | three hosts: the scenario failover types it
       failover.md | cp -a /var/lib/postgresql | three hosts: the scenario failover types it
       failover.md | create user app           | three hosts: the scenario failover types it
+      backups.md  | backup@.service           | a real systemd: the scenario backups installs it
+      backups.md  | OnCalendar                | a real systemd: the scenario backups installs it
+      backups.md  | borg init                 | a real systemd: the scenario backups types it
+      backups.md  | report.txt                | three hosts: the scenario backups types it
+      backups.md  | borg extract              | a new cluster: the scenario backups types it
       sharing.md  | o2cb add-cluster          | two kernels with OCFS2: packaging/try-sharing types it
       sharing.md  | mkfs.ocfs2                | two kernels with OCFS2: packaging/try-sharing types it
       sharing.md  | h1# qemu-system           | a guest: packaging/try-sharing types it
