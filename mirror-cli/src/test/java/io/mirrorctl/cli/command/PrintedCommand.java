@@ -264,7 +264,8 @@ final class PrintedCommand {
       return VARIABLES.get(word);
     }
     if (!PLACEHOLDER.matcher(word).matches()) {
-      return word.replaceAll("%(?:\\d+\\$)?d", "2").replaceAll("%(?:\\d+\\$)?[si]|\\$\\w+", "x" + position);
+      return word.replaceAll("%(?:\\d+\\$)?d", "2")
+          .replaceAll("%(?:\\d+\\$)?[si]|\\$\\w+", "x" + position);
     }
     if (word.equals("TOPIC")) {
       return HelpTopics.NAMES.getFirst();
