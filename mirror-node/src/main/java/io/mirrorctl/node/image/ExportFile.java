@@ -1,5 +1,6 @@
 package io.mirrorctl.node.image;
 
+import java.util.Objects;
 import static java.nio.file.LinkOption.NOFOLLOW_LINKS;
 
 import io.mirrorctl.core.array.ArrayException;
@@ -75,7 +76,7 @@ public final class ExportFile implements ExportTarget {
     if (Files.isRegularFile(path)) {
       return path.toRealPath();
     }
-    Path directory = path.resolveSibling(".").toRealPath();
+    Path directory = Objects.requireNonNull(path.toAbsolutePath().getParent()).toRealPath();
     return directory.resolve(path.getFileName());
   }
 
