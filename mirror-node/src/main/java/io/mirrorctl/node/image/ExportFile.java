@@ -1,6 +1,5 @@
 package io.mirrorctl.node.image;
 
-import java.util.Objects;
 import static java.nio.file.LinkOption.NOFOLLOW_LINKS;
 
 import io.mirrorctl.core.array.ArrayException;
@@ -20,6 +19,7 @@ import java.nio.file.StandardCopyOption;
 import java.nio.file.StandardOpenOption;
 import java.nio.file.attribute.PosixFilePermissions;
 import java.util.HexFormat;
+import java.util.Objects;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import org.jspecify.annotations.Nullable;
