@@ -204,12 +204,20 @@ class PartitionSimulationTest {
   void aNodeThatReachesEveryCopyTakesTheClientsAndNoDiskIsFailed() throws IOException {
     start(3, 2);
     host(0).reportClients(1, true);
+    ClusterArray array = host(2).array().orElseThrow();
+    var incarnations = world.hosts().stream().map(SimulatedHost::incarnation).toList();
 
     network.partition(host(0), host(1), false);
 
-    assertKeepsArray(2, STALL);
+    // The third node may never stall, so its progress does not show that the others have reacted.
+    assertThat(simulation.runUntil(() -> host(0).array().isEmpty(), Duration.ofSeconds(5)))
+        .as("the node that lacks a copy has left the array")
+        .isTrue();
+    assertKeepsArray(2, STALL.minusSeconds(5));
+    assertThat(host(2).array()).containsSame(array);
+    assertThat(world.hosts().stream().map(SimulatedHost::incarnation).toList())
+        .isEqualTo(incarnations);
     assertThat(inSync()).containsExactly(0, 1);
-    assertLeaves(0);
   }
 
   @Test
