@@ -70,6 +70,11 @@ class EventNamesTest {
             EventKind.ALL_CLEAR)) {
       add(NodeEventFactory.ofMonitor(NOW, kind, "x"), made);
     }
+    for (EventKind kind :
+        List.of(
+            EventKind.SNAPSHOT_CREATED, EventKind.SNAPSHOT_DELETED, EventKind.SNAPSHOT_FAILED)) {
+      add(NodeEventFactory.ofSnapshot(NOW, kind, "m", "x"), made);
+    }
 
     Map<String, Set<String>> listed = new TreeMap<>();
     for (EventKind kind : EventKind.values()) {
