@@ -3,11 +3,13 @@ package io.mirrorctl.planted;
 import static com.google.common.base.Preconditions.checkState;
 import static com.google.common.collect.Iterables.getOnlyElement;
 
+import com.google.common.base.Suppliers;
 import java.io.ByteArrayOutputStream;
 import java.io.IOException;
 import java.io.InputStream;
 import java.io.OutputStream;
 import java.io.StringWriter;
+import java.io.UncheckedIOException;
 import java.lang.reflect.Method;
 import java.net.URI;
 import java.util.ArrayList;
@@ -15,6 +17,7 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.function.BiFunction;
+import java.util.function.Supplier;
 import javax.tools.FileObject;
 import javax.tools.ForwardingJavaFileManager;
 import javax.tools.JavaCompiler;
@@ -32,6 +35,26 @@ import org.junit.platform.launcher.listeners.SummaryGeneratingListener;
 /** A class loader with its own copy of the product and the tests, in which a bug is planted. */
 public final class PlantedClasses extends ClassLoader {
   private static final String PRODUCT = "io.mirrorctl.";
+
+  /**
+   * Each copy of the product keeps its Linux AIO context until the JVM exits. At the usual size, a
+   * few dozen copies would use up the capacity of the whole host.
+   */
+  private static final PlantedBug SMALL_AIO_CONTEXT =
+      PlantedBug.of(
+          "a small AIO context",
+          "core/block/AioEngine",
+          "MAX_REQUESTS = 2048",
+          "MAX_REQUESTS = 128");
+
+  private static final Supplier<Map<String, byte[]>> SMALL_AIO_ENGINE =
+      Suppliers.memoize(() -> {
+        try {
+          return compile(SMALL_AIO_CONTEXT);
+        } catch (IOException e) {
+          throw new UncheckedIOException(e);
+        }
+      });
 
   private final Map<String, byte[]> planted;
 
@@ -51,7 +74,8 @@ public final class PlantedClasses extends ClassLoader {
 
   public PlantedClasses(PlantedBug bug) throws IOException {
     super(PlantedClasses.class.getClassLoader());
-    planted = compile(bug);
+    planted = new HashMap<>(SMALL_AIO_ENGINE.get());
+    planted.putAll(compile(bug));
   }
 
   /** Returns an instance of the simulation that runs the faulty classes. */
