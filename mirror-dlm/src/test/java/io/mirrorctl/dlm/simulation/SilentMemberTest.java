@@ -27,6 +27,7 @@ class SilentMemberTest {
   private static final Duration ONE_TIMEOUT = Timeouts.SLOW_DISK.plusSeconds(7);
   private static final Duration NO_TIMEOUT = Duration.ofSeconds(5);
 
+  private long seed;
   private Simulation simulation;
   private SimulatedCluster world;
   private SimulatedHost first;
@@ -39,7 +40,6 @@ class SilentMemberTest {
 
   @BeforeEach
   void start() throws IOException {
-    long seed = 0;
     do {
       simulation = new Simulation(seed++);
       world =
@@ -111,12 +111,18 @@ class SilentMemberTest {
     assertStall(ONE_TIMEOUT, world.hosts(), one, other);
   }
 
+  /** The other nodes are late only in some schedules, so this test tries several. */
   @Test
-  void aDiskThatHangsWhileAnotherIsFailedCostsOneTimeout() {
-    one.hang();
-    simulation.run(Timeouts.SLOW_DISK.minusSeconds(5));
-    other.hang();
-    assertStall(ONE_TIMEOUT, world.hosts(), one, other);
+  void aDiskThatHangsWhileAnotherIsFailedCostsOneTimeout() throws IOException {
+    for (int schedule = 0; schedule < 5; schedule++) {
+      if (schedule > 0) {
+        start();
+      }
+      one.hang();
+      simulation.run(Timeouts.SLOW_DISK.minusSeconds(5));
+      other.hang();
+      assertStall(ONE_TIMEOUT, world.hosts(), one, other);
+    }
   }
 
   @Test
