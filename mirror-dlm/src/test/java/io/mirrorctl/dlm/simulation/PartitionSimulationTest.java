@@ -210,9 +210,12 @@ class PartitionSimulationTest {
     network.partition(host(0), host(1), false);
 
     // The third node may never stall, so its progress does not show that the others have reacted.
-    assertThat(simulation.runUntil(() -> host(0).array().isEmpty(), Duration.ofSeconds(5)))
-        .as("the node that lacks a copy has left the array")
-        .isTrue();
+    Duration start = simulation.time();
+    boolean _ = simulation.runUntil(() -> host(0).array().isEmpty() || inSync().size() < 2, LIMIT);
+    assertThat(inSync()).containsExactly(0, 1);
+    assertThat(simulation.time().minus(start))
+        .as("the time until the node that lacks a copy has left the array")
+        .isLessThan(Duration.ofSeconds(5));
     assertKeepsArray(2, STALL.minusSeconds(5));
     assertThat(host(2).array()).containsSame(array);
     assertThat(world.hosts().stream().map(SimulatedHost::incarnation).toList())
