@@ -24,6 +24,7 @@ import org.junit.jupiter.params.provider.CsvSource;
  */
 class CrashIT {
   private static final long MEMBER_BYTES = 32 << 20;
+  private static final long SUPERBLOCK_OFFSET = 4096;
 
   @TempDir Path directory;
 
@@ -49,7 +50,8 @@ class CrashIT {
 
   /**
    * Verifies that the test would detect a missing flush. Both disks acknowledge flushes without
-   * performing them.
+   * performing them. They keep their superblocks, or the array could refuse to start before its
+   * data is checked.
    */
   @Tag("slow")
   @Test
@@ -59,7 +61,9 @@ class CrashIT {
     Path socket = directory.resolve("members.sock");
     try (var members =
         CrashMembers.losingPower(
-            socket, disks, disk -> new FlushDroppingDisk(disk, false, _ -> false))) {
+            socket,
+            disks,
+            disk -> new FlushDroppingDisk(disk, false, at -> at == SUPERBLOCK_OFFSET))) {
       var crashes = new CrashRounds(directory, members, CrashClients.NBD, System.nanoTime());
 
       assertThatThrownBy(() -> crashes.run(20))
