@@ -4,7 +4,7 @@
 
   <groupId>io.mirrorctl</groupId>
   <artifactId>mirrorctl-parent</artifactId>
-  <version>0.1.0-SNAPSHOT</version>
+  <version>0.5.0</version>
   <packaging>pom</packaging>
   <name>mirrorctl</name>
   <description>A clustered RAID1 mirror in user space</description>
