@@ -1,0 +1,66 @@
+# shellcheck shell=bash disable=SC2154  # The script that sources this file defines here and work.
+# Reads commands from the pages in docs, and types them on the hosts of test-hosts.sh.
+#
+# ManualCoverageTest finds the calls of these functions, and fails if a page and a script no longer agree. It recognizes
+# a call by the name of the page, followed by the words in single quotes.
+
+# manual_block PAGE 'WORDS': prints the only code block of the page that contains the words.
+manual_block() {
+  WORDS=$2 awk '
+    /^ *```/ { if (inside && index(text, ENVIRON["WORDS"])) { block = text; found++ } inside = !inside; text = ""; next }
+    { text = text $0 "\n" }
+    END { if (found != 1) exit 1; printf "%s", block }' "$here/../docs/$1" && return
+  echo "docs/$1 does not have exactly one block with: $2" >&2
+  return 1
+}
+
+# manual_inline PAGE 'TEXT': prints the text, which the page must have as code in a sentence or a table.
+manual_inline() {
+  [[ $(tr -s '\n ' ' ' <"$here/../docs/$1") == *"\`$2\`"* ]] && printf '%s\n' "$2" && return
+  echo "docs/$1 does not have: $2" >&2
+  return 1
+}
+
+# type_script HOST SCRIPT [SED-SCRIPT]: runs the script on the host until a command fails. Like a terminal, it shows the
+# commands and their errors, but only the commands' standard output can be captured.
+type_script() {
+  local script
+  script=$(sed -e "${3:-}" <<<"$2")
+  printf '%s# %s\n' "$1" "$script" >&2
+  on "$1" "$script"
+}
+
+# type_manual HOST PAGE 'WORDS' [SED-SCRIPT]: runs a block. If its commands have the prompt $ or #, the other lines are
+# their output.
+type_manual() {
+  local block
+  block=$(manual_block "$2" "$3") || exit
+  [[ $block != [\$#]\ * ]] || block=$(sed -n 's/^[$#] //p' <<<"$block")
+  type_script "$1" "$block" "${4:-}"
+}
+
+# type_inline HOST PAGE 'COMMAND' [SED-SCRIPT]: runs a command from a sentence or a table. Pages often omit "mirrorctl".
+type_inline() {
+  local command
+  command=$(manual_inline "$2" "$3") || exit
+  on "$1" "type -P ${command%% *}" >/dev/null || command="mirrorctl $command"
+  type_script "$1" "$command" "${4:-}"
+}
+
+# type_console PAGE 'WORDS' [SED-SCRIPT]: runs a block whose prompts name the hosts. The prompt all# means h1, h2 and h3.
+type_console() {
+  local block prompt command host file target
+  block=$(manual_block "$1" "$2") || exit
+  while read -r prompt command; do
+    [[ $prompt != 'all#' ]] || prompt='h1 h2 h3#'
+    for host in ${prompt%#}; do
+      echo "$host# $command"
+      if [[ $command == scp\ * ]]; then # The test hosts have no SSH server.
+        read -r _ file target <<<"$command"
+        cp -p "$work/$host$file" "$work/${target%:}/root/"
+      else
+        on "$host" "$command"
+      fi
+    done
+  done < <(sed -e "${3:-}" <<<"$block")
+}
