@@ -5,6 +5,7 @@ import io.mirrorctl.cli.command.base.NodeRequestCommandGroup;
 import io.mirrorctl.cli.command.base.Subcommand;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.cli.output.ReportFormat;
+import io.mirrorctl.core.env.BuildIdentity;
 import io.mirrorctl.node.answer.CommandFailure;
 import io.mirrorctl.node.answer.ExitCode;
 import java.util.ArrayList;
@@ -174,8 +175,11 @@ public final class Mirrorctl implements Callable<Integer>, Subcommand.Root {
   static final class Version implements IVersionProvider {
     @Override
     public String[] getVersion() {
-      String version = Mirrorctl.class.getPackage().getImplementationVersion();
-      return new String[] {"mirrorctl " + (version == null ? "of no release" : version)};
+      BuildIdentity build = BuildIdentity.current();
+      return new String[] {
+        "mirrorctl " + build.version().orElse("of no release"),
+        "commit " + build.commit().map(commit -> commit + ", build " + build).orElse("unknown")
+      };
     }
   }
 }
