@@ -7,6 +7,7 @@
  *   <li>{@code commands} executes the requests that arrive over the {@code control} socket
  *   <li>{@code status} reports over HTTP; {@code why} explains what is waiting
  *   <li>{@code health} computes the list of problems
+ *   <li>{@code versions} finds out which build each service runs
  *   <li>{@code volumes} starts, changes and deletes volumes and their snapshots
  *   <li>{@code iscsi} serves arrays as LUNs
  *   <li>{@code nbd} serves arrays as NBD exports
