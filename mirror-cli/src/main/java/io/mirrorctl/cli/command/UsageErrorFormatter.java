@@ -109,6 +109,9 @@ final class UsageErrorFormatter {
     if (!e.isUnknownOption() && MEMBER_COMMANDS.contains(second)) {
       return Optional.of("mirrorctl %s NAME DISK".formatted(second));
     }
+    if (!e.isUnknownOption() && second.equals("replace")) {
+      return Optional.of("mirrorctl replace NAME OLD --with NEW --remove");
+    }
     Set<String> commands = CommandGroup.names();
     String word = typed.replaceFirst("^--", "");
     String intended = FOREIGN_COMMAND_NAMES.getOrDefault(word, word);

@@ -3,6 +3,7 @@ package io.mirrorctl.core.array;
 import io.mirrorctl.core.array.internal.assembly.RollbackDetection;
 import io.mirrorctl.core.array.internal.management.NewMemberDiskInitializer;
 import io.mirrorctl.core.array.internal.management.ReAddEligibility;
+import io.mirrorctl.core.array.internal.management.RemovalGuard;
 import io.mirrorctl.core.array.internal.member.CandidateDisk;
 import io.mirrorctl.core.array.internal.member.Member;
 import io.mirrorctl.core.array.internal.member.MirrorLeg;
@@ -26,6 +27,7 @@ public final class DryRun {
   private final Members disks;
   private final NewMemberDiskInitializer diskInitializer;
   private final ReAddEligibility reAddEligibility;
+  private final RemovalGuard removalGuard;
   private final MemberSetManager members;
   private final ArrayAccessMode access;
 
@@ -33,11 +35,13 @@ public final class DryRun {
       Members disks,
       NewMemberDiskInitializer diskInitializer,
       ReAddEligibility reAddEligibility,
+      RemovalGuard removalGuard,
       ArrayAccessMode access,
       MemberSetManager members) {
     this.disks = disks;
     this.diskInitializer = diskInitializer;
     this.reAddEligibility = reAddEligibility;
+    this.removalGuard = removalGuard;
     this.members = members;
     this.access = access;
   }
@@ -148,6 +152,21 @@ public final class DryRun {
     Optional<MirrorLeg> leg = members.current().find(disks.identify(disk).uuid());
     if (leg.isPresent()) {
       var _ = Members.without(members.current(), leg.get());
+    }
+  }
+
+  /** Checks whether {@link Members#removeIfUnneeded} would be refused. */
+  public void removeIfUnneeded(String disk) throws IOException {
+    remove(disk);
+    removalGuard.checkNow(removalGuard.isUnneeded(disk), members.current());
+  }
+
+  /** Checks whether {@link Members#removeReplaced} would be refused. */
+  public void removeReplaced(String oldDisk, String newDisk) throws IOException {
+    access.checkWritable();
+    removalGuard.checkNow(removalGuard.isReplaced(oldDisk, newDisk), members.current());
+    if (members.current().findFirst(member -> member.disk().equals(oldDisk)).isPresent()) {
+      remove(oldDisk);
     }
   }
 

@@ -5,6 +5,7 @@ import io.mirrorctl.core.array.internal.io.IoLayer;
 import io.mirrorctl.core.array.internal.management.AutomaticReAdd;
 import io.mirrorctl.core.array.internal.management.DamageCheck;
 import io.mirrorctl.core.array.internal.management.ManagementLayer;
+import io.mirrorctl.core.array.internal.management.RemovalGuard;
 import io.mirrorctl.core.array.internal.member.DiskWatchdog;
 import io.mirrorctl.core.array.internal.member.MemberLayer;
 import io.mirrorctl.core.array.internal.membership.ArrayContext;
@@ -54,6 +55,7 @@ record FacadeLayer(SyncWork sync, Scrubbing scrubbing, Members disks, AutomaticR
             reads.badBlocks(),
             integrity.checksums(),
             integrity.interceptor());
+    var damage = new DamageCheck(metadata.bitmap(), integrity.checksums().damage());
     var disks =
         new Members(
             context.access(),
@@ -70,6 +72,7 @@ record FacadeLayer(SyncWork sync, Scrubbing scrubbing, Members disks, AutomaticR
             control,
             management.diskInitializer(),
             management.reAddEligibility(),
+            new RemovalGuard(context.name(), damage),
             management.resizer());
     var reAdd =
         new AutomaticReAdd(
@@ -77,7 +80,7 @@ record FacadeLayer(SyncWork sync, Scrubbing scrubbing, Members disks, AutomaticR
             members,
             disks.reAddCommands(),
             management.recordUpdater(),
-            new DamageCheck(metadata.bitmap(), integrity.checksums().damage()),
+            damage,
             context.cluster(),
             () -> watchdog.isClosing() || gate.isClosed(),
             context.env());

@@ -8,6 +8,7 @@ import io.mirrorctl.core.array.internal.management.NewMemberDiskInitializer;
 import io.mirrorctl.core.array.internal.management.ReAddCommands;
 import io.mirrorctl.core.array.internal.management.ReAddEligibility;
 import io.mirrorctl.core.array.internal.management.ReAddPreconditionCheck;
+import io.mirrorctl.core.array.internal.management.RemovalGuard;
 import io.mirrorctl.core.array.internal.member.CandidateDisk;
 import io.mirrorctl.core.array.internal.member.DiskWatchdog;
 import io.mirrorctl.core.array.internal.member.IoTask;
@@ -73,6 +74,7 @@ public final class Members {
   private final ArrayControl control;
   private final NewMemberDiskInitializer diskInitializer;
   private final ReAddEligibility reAddEligibility;
+  private final RemovalGuard removalGuard;
   private final ArrayResizer resizer;
   private final Env env;
 
@@ -91,6 +93,7 @@ public final class Members {
       ArrayControl control,
       NewMemberDiskInitializer diskInitializer,
       ReAddEligibility reAddEligibility,
+      RemovalGuard removalGuard,
       ArrayResizer resizer) {
     this.access = access;
     this.maxSectorSize = maxSectorSize;
@@ -105,13 +108,14 @@ public final class Members {
     this.control = control;
     this.diskInitializer = diskInitializer;
     this.reAddEligibility = reAddEligibility;
+    this.removalGuard = removalGuard;
     this.resizer = resizer;
     this.env = env;
   }
 
   /** Returns an object that checks whether a change would be refused, without making the change. */
   public DryRun dryRun() {
-    return new DryRun(this, diskInitializer, reAddEligibility, access, members);
+    return new DryRun(this, diskInitializer, reAddEligibility, removalGuard, access, members);
   }
 
   /**
@@ -135,17 +139,23 @@ public final class Members {
    * history of disk failures.
    */
   DiskId identify(String disk) throws IOException {
+    Optional<DiskId> known = lookUp(disk);
+    return known.isPresent() ? known.get() : find(disk).member().id();
+  }
+
+  private Optional<DiskId> lookUp(String disk) throws IOException {
     MemberSet set = members.current();
-    if (set.findFirst(member -> member.disk().equals(disk)).isEmpty()) {
+    Optional<MirrorLeg> leg = set.findFirst(member -> member.disk().equals(disk));
+    if (leg.isEmpty()) {
       for (DiskFailureHistory entry : members.failureLog().read().disks().reverse()) {
         if (entry.disk().name().equals(disk)
             && entry.cause() != DiskFailureCause.REMOVED
             && !set.has(entry.disk().uuid())) {
-          return entry.disk();
+          return Optional.of(entry.disk());
         }
       }
     }
-    return find(disk).member().id();
+    return leg.map(found -> found.member().id());
   }
 
   /**
@@ -289,7 +299,11 @@ public final class Members {
     }
   }
 
-  /** Removes a faulty member or a spare on every node, and closes its device. */
+  /**
+   * Removes a faulty member or a spare on every node, and closes its device. The disk is not
+   * written to. Unlike {@link #removeIfUnneeded}, this method does not check whether its data may
+   * still be needed.
+   */
   public void remove(String disk) throws IOException {
     commandLock.run(() -> {
       access.checkWritable();
@@ -301,6 +315,63 @@ public final class Members {
         detach(leg.get());
       }
     });
+  }
+
+  /**
+   * Works like {@link #remove}, unless there is a {@link #reasonToKeep} the disk.
+   *
+   * @throws ArrayException with the reason {@code PROTECTED} if the disk is kept
+   */
+  public void removeIfUnneeded(String disk) throws IOException {
+    commandLock.run(() -> {
+      access.checkWritable();
+      removeIf(Optional.of(identify(disk)), removalGuard.isUnneeded(disk));
+    });
+  }
+
+  /**
+   * Removes a disk that {@link #replace} has replaced, without writing to it. If the disk has
+   * already left the array, this method only checks that its data is not needed.
+   *
+   * @throws ArrayException with the reason {@code PROTECTED} if the old disk may hold the only good
+   *     copy of some data, and with {@code FAILED} if the new disk is not in sync or does not
+   *     respond
+   */
+  public void removeReplaced(String oldDisk, String newDisk) throws IOException {
+    commandLock.run(() -> {
+      access.checkWritable();
+      // An idle array has not noticed that the new disk is gone.
+      if (!respondsToProbe(removalGuard.inSyncSuccessor(members.current(), oldDisk, newDisk))) {
+        throw ArrayException.failed(
+            "%s was not removed, because %s does not respond; check that disk, and repeat the command"
+                .formatted(oldDisk, newDisk));
+      }
+      removeIf(lookUp(oldDisk), removalGuard.isReplaced(oldDisk, newDisk));
+    });
+  }
+
+  /**
+   * Returns why a faulty member may hold the only good copy of some data, and what to do about it.
+   * The text calls the disk "it". This method does not block, so it can lag behind the findings of
+   * other nodes by some seconds.
+   */
+  public Optional<String> reasonToKeep(String disk) {
+    return removalGuard.reasonToKeep(members.current(), disk);
+  }
+
+  private void removeIf(Optional<DiskId> disk, RemovalGuard.Condition condition)
+      throws IOException {
+    // This first check keeps a refused command from changing the recorded cause of the failure.
+    removalGuard.checkNow(condition, members.current());
+    if (disk.isEmpty()) {
+      return;
+    }
+    boolean _ = cancelReAdd(disk.get(), DiskFailureCause.REMOVED);
+    Optional<MirrorLeg> leg = members.current().find(disk.get().uuid());
+    if (leg.isPresent()) {
+      members.change(removalGuard.guard(condition, set -> without(set, leg.get())));
+      removedDisks.release(leg.get().member());
+    }
   }
 
   /** Removes an unused member from the array and closes its device. */

@@ -269,12 +269,24 @@ public sealed interface NodeRequest<A> {
     }
   }
 
-  /** Removes a faulty member or a spare. */
+  /**
+   * Removes a faulty member or a spare.
+   *
+   * @param force whether to remove the disk even if it may hold the only good copy of some data;
+   *     nodes of earlier releases reject this key
+   */
   @JsonTypeName("remove")
-  record Remove(String array, String disk) implements Previewable<ArrayDetail> {
+  record Remove(
+      String array, String disk, @JsonInclude(JsonInclude.Include.NON_DEFAULT) boolean force)
+      implements Previewable<ArrayDetail> {
     public Remove {
       ArrayNameValidator.check(array);
       checkDisk(disk);
+    }
+
+    /** Creates a request that overrides no safety check. */
+    public Remove(String array, String disk) {
+      this(array, disk, false);
     }
   }
 
@@ -303,11 +315,38 @@ public sealed interface NodeRequest<A> {
    * Replaces a member with a new disk. The field {@code disk} names the old member, and the field
    * {@code with} names the new disk. The old member stays in use until the new disk has been
    * rebuilt.
+   *
+   * @param resume whether to succeed without a change if this replacement is in progress or
+   *     complete; nodes of earlier releases reject this key
    */
   @JsonTypeName("replace")
-  record Replace(String array, String disk, String with, boolean force)
+  record Replace(
+      String array,
+      String disk,
+      String with,
+      boolean force,
+      @JsonInclude(JsonInclude.Include.NON_DEFAULT) boolean resume)
       implements Previewable<ArrayDetail> {
     public Replace {
+      ArrayNameValidator.check(array);
+      checkDisk(disk);
+      checkDisk(with);
+    }
+
+    /** Creates a request for a replacement that has not begun. */
+    public Replace(String array, String disk, String with, boolean force) {
+      this(array, disk, with, force, false);
+    }
+  }
+
+  /**
+   * Waits for the rebuild that a {@link Replace} has started, and then removes the old disk unless
+   * it may hold the only good copy of some data. Progress is reported as {@link SyncState}. Nodes
+   * of earlier releases reject this request.
+   */
+  @JsonTypeName("finish-replace")
+  record FinishReplace(String array, String disk, String with) implements Previewable<ArrayDetail> {
+    public FinishReplace {
       ArrayNameValidator.check(array);
       checkDisk(disk);
       checkDisk(with);

@@ -31,6 +31,9 @@ abstract class ArrayRequestSubcommand extends NodeSubcommand {
   /** The words that select all faulty members, as in mdadm. */
   static final Set<String> FAULTY_WORDS = Set.of("failed", "faulty");
 
+  private static final String NOT_A_MEMBER =
+      "the new file has not become a member; see mirrorctl status";
+
   /** Returns the name of the array. */
   abstract String array();
 
@@ -89,7 +92,7 @@ abstract class ArrayRequestSubcommand extends NodeSubcommand {
                 .filter(disk -> !before.contains(disk))
                 .map(disk -> DiskChange.given(array, disk).sentence())
                 .findFirst()
-                .orElse("the new file has not become a member; see mirrorctl status"));
+                .orElse(NOT_A_MEMBER));
   }
 
   private static String resolveMemberName(List<String> memberPaths, String name) {
@@ -143,6 +146,33 @@ abstract class ArrayRequestSubcommand extends NodeSubcommand {
       checkUndamaged();
     }
     return exitCode;
+  }
+
+  /**
+   * Starts a replacement, waits until the node has removed the old disk, and prints the resulting
+   * state.
+   *
+   * @param newDisk finds the new disk in the response to {@code start}
+   */
+  final ExitCode replaceAndRemove(
+      Console console,
+      NodeRequest<ArrayDetail> start,
+      String oldDisk,
+      Function<ArrayDetail, Optional<String>> newDisk)
+      throws IOException, InterruptedException {
+    ShortDiskNames earlier = memberNames();
+    String added =
+        newDisk
+            .apply(apply(console, start))
+            .orElseThrow(() -> new CommandException(ExitCode.FAILED, NOT_A_MEMBER));
+    return printOutcome(
+        console,
+        sendWithProgress(console, new NodeRequest.FinishReplace(array(), oldDisk, added)),
+        array ->
+            DiskChange.given(array, added).sentence()
+                + "; "
+                + DiskChange.removed(array, oldDisk).sentence(),
+        earlier);
   }
 
   private ExitCode printOutcome(

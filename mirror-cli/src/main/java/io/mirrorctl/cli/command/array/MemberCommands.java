@@ -152,16 +152,22 @@ public final class MemberCommands {
       name = "remove",
       description = {
         "Remove a faulty member or a spare from an array.",
-        "As in mdadm, the word failed in place of DISK removes all faulty members."
+        "The disk is not erased. As in mdadm, the word failed in place of DISK removes all faulty"
+            + " members."
       })
   public static final class Remove extends MemberSubcommand {
+    @Option(
+        names = "--force",
+        description = "Remove the disk even if it may hold the only good copy of some data.")
+    private boolean force;
+
     @Mixin private DryRunOption dryRun;
 
     @Override
     protected ExitCode run(Console console) throws IOException, InterruptedException {
       List<String> disks = diskOrFaulty(console);
       List<NodeRequest.Remove> requests =
-          disks.stream().map(disk -> new NodeRequest.Remove(array(), disk)).toList();
+          disks.stream().map(disk -> new NodeRequest.Remove(array(), disk, force)).toList();
       if (disks.isEmpty()) {
         return change(console, new NodeRequest.Detail(array()), false, _ -> "no member is faulty");
       }

@@ -1,7 +1,10 @@
 package io.mirrorctl.cli.command.array;
 
 import io.mirrorctl.cli.output.Console;
+import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.answer.ReportedState.OfMember;
+import io.mirrorctl.node.daemon.ArrayDetail;
 import io.mirrorctl.node.daemon.DiskChange;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.VolumeChange;
@@ -18,12 +21,14 @@ import picocli.CommandLine.Parameters;
     name = "replace",
     customSynopsis = {
       "mirrorctl replace NAME OLD --with NEW [--force] [--wait] [--dry-run] [--socket PATH]",
+      "       mirrorctl replace NAME OLD --with NEW --remove [--force] [--dry-run] [--socket PATH]",
       "       mirrorctl replace --pool HOST:POOL [--wait | --cancel] [--dry-run] [--socket PATH]"
     },
     description = {
       "Replace a member without losing redundancy.",
       "The old member stays in use while the new disk is rebuilt, and is then marked faulty."
-          + " The old file of a volume is then removed automatically."
+          + " With --remove, it is also removed from the array. The old file of a volume is always"
+          + " deleted automatically, once the volume provably does not need it."
     })
 public final class ReplaceCommand extends ArrayRequestSubcommand {
   @Parameters(
@@ -71,6 +76,14 @@ public final class ReplaceCommand extends ArrayRequestSubcommand {
               + " members.")
   private boolean wait;
 
+  @Option(
+      names = "--remove",
+      description =
+          "Wait for the rebuild, and then remove the old disk without erasing it. If it may hold"
+              + " the only good copy of some data, it is kept, and the exit status is 4. If the"
+              + " command is interrupted, repeat it.")
+  private boolean remove;
+
   @Mixin private DryRunOption dryRun = new DryRunOption();
 
   @Override
@@ -92,20 +105,73 @@ public final class ReplaceCommand extends ArrayRequestSubcommand {
     Optional<String> target = poolArgument(newDisk.get());
     if (target.isPresent()) {
       String old = resolveMemberNames(console, oldDisk.get()).getFirst();
-      return addFile(
-          console, new VolumeChange.ReplaceMember(array(), old, target.get()), wait, dryRun);
+      var replace = new VolumeChange.ReplaceMember(array(), old, target.get());
+      return remove ? moveFile(console, replace) : addFile(console, replace, wait, dryRun);
     }
     List<String> disks = resolveMemberNames(console, oldDisk.get(), newDisk.get());
     String added = disks.getLast();
-    var replace = new NodeRequest.Replace(array(), disks.getFirst(), added, force);
+    String old = disks.getFirst();
+    var replace = new NodeRequest.Replace(array(), old, added, force, remove);
+    if (remove) {
+      return dryRun.isGiven()
+          ? performDryRun(console, replace, new NodeRequest.FinishReplace(array(), old, added))
+          : replaceAndRemove(console, replace, old, _ -> Optional.of(added));
+    }
     return dryRun.isGiven()
         ? performDryRun(console, replace)
         : change(console, replace, wait, array -> DiskChange.given(array, added).sentence());
   }
 
+  /** Replaces a member of a volume, and waits until the old file has left the volume. */
+  private ExitCode moveFile(Console console, VolumeChange.ReplaceMember request)
+      throws IOException, InterruptedException {
+    var detail = new NodeRequest.Detail(array());
+    ArrayDetail before = send(console, detail);
+    Optional<String> begun = replacementOf(before, request.disk());
+    if (begun.isPresent() && isInPool(console, begun.get(), request.pool())) {
+      return dryRun.isGiven()
+          ? performDryRun(
+              console, new NodeRequest.FinishReplace(array(), request.disk(), begun.get()))
+          : replaceAndRemove(console, detail, request.disk(), _ -> begun);
+    }
+    if (dryRun.isGiven()) {
+      return performDryRun(console, request);
+    }
+    List<String> known = before.members().stream().map(ArrayDetail.Member::path).toList();
+    return replaceAndRemove(
+        console,
+        request,
+        request.disk(),
+        array ->
+            array.members().stream()
+                .map(ArrayDetail.Member::path)
+                .filter(disk -> !known.contains(disk))
+                .findFirst());
+  }
+
+  /** Returns the disk that is being rebuilt in order to replace the given one. */
+  private static Optional<String> replacementOf(ArrayDetail array, String disk) {
+    return array.members().stream()
+        .filter(fresh -> OfMember.REPLACING.matches(fresh.state()) && !fresh.path().equals(disk))
+        .filter(fresh ->
+            array.members().stream()
+                .anyMatch(old -> old.path().equals(disk) && old.index() == fresh.index()))
+        .map(ArrayDetail.Member::path)
+        .findFirst();
+  }
+
+  private boolean isInPool(Console console, String disk, String poolName)
+      throws IOException, InterruptedException {
+    try {
+      return resolveMemberNames(console, poolName).contains(disk);
+    } catch (CommandException _) {
+      return false; // The pool has no member, and the request reports what is wrong.
+    }
+  }
+
   private ExitCode drain(Console console, String typed) throws IOException, InterruptedException {
-    if (name.isPresent() || newDisk.isPresent() || force) {
-      throw usage("--pool cannot be combined with an array, --with or --force");
+    if (name.isPresent() || newDisk.isPresent() || force || remove) {
+      throw usage("--pool cannot be combined with an array, --with, --force or --remove");
     }
     if (cancel && wait) {
       throw usage("--cancel and --wait cannot be combined");

@@ -217,6 +217,25 @@ class SingleHostVolumesTest {
     assertNames("h:a", "add", "db", "h:a");
   }
 
+  @Test
+  void replaceWithRemoveReturnsWhenTheOldFileHasLeftTheVolume() throws Exception {
+    create("db");
+    host.write("db", 7);
+    host.run(2, "replace", "--pool", "h:a", "--remove");
+    assertNames("h:a", "replace", "db", "h:a", "--with", "h:c", "--remove", "--dry-run");
+    assertNames("h:a", "replace", "db", "h:a", "--with", "h:c", "--remove");
+    assertThat(host.detail("db").members()).hasSize(2);
+
+    host.run(0, "sync", "db", "--pause");
+    host.run(0, "replace", "db", "h:b", "--with", "h:a");
+    host.run(0, "replace", "db", "h:b", "--with", "h:a", "--remove", "--dry-run");
+    host.run(1, "replace", "db", "h:b", "--with", "h:c", "--remove");
+    host.run(0, "sync", "db", "--resume");
+    host.awaitCopiesIn("db", "h:a", "h:c");
+    VolumeHosts.eventually(() -> assertThat(host.files("b")).isEmpty());
+    host.assertContents("db", 7);
+  }
+
   private void assertNames(String pool, Object... command) {
     assertThat(host.run(0, command).out()).contains(pool).doesNotContain(directory.toString());
   }

@@ -36,6 +36,7 @@ final class ArrayManagementCommands {
   private final OfflineArrayReconfigurer reconfigurer;
   private final ChecksumSettingCommands checksums;
   private final PeerAddedDiskLocator peerDiskLocator;
+  private final ReplacementFinisher finisher;
   private final Env env;
 
   ArrayManagementCommands(
@@ -50,6 +51,7 @@ final class ArrayManagementCommands {
     this.reconfigurer = new OfflineArrayReconfigurer(slots, arrays, iscsi);
     this.checksums = new ChecksumSettingCommands();
     this.peerDiskLocator = peerDiskLocator;
+    this.finisher = new ReplacementFinisher(peerDiskLocator, env);
     this.env = env;
   }
 
@@ -148,6 +150,9 @@ final class ArrayManagementCommands {
   RunningArray replace(NodeRequest.Replace request, ControlServer.Listener listener)
       throws IOException, InterruptedException {
     RunningArray array = findWritable(request.array());
+    if (finisher.isResumed(array, request)) {
+      return array;
+    }
     if (array.hasDisk(request.with())) {
       return change(array, () -> array.members().replaceWithSpare(request.disk(), request.with()));
     }
@@ -159,6 +164,13 @@ final class ArrayManagementCommands {
         (shared, disk) ->
             shared.replace(
                 request.disk(), disk, request.force(), searchTimeout(array, disk, listener)));
+  }
+
+  RunningArray finishReplace(NodeRequest.FinishReplace request, ControlServer.Listener listener)
+      throws IOException, InterruptedException {
+    RunningArray array = findWritable(request.array());
+    apply(array, () -> finisher.finish(array, request, listener));
+    return array;
   }
 
   /**
@@ -173,7 +185,9 @@ final class ArrayManagementCommands {
 
   RunningArray remove(NodeRequest.Remove request) throws IOException, InterruptedException {
     RunningArray array = findWritable(request.array());
-    return change(array, () -> array.members().remove(request.disk()));
+    return request.force()
+        ? change(array, () -> array.members().remove(request.disk()))
+        : change(array, () -> array.members().removeIfUnneeded(request.disk()));
   }
 
   RunningArray grow(NodeRequest.Grow request) throws IOException, InterruptedException {
@@ -295,7 +309,14 @@ final class ArrayManagementCommands {
                 return describer.reAdd(array, r);
               });
       case NodeRequest.Remove r -> withArray(r.array(), array -> describer.remove(array, r));
-      case NodeRequest.Replace r -> withArray(r.array(), array -> describer.replace(array, r));
+      case NodeRequest.Replace r ->
+          withArray(
+              r.array(),
+              array ->
+                  finisher.isResumed(array, r)
+                      ? r.with() + " has already been added"
+                      : describer.replace(array, r));
+      case NodeRequest.FinishReplace r -> withArray(r.array(), array -> finisher.dryRun(array, r));
       case NodeRequest.Grow r -> withArray(r.array(), array -> dryRunGrow(array, r));
       case NodeRequest.ChangeBitmap r ->
           withArray(r.array(), array -> reconfigurer.dryRun(array, r));

@@ -78,7 +78,11 @@ record DryRunDescriber(RunningArrayRegistry arrays) {
   }
 
   String remove(RunningArray array, NodeRequest.Remove request) throws IOException {
-    dryRun(array).remove(request.disk());
+    if (request.force()) {
+      dryRun(array).remove(request.disk());
+    } else {
+      dryRun(array).removeIfUnneeded(request.disk());
+    }
     return "%s would be removed from the array and closed".formatted(request.disk());
   }
 

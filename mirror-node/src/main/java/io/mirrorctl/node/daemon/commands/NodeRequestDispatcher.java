@@ -175,6 +175,10 @@ public final class NodeRequestDispatcher {
       case NodeRequest.Remove r -> detailWithoutConfigNotice(management.remove(r));
       case NodeRequest.ReAdd r -> detail(management.reAdd(r, listener));
       case NodeRequest.Replace r -> detail(management.replace(r, listener));
+      case NodeRequest.FinishReplace r -> {
+        syncWaits.awaitIdle(r.array(), listener);
+        yield detail(management.finishReplace(r, listener));
+      }
       case NodeRequest.Grow r when volumeRules.isResize(r) -> {
         String _ = volumeRules.grow(r, false);
         yield detailWithoutConfigNotice(arrays.find(r.array()));

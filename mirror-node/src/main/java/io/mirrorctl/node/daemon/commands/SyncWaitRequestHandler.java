@@ -19,6 +19,7 @@ import io.mirrorctl.node.daemon.events.EventFeed;
 import java.io.IOException;
 import java.time.Duration;
 import java.util.List;
+import java.util.OptionalLong;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.TimeUnit;
@@ -90,6 +91,13 @@ record SyncWaitRequestHandler(
     } else {
       listener.heartbeat();
     }
+  }
+
+  /** Waits, without a timeout, until nothing remains to be copied. */
+  void awaitIdle(String array, ControlServer.Listener listener)
+      throws IOException, InterruptedException {
+    var request = new NodeRequest.Wait(array, NodeRequest.Wait.Until.IDLE, OptionalLong.empty());
+    RunningArray _ = await(request, listener);
   }
 
   /** Waits until the array has reached the requested state, and returns the array. */

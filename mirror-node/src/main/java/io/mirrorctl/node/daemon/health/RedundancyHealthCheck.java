@@ -43,7 +43,7 @@ final class RedundancyHealthCheck {
       return;
     }
     for (ArrayStatus.MemberStatus member : inState(status, OfMember.FAULTY)) {
-      out.accept(unneeded(array, status, member));
+      out.accept(unneeded(array, member));
     }
     if (!inState(status, OfMember.REPLACING).isEmpty()) {
       out.accept(
@@ -78,8 +78,7 @@ final class RedundancyHealthCheck {
         : finding;
   }
 
-  private static HealthFinding unneeded(
-      RunningArray array, ArrayStatus status, ArrayStatus.MemberStatus member) {
+  private static HealthFinding unneeded(RunningArray array, ArrayStatus.MemberStatus member) {
     String name = array.name();
     var finding =
         new HealthFinding(
@@ -92,11 +91,9 @@ final class RedundancyHealthCheck {
                 ((MemberState.Faulty) member.state()).isPlanned()
                     ? Severity.INFO
                     : Severity.WARNING);
-    if (hasBadSectors(status)) {
-      return finding.advice(
-          "The array has bad sectors, so this disk may hold the only readable copy of some data; "
-              + DiskRemedy.KEEP.advice()
-              + ".");
+    Optional<String> reasonToKeep = array.members().reasonToKeep(member.disk());
+    if (reasonToKeep.isPresent()) {
+      return finding.advice("Keep the disk unchanged, because %s.".formatted(reasonToKeep.get()));
     }
     Optional<UnusedDisk> unused = lookUp(member, array.mirror().reAdd().unusedDisks());
     if (unused

@@ -64,7 +64,7 @@ public final class VolumeRequestFilter {
           new NodeRequest.ReAdd(r.array(), admit(r.array(), r.disk(), dryRun), r.force());
       case NodeRequest.Replace r ->
           new NodeRequest.Replace(
-              r.array(), r.disk(), admit(r.array(), r.with(), dryRun), r.force());
+              r.array(), r.disk(), admit(r.array(), r.with(), dryRun), r.force(), r.resume());
       case NodeRequest.ChangeBitmap r -> unlessVolume(r, r.array(), "bitmap");
       case NodeRequest.ChangeLogicalBlocks r -> unlessVolume(r, r.array(), "sector size");
       case NodeRequest.ChangeSectorSize r -> unlessVolume(r, r.array(), "sector size");

@@ -66,6 +66,7 @@ public final class RunningAdminCommandTracker {
     return switch (request) {
       case NodeRequest.Scrub scrub -> scrub(scrub);
       case NodeRequest.ChangeTarget change -> change.target().typed();
+      case NodeRequest.FinishReplace _ -> "replace";
       default -> verb;
     };
   }
