@@ -17,18 +17,20 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.io.CleanupMode;
 import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
-import org.junit.jupiter.params.provider.ValueSource;
+import org.junit.jupiter.params.provider.CsvSource;
 
 /**
- * Runs the commands of the manual's examples, each page in one shell, and compares their output
+ * Runs the commands of the manual's examples, each example in one shell, and compares their output
  * with the page. In a console block, a line that begins with {@code $} is a command. Such a line in
  * a comment is also a command, and must print nothing. An output line {@code ...} stands for one or
- * more omitted lines.
+ * more omitted lines. A comment that begins with {@code steps:} inserts a part of another page.
  */
 @Tag("slow")
 class ManualExamplesIT {
   private static final Path DOCUMENTS = Path.of("../docs");
   private static final Pattern HIDDEN = Pattern.compile("<!-- \\$ (.*) -->");
+  private static final Pattern INSERTED =
+      Pattern.compile("<!-- steps: (\\S+), from \"(.*)\" to \"(.*)\" -->");
 
   /** The address that replaces 127.0.0.1, whose ports other tests may use. */
   private static final String LOOPBACK_ADDRESS = "127.7.1.1";
@@ -49,12 +51,12 @@ class ManualExamplesIT {
   @TempDir(cleanup = CleanupMode.ON_SUCCESS)
   Path directory;
 
-  private record Step(int line, String command, String output) {}
+  private record Step(String place, String command, String output) {}
 
   @ParameterizedTest
-  @ValueSource(strings = {"operating.md", "iscsi.md"})
-  void commandsPrintWhatThePageShows(String document) throws IOException {
-    List<Step> steps = steps(Files.readAllLines(DOCUMENTS.resolve(document)));
+  @CsvSource({"'### The operating tutorial', '### Two iSCSI nodes'", "'### Two iSCSI nodes', ''"})
+  void commandsPrintWhatThePageShows(String heading, String nextHeading) throws IOException {
+    List<Step> steps = steps("manual-setup.md", heading, nextHeading);
     assertThat(steps).hasSizeGreaterThan(20);
 
     List<String> printed;
@@ -69,7 +71,7 @@ class ManualExamplesIT {
     for (int i = 0; i < steps.size(); i++) {
       Step step = steps.get(i);
       all.assertThat(i < printed.size() ? normalize(printed.get(i)) : "it was not reached")
-          .as("%s:%d: $ %s", document, step.line, step.command)
+          .as("%s: $ %s", step.place, step.command)
           .matches(expectedOutput(step));
     }
     if (!all.wasSuccess()) {
@@ -86,21 +88,29 @@ class ManualExamplesIT {
         .collect(joining());
   }
 
-  private static List<Step> steps(List<String> lines) {
+  /** Returns the steps between two headings. An empty heading means the end of the page. */
+  private static List<Step> steps(String page, String from, String to) throws IOException {
+    List<String> lines = Files.readAllLines(DOCUMENTS.resolve(page));
+    assertThat(lines).containsSubsequence(from, to);
+    int end = to.isEmpty() ? lines.size() : lines.indexOf(to);
     var steps = new ArrayList<Step>();
     boolean console = false;
-    for (int i = 0; i < lines.size(); i++) {
+    for (int i = lines.indexOf(from); i < end; i++) {
       String line = lines.get(i);
+      String place = page + ":" + (i + 1);
+      Matcher inserted = INSERTED.matcher(line);
       Matcher hidden = HIDDEN.matcher(line);
       if (line.startsWith("```")) {
         console = line.equals("```console");
+      } else if (inserted.matches()) {
+        steps.addAll(steps(inserted.group(1), inserted.group(2), inserted.group(3)));
       } else if (hidden.matches()) {
-        steps.add(new Step(i + 1, hidden.group(1), ""));
+        steps.add(new Step(place, hidden.group(1), ""));
       } else if (console && line.startsWith("$ ")) {
-        steps.add(new Step(i + 1, line.substring(2), ""));
+        steps.add(new Step(place, line.substring(2), ""));
       } else if (console) {
         Step step = steps.removeLast();
-        steps.add(new Step(step.line, step.command, step.output + line + "\n"));
+        steps.add(new Step(step.place, step.command, step.output + line + "\n"));
       }
     }
     return steps;
@@ -156,7 +166,7 @@ class ManualExamplesIT {
   }
 
   private static String mark(Step step) {
-    return "--- line %d".formatted(step.line);
+    return "--- " + step.place;
   }
 
   /**

@@ -108,10 +108,10 @@ class ManualIT {
 
     String printed =
         runInShell(
-            Manual.block("install.md", "--embedded-zookeeper"),
+            Manual.block("manual-setup.md", "--assemble vol=a.img"),
             "until mirrorctl status --socket n2.sock | grep slots; do kill -0 %1 %2; sleep 1; done",
             "until mirrorctl status --socket n1.sock | grep n2; do kill -0 %1 %2; sleep 1; done",
-            Manual.block("install.md", "attach vol")
+            Manual.block("manual-setup.md", "kill -9 %2")
                 .replaceFirst("kill -9 .*\n", "mirrorctl attach --list\n$0" + write),
             "wait %1");
 
@@ -144,7 +144,7 @@ class ManualIT {
             "mirrorctl detach vol",
             "truncate -s 128M /dev/disk/by-id/NEW /dev/disk/by-id/OLD",
             "mirrorctl grow vol --size max --wait",
-            Manual.block("manual-setup.md", "attach vol --nbd"),
+            Manual.block("manual-setup.md", "attach vol --nbd 10"),
             // The file system is unmounted, because an online resize needs CAP_SYS_RESOURCE, which
             // containers lack. AttachIT covers XFS.
             "e2fsck -fp /run/mirrorctl/attach/vol/device",

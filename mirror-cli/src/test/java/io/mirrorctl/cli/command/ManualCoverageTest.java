@@ -74,7 +74,7 @@ class ManualCoverageTest {
   /** Returns whether a test covers all blocks of this kind. */
   private static boolean isTestedKind(Block block) {
     return switch (block.page() + " " + block.kind()) {
-      case "operating.md console", "iscsi.md console" -> true; // ManualExamplesIT
+      case "operating.md console", "manual-setup.md console" -> true; // ManualExamplesIT
       case "README.md console", "getting-started.md console" -> true; // GettingStartedTest
       case "getting-started.md mermaid" -> true; // A diagram has nothing to run.
       case "java.md java", "java.md xml" -> true; // JavaPageTest, JavaGuideIT
