@@ -121,7 +121,7 @@ public final class EnsembleMember implements Closeable {
           "ZooKeeper has no permission to use %s; correct its owner and mode, or run the server as its owner"
               .formatted(denied.getFile());
       case BindException _ ->
-          "ZooKeeper cannot open its client port: %s; look for another program on that port with ss -ltnp, and check the addresses in %s"
+          "ZooKeeper cannot open its client port: %s; look for another program on that port with ss -ltnp, and check the addresses in %s. If this host's address has changed, run mirrorctl setup for instructions"
               .formatted(cause, file);
       default ->
           "ZooKeeper has failed: %s; check the addresses and directories in %s"
