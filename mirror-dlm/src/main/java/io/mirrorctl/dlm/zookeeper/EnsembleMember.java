@@ -76,6 +76,25 @@ public final class EnsembleMember implements Closeable {
    * @throws IllegalArgumentException if the configuration is invalid
    */
   public static EnsembleMember start(Path file) {
+    QuorumPeerConfig config = parse(file);
+    System.setProperty("zookeeper.admin.enableServer", "false");
+    DEFAULTS.forEach((key, value) ->
+        System.getProperties().putIfAbsent("zookeeper." + key, System.getProperty(key, value)));
+    var member = new EnsembleMember(file, config, Env.system());
+    Thread.ofPlatform().name("zookeeper-supervisor").daemon(true).start(member::run);
+    return member;
+  }
+
+  /**
+   * Checks a configuration file without starting a server.
+   *
+   * @throws IllegalArgumentException if {@link #start} would reject the file
+   */
+  public static void check(Path file) {
+    var _ = parse(file);
+  }
+
+  private static QuorumPeerConfig parse(Path file) {
     var config = new QuorumPeerConfig();
     try {
       var properties = new Properties();
@@ -95,12 +114,7 @@ public final class EnsembleMember implements Closeable {
     checkArgument(
         !"no".equals(System.getProperty("zookeeper.forceSync")),
         "with forceSync=no, ZooKeeper could lose changes that it has acknowledged; remove the setting");
-    System.setProperty("zookeeper.admin.enableServer", "false");
-    DEFAULTS.forEach((key, value) ->
-        System.getProperties().putIfAbsent("zookeeper." + key, System.getProperty(key, value)));
-    var member = new EnsembleMember(file, config, Env.system());
-    Thread.ofPlatform().name("zookeeper-supervisor").daemon(true).start(member::run);
-    return member;
+    return config;
   }
 
   private void run() {
