@@ -379,6 +379,25 @@ public final class MirrorNode implements Closeable {
     return replace(array, oldDisk, newDisk, true);
   }
 
+  /**
+   * Works like {@link #replace}, waits for the rebuild, and then removes the old disk without
+   * erasing it. If this replacement has already begun, for example through {@link
+   * #replaceWithForce} or an interrupted call, this method finishes it.
+   *
+   * @return the removal of the old disk
+   * @throws ArrayException with the reason {@code PROTECTED} if the old disk is kept because it may
+   *     hold the only good copy of some data, and with {@code FAILED} if the new disk has failed
+   */
+  public DiskChange replaceAndRemove(String array, String oldDisk, String newDisk)
+      throws IOException {
+    String old = DiskOpener.canonicalName(oldDisk);
+    String name = DiskOpener.canonicalName(newDisk);
+    var start = new NodeRequest.Replace(array, old, name, false, true);
+    var _ = send(start, Option.FORCE, "MirrorNode.replaceWithForce");
+    var finish = new NodeRequest.FinishReplace(array, old, name);
+    return DiskChange.removed(send(finish, Option.FORCE, "MirrorNode.removeWithForce"), old);
+  }
+
   private DiskChange replace(String array, String oldDisk, String newDisk, boolean force)
       throws IOException {
     String name = DiskOpener.canonicalName(newDisk);
@@ -410,10 +429,25 @@ public final class MirrorNode implements Closeable {
     return DiskChange.given(node.execute(new NodeRequest.ReAdd(array, name)), name);
   }
 
-  /** Removes a faulty member or a spare, and closes it. */
+  /**
+   * Removes a faulty member or a spare, and closes it. The disk is not erased.
+   *
+   * @throws ArrayException with the reason {@code PROTECTED} if the disk is kept because it may
+   *     hold the only good copy of some data
+   */
   public DiskChange remove(String array, String disk) throws IOException {
+    return remove(array, disk, false);
+  }
+
+  /** Works like {@link #remove}, even if the disk may hold the only good copy of some data. */
+  public DiskChange removeWithForce(String array, String disk) throws IOException {
+    return remove(array, disk, true);
+  }
+
+  private DiskChange remove(String array, String disk, boolean force) throws IOException {
     String name = DiskOpener.canonicalName(disk);
-    return DiskChange.removed(node.execute(new NodeRequest.Remove(array, name)), name);
+    var request = new NodeRequest.Remove(array, name, force);
+    return DiskChange.removed(send(request, Option.FORCE, "MirrorNode.removeWithForce"), name);
   }
 
   /**

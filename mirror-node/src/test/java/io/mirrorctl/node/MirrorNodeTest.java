@@ -1,10 +1,13 @@
 package io.mirrorctl.node;
 
+import static java.nio.charset.StandardCharsets.ISO_8859_1;
 import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import static org.awaitility.Awaitility.await;
 
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.array.Checksums;
 import io.mirrorctl.core.array.NewArray;
 import io.mirrorctl.core.array.NewFiles;
 import io.mirrorctl.core.block.BlockDevice;
@@ -184,6 +187,32 @@ class MirrorNodeTest {
         .extracting(ArrayDetail.Member::path)
         .containsExactlyInAnyOrder(b, c);
     assertThat(node.detail("vol").state()).isIn("clean", "active");
+  }
+
+  @Test
+  void aReplacedDiskIsRemovedUnlessItsDataMayBeNeeded() throws Exception {
+    String a = disk("a");
+    String b = disk("b");
+    String c = disk("c");
+    BlockDevice vol = node.create(NewArray.of("vol", a).withChecksums(Checksums.Verify.CACHED));
+    vol.write(0, block("kept!"));
+    vol.flush();
+    assertThat(node.replaceAndRemove("vol", a, b).array().members())
+        .extracting(ArrayDetail.Member::path)
+        .containsExactly(b);
+    assertThat(read(vol)).isEqualTo("kept!");
+
+    try (var file = new RandomAccessFile(b, "rw")) {
+      file.seek(Files.readString(Path.of(b), ISO_8859_1).indexOf("kept!"));
+      file.write('!');
+    }
+    assertThatThrownBy(() -> node.replaceAndRemove("vol", b, c))
+        .isInstanceOfSatisfying(
+            ArrayException.class,
+            e -> assertThat(e.reason()).isEqualTo(ArrayException.Reason.PROTECTED))
+        .hasMessageContaining("MirrorNode.removeWithForce");
+    assertThatThrownBy(() -> node.remove("vol", b)).hasMessageContaining("removeWithForce");
+    assertThat(node.removeWithForce("vol", b).array().members()).hasSize(1);
   }
 
   @Test

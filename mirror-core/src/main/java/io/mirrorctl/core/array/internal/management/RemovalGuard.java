@@ -115,7 +115,7 @@ public record RemovalGuard(String array, DamageCheck damage) {
   private static void refuseIfPresent(String disk, Optional<String> reason) throws ArrayException {
     if (reason.isPresent()) {
       throw ArrayException.refused(
-              "%s is kept, because %s. When you no longer need it, repeat the command, or use remove with --force"
+              "%s is kept, because %s. When you no longer need it, try again, or remove it with --force"
                   .formatted(disk, reason.get()))
           .offering(ArrayException.Option.FORCE);
     }
