@@ -24,7 +24,7 @@ import java.util.stream.Collectors;
  *
  * <p>Threading: one thread.
  */
-final class HostClusters {
+public final class HostClusters {
   private static final System.Logger LOG = System.getLogger(HostClusters.class.getName());
   private static final String DIRECTORY = "/etc/mirrorctl";
 
@@ -34,7 +34,7 @@ final class HostClusters {
   private final Subcommand.Root root;
   private final Map<Path, Source> sources = new HashMap<>();
 
-  HostClusters(HostSystem host, Subcommand.Root root) {
+  public HostClusters(HostSystem host, Subcommand.Root root) {
     this.host = host;
     this.root = root;
   }
@@ -43,7 +43,7 @@ final class HostClusters {
    * Returns the current clusters. Only files that have changed are read. A file that has become
    * invalid keeps its previous meaning, because its node keeps running with the previous settings.
    */
-  Set<ZooKeeperOptions> read() throws IOException {
+  public Set<ZooKeeperOptions> read() throws IOException {
     List<Path> files = files();
     sources.keySet().retainAll(files);
     for (Path file : files) {

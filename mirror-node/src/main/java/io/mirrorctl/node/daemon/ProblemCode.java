@@ -292,6 +292,12 @@ public enum ProblemCode {
       null,
       "Failover is paused, so no standby takes over.",
       "Run `failover ARRAY --resume` when the maintenance is finished."),
+  UPGRADE_INTERRUPTED(
+      Severity.WARNING,
+      Scope.CLUSTER,
+      null,
+      "The command `upgrade` has ended on a host before the host's services had recovered.",
+      "Run `upgrade` on that host again. If the host will not return, run `upgrade --release HOST`."),
   CHECK_FAILED(
       Severity.WARNING,
       Scope.NODE,
@@ -303,7 +309,13 @@ public enum ProblemCode {
       Scope.ARRAY,
       null,
       "A resync or the replacement of a disk is in progress.",
-      "No action is needed.");
+      "No action is needed."),
+  UPGRADE_RUNNING(
+      Severity.INFO,
+      Scope.CLUSTER,
+      null,
+      "The command `upgrade` is restarting the services of a host, and other hosts wait for it.",
+      "Do not stop another host until the command has finished.");
 
   /**
    * The set of nodes that can observe a problem. If a node can observe a problem itself, its own

@@ -1,5 +1,7 @@
 package io.mirrorctl.node.daemon.commands;
 
+import io.mirrorctl.dlm.store.Store;
+import io.mirrorctl.dlm.upgrade.TurnState;
 import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.cluster.OfflineNode;
 import io.mirrorctl.node.daemon.NodeRequest;
@@ -13,10 +15,16 @@ import java.util.Optional;
  */
 record NodeRemovalCommands(ClusterMembership membership, NodeTargetManager targets) {
 
-  /** Ejects a node. A node that is already down is also removed from the list of iSCSI heads. */
+  /**
+   * Ejects a node. A node that is already down is also removed from the list of iSCSI heads, and
+   * loses the turn of an interrupted upgrade.
+   */
   String eject(NodeRequest.Eject request) throws IOException {
     Optional<String> down = downNode(request.node());
     String ejected = membership.operations().eject(request.node(), request.fenced());
+    if (down.isPresent()) {
+      ejected += endTurn(down.get());
+    }
     if (down.filter(targets.registry()::hasHead).isEmpty()) {
       return ejected;
     }
@@ -36,6 +44,19 @@ record NodeRemovalCommands(ClusterMembership membership, NodeTargetManager targe
     return downNode(head).filter(name -> !targets.registry().hasHead(name)).isPresent()
         ? "%s is not in the list of iSCSI heads".formatted(head)
         : targets.operations().forget(head);
+  }
+
+  /** Returns the addition to the command's output. */
+  private String endTurn(String node) {
+    try {
+      Store store = membership.node().membership().store();
+      TurnState turn = TurnState.read(store);
+      return turn.isHeldBy(node) && !turn.isRunning() && turn.release(store)
+          ? "; its interrupted upgrade no longer has the turn"
+          : "";
+    } catch (IOException e) {
+      return ""; // The status keeps reporting the turn, with the command that ends it.
+    }
   }
 
   private Optional<String> downNode(String nameOrNumber) throws IOException {

@@ -1,13 +1,13 @@
 package io.mirrorctl.node.daemon.commands;
 
-import com.google.common.collect.Maps;
 import io.mirrorctl.core.array.ArrayStatus.MemberStatus;
 import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.HostName;
 import io.mirrorctl.core.env.Timeouts;
-import io.mirrorctl.dlm.zookeeper.ServerStatus;
+import io.mirrorctl.dlm.store.Store;
+import io.mirrorctl.dlm.upgrade.TurnState;
 import io.mirrorctl.nbd.failover.FailoverRecord;
 import io.mirrorctl.nbd.failover.FailoverView;
 import io.mirrorctl.node.cluster.ClusterMembers;
@@ -20,11 +20,11 @@ import io.mirrorctl.node.daemon.arrays.RunningArrayRegistry;
 import io.mirrorctl.node.daemon.arrays.SlotOwnerLookup;
 import io.mirrorctl.node.daemon.health.ArrayHolderMonitor;
 import java.io.IOException;
+import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
-import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
 
@@ -32,11 +32,14 @@ import java.util.concurrent.ConcurrentHashMap;
  * The implementation of {@code ok-to-stop}. The check verifies that each clustered array of this
  * node would survive the shutdown of this host. Without this host, each array must still have an
  * up-to-date copy and a node that serves it, and ZooKeeper must still have a majority. An array
- * that uses failover also needs another host to run its services.
+ * that uses failover also needs another host to run its services. No host may be in the middle of
+ * an upgrade.
  *
  * <p>Threading: any thread. A check can block for several seconds.
  */
 final class OkToStopCheck {
+  private static final Duration TURN_TIMEOUT = Duration.ofSeconds(10);
+
   private final RunningArrayRegistry arrays;
   private final SlotOwnerLookup slots;
   private final ArrayHolderMonitor holders;
@@ -66,7 +69,12 @@ final class OkToStopCheck {
     Optional<ClusterMembership> cluster = slots.membership();
     if (cluster.isPresent()) {
       checkMembership(cluster.get().members()).ifPresent(reasons::add);
-      checkZooKeeper(cluster.get().probeZooKeeper()).ifPresent(reasons::add);
+      HostStopRules.OF_THIS_HOST
+          .checkZooKeeper(cluster.get().probeZooKeeper())
+          .ifPresent(reasons::add);
+      if (!cluster.get().members().nodes().isEmpty()) {
+        HostStopRules.checkTurn(() -> readTurn(cluster.get())).ifPresent(reasons::add);
+      }
     }
     for (ArraySummary summary : summaries) {
       String name = summary.name();
@@ -107,29 +115,12 @@ final class OkToStopCheck {
         text -> new Reason("cluster", Optional.empty(), text + "; run mirrorctl why"));
   }
 
-  private static Optional<Reason> checkZooKeeper(Map<String, ServerStatus> servers) {
-    if (HostShutdownImpactAnalysis.OF_THIS_HOST.leavesMajority(
-        Maps.transformValues(servers, ServerStatus::serving))) {
-      return Optional.empty();
-    }
-    List<String> remedies = new ArrayList<>();
-    Set<String> down = Maps.filterValues(servers, ServerStatus.DOWN::equals).keySet();
-    if (!down.isEmpty()) {
-      remedies.add("start ZooKeeper at " + String.join(", ", down));
-    }
-    servers.forEach((server, status) ->
-        status
-            .fault()
-            .ifPresent(fault ->
-                remedies.add(
-                    "repair the server %s, which cannot store data because %s"
-                        .formatted(server, fault.description()))));
-    String advice =
-        remedies.isEmpty()
-            ? "run ZooKeeper on three hosts, and list all of them in the zookeeper setting"
-            : String.join("; ", remedies);
-    return Optional.of(
-        new Reason("zookeeper", Optional.empty(), "ZooKeeper could lose its majority; " + advice));
+  private TurnState readTurn(ClusterMembership cluster) throws IOException {
+    Store store = cluster.node().membership().store();
+    return Await.response(
+        Await.start(env.io(), () -> TurnState.read(store)),
+        TURN_TIMEOUT,
+        "reading the upgrade turn");
   }
 
   static void checkFailover(

@@ -13,6 +13,7 @@ import io.mirrorctl.dlm.store.Store;
 import io.mirrorctl.dlm.store.StoreEntry;
 import io.mirrorctl.dlm.store.StoreOp;
 import io.mirrorctl.dlm.store.WatchDepth;
+import io.mirrorctl.dlm.upgrade.TurnState;
 import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.cluster.OfflineNode;
 import io.mirrorctl.node.daemon.Problem;
@@ -177,6 +178,7 @@ final class ClusterHealthExchange {
   private @Nullable Incarnation watchingIncarnation;
   private @Nullable NodeReport published;
   private PeerReports peerReports = PeerReports.NONE;
+  private volatile TurnState turn = TurnState.UNUSED;
 
   ClusterHealthExchange(ClusterMembership membership) {
     this.membership = membership;
@@ -195,9 +197,15 @@ final class ClusterHealthExchange {
     long seen = changes.get();
     if (seen != changesRead) {
       peerReports = new PeerReports(read(store, node.self().number()), membership.offlineNodes());
+      turn = TurnState.read(store);
       changesRead = seen;
     }
     return peerReports;
+  }
+
+  /** Returns the upgrade turn as of the last exchange. Any thread may call this method. */
+  TurnState turn() {
+    return turn;
   }
 
   private void watch(ClusterNode node, Store store) throws IOException {
@@ -207,7 +215,7 @@ final class ClusterHealthExchange {
             store.commit(
                 List.of(new StoreOp.Create(ROOT_PATH, Bytes.EMPTY, StoreOp.Lifetime.PERSISTENT))),
             OPERATION);
-    for (String path : List.of(ROOT_PATH, OfflineNode.STORE_PATH)) {
+    for (String path : List.of(ROOT_PATH, OfflineNode.STORE_PATH, TurnState.PATH)) {
       var _ =
           Await.response(
               store.watch(path, WatchDepth.SUBTREE, _ -> changes.incrementAndGet()), OPERATION);
@@ -231,7 +239,7 @@ final class ClusterHealthExchange {
     }
   }
 
-  private static Map<Long, NodeReport> read(Store store, long self) throws IOException {
+  static Map<Long, NodeReport> read(Store store, long self) throws IOException {
     Map<Long, NodeReport> reports = new TreeMap<>();
     for (String name : Await.response(store.children(ROOT_PATH), OPERATION)) {
       Long incarnation = Longs.tryParse(name);

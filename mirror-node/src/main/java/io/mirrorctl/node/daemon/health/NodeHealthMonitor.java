@@ -80,6 +80,7 @@ public final class NodeHealthMonitor implements AutoCloseable {
   private final ArrayHolderMonitor holders;
   private final Env env;
   private final HealthProblemTracker tracker;
+  private final Optional<ClusterHealthExchange> exchange;
   private final Map<RunningArray, ArrayHealthChecker> arrayCheckers = new ConcurrentHashMap<>();
   private final AsyncProbeResultCache<Optional<ClusterSnapshot>> cluster;
   private final AsyncProbeResultCache<IscsiHealthCheck> targets;
@@ -182,7 +183,7 @@ public final class NodeHealthMonitor implements AutoCloseable {
             HostResourceStatus.INTERVAL,
             () -> servers.isPresent() ? servers.get().findProblems() : List.of(),
             env);
-    Optional<ClusterHealthExchange> exchange = membership.map(ClusterHealthExchange::new);
+    this.exchange = membership.map(ClusterHealthExchange::new);
     this.peerReports =
         new AsyncProbeResultCache<>(
             "the other nodes",
@@ -466,6 +467,7 @@ public final class NodeHealthMonitor implements AutoCloseable {
         .forEach(found::add);
     if (!halted) {
       targets.latest().findProblems(name, offlineNodes(), found::add);
+      exchange.flatMap(one -> UpgradeHealthCheck.findProblem(one.turn())).ifPresent(found::add);
     }
     DiskSpaceAndCertExpiryCheck.findProblems(hosts, env.wallClock().instant(), found::add);
     Stream.of(cluster, targets, resources, attachments, pools)

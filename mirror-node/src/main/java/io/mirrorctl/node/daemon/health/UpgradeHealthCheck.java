@@ -1,0 +1,31 @@
+package io.mirrorctl.node.daemon.health;
+
+import io.mirrorctl.dlm.upgrade.TurnState;
+import io.mirrorctl.node.daemon.ProblemCode;
+import java.util.Optional;
+
+/** A check that reports the host that has the turn of {@code mirrorctl upgrade}. */
+final class UpgradeHealthCheck {
+  private UpgradeHealthCheck() {}
+
+  static Optional<HealthFinding> findProblem(TurnState turn) {
+    String host = turn.holderName();
+    if (turn.isFree()) {
+      return Optional.empty();
+    }
+    if (turn.isRunning()) {
+      return Optional.of(
+          new HealthFinding(
+              ProblemCode.UPGRADE_RUNNING, "", host, "Host %s is being upgraded".formatted(host)));
+    }
+    return Optional.of(
+        new HealthFinding(
+                ProblemCode.UPGRADE_INTERRUPTED,
+                "",
+                host,
+                "The upgrade of %s was interrupted".formatted(host))
+            .planned(true)
+            .advice("Run mirrorctl upgrade on that host again. If it will not return, run:")
+            .command("mirrorctl upgrade --release %s", host));
+  }
+}
