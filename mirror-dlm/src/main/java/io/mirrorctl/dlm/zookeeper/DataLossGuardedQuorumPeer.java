@@ -53,6 +53,12 @@ final class DataLossGuardedQuorumPeer extends QuorumPeer {
     }
   }
 
+  @Override
+  public synchronized void start() {
+    ServerBuild.announce(); // ZooKeeper has just replaced its registry of metrics.
+    super.start();
+  }
+
   private void abstain() {
     abstaining = true;
     LOG.log(

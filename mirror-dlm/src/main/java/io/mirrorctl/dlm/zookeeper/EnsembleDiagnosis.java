@@ -1,5 +1,6 @@
 package io.mirrorctl.dlm.zookeeper;
 
+import static java.util.Objects.requireNonNull;
 import static java.util.stream.Collectors.joining;
 
 import com.google.common.base.Throwables;
@@ -21,6 +22,7 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
 import java.util.concurrent.atomic.AtomicLong;
+import java.util.concurrent.atomic.AtomicReference;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import java.util.stream.Stream;
@@ -43,6 +45,7 @@ final class EnsembleDiagnosis {
   private static final int TIMEOUT_MILLIS = 2000;
   private static final int ALERT_WAIT_MILLIS = 500;
   private static final int MAX_RESPONSE_BYTES = 4096;
+  private static final int MAX_METRICS_BYTES = 256 << 10;
   private static final Pattern VERSION = Pattern.compile("version: ([0-9.]+)");
 
   /**
@@ -157,6 +160,19 @@ final class EnsembleDiagnosis {
     return Optional.of(Duration.ofMillis(millis.get())).filter(Duration::isPositive);
   }
 
+  /** Returns the build that the server runs, or empty if the server does not serve clients. */
+  Optional<ServerBuild> build(String server) {
+    var response = new AtomicReference<Optional<ServerBuild>>(Optional.empty());
+    Finding _ =
+        probe(
+            server,
+            socket -> {
+              response.set(ServerBuild.parse(send(socket, ServerBuild.COMMAND, MAX_METRICS_BYTES)));
+              return RESPONDED;
+            });
+    return requireNonNull(response.get());
+  }
+
   private static long setting(String settings, String key) {
     Matcher line = Pattern.compile("(?m)^" + key + "=(\\d{1,9})$").matcher(settings);
     return line.find() ? Long.parseLong(line.group(1)) : 0;
@@ -165,8 +181,11 @@ final class EnsembleDiagnosis {
   /** Requests a session of 1 ms, and returns the timeout that is granted. The session expires. */
   private static long shortestSessionMillis(Socket socket) throws IOException {
     var request = new ByteArrayOutputStream();
-    new ConnectRequest(0, 0, 1, 0, new byte[16], false)
-        .serialize(BinaryOutputArchive.getArchive(request), "connect");
+    // The constructor with arguments differs between the supported client versions.
+    var connect = new ConnectRequest();
+    connect.setTimeOut(1);
+    connect.setPasswd(new byte[16]);
+    connect.serialize(BinaryOutputArchive.getArchive(request), "connect");
     BinaryOutputArchive.getArchive(socket.getOutputStream())
         .writeBuffer(request.toByteArray(), "packet");
     var response = new DataInputStream(socket.getInputStream());
@@ -343,10 +362,13 @@ final class EnsembleDiagnosis {
   }
 
   private static String send(Socket socket, String command) throws IOException {
+    return send(socket, command, MAX_RESPONSE_BYTES);
+  }
+
+  private static String send(Socket socket, String command, int maxBytes) throws IOException {
     socket.getOutputStream().write(command.getBytes(StandardCharsets.US_ASCII));
     socket.getOutputStream().flush();
-    return new String(
-        socket.getInputStream().readNBytes(MAX_RESPONSE_BYTES), StandardCharsets.UTF_8);
+    return new String(socket.getInputStream().readNBytes(maxBytes), StandardCharsets.UTF_8);
   }
 
   private Finding queryStatus(Socket socket) throws IOException {

@@ -30,6 +30,15 @@ public final class EnsembleProbe {
   }
 
   /**
+   * Returns the build of a server, or empty if it does not serve clients. This method can block for
+   * several seconds.
+   */
+  public static Optional<ServerBuild> build(ZooKeeperOptions options, String server)
+      throws IOException {
+    return diagnosis(options).build(server);
+  }
+
+  /**
    * Returns the approximate time that the ensemble needs to replace a silent leader, if a session
    * with the given timeout may not survive it. This method can block for several seconds.
    */
@@ -47,7 +56,8 @@ public final class EnsembleProbe {
         .filter(failover -> failover.compareTo(session) > 0);
   }
 
-  private static List<String> servers(ZooKeeperOptions options) {
+  /** Returns the {@code host:port} of each current server. */
+  public static List<String> servers(ZooKeeperOptions options) {
     return List.of(EnsembleServerTracker.currentServers(options.connectString()).split(",", -1));
   }
 

@@ -804,6 +804,10 @@ public sealed interface NodeRequest<A> {
   @JsonTypeName("disk-io")
   record DiskIo() implements Query<DiskIoMethodStatus> {}
 
+  /** Reports the builds that the services run. Nodes of earlier releases reject this request. */
+  @JsonTypeName("versions")
+  record Versions() implements Query<ClusterVersions> {}
+
   /** Reports which nodes serve iSCSI targets together. */
   @JsonTypeName("heads")
   record Heads() implements Query<IscsiHeadsStatus> {}

@@ -8,25 +8,37 @@ import io.mirrorctl.cli.command.iscsi.TargetStatusFormatter;
 import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.cli.output.OutputSeverity;
+import io.mirrorctl.core.env.Await;
+import io.mirrorctl.core.env.BuildIdentity;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.env.HostName;
 import io.mirrorctl.node.answer.ByteSize;
+import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.ArrayHolder;
 import io.mirrorctl.node.daemon.ArraySummary;
+import io.mirrorctl.node.daemon.ClusterVersions;
 import io.mirrorctl.node.daemon.DiskIoMethodStatus;
 import io.mirrorctl.node.daemon.Health;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.PoolOverview;
 import io.mirrorctl.node.daemon.Problem;
 import io.mirrorctl.node.daemon.ProblemCode;
+import io.mirrorctl.node.daemon.RunningVersion;
 import io.mirrorctl.node.daemon.Severity;
 import io.mirrorctl.node.daemon.control.NodeClient;
+import io.mirrorctl.node.daemon.versions.HostService;
+import io.mirrorctl.node.daemon.versions.HostServices;
 import io.mirrorctl.node.targets.TargetStatus;
 import java.io.IOException;
+import java.time.Duration;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.Future;
 import java.util.concurrent.TimeUnit;
+import java.util.concurrent.TimeoutException;
 import org.jspecify.annotations.Nullable;
 import picocli.CommandLine.Command;
 import picocli.CommandLine.Mixin;
@@ -36,6 +48,11 @@ import picocli.CommandLine.Option;
 @Command(name = "status", description = "Show the arrays, the pools and the cluster's problems.")
 public final class StatusCommand extends NodeSubcommand {
   private static final CountDownLatch NEVER = new CountDownLatch(1);
+
+  /** The longest wait for the scan of this host's processes, which a hung file system can block. */
+  private static final Duration SCAN_TIMEOUT = Duration.ofSeconds(2);
+
+  private @Nullable Future<List<HostService>> scan;
 
   @Option(names = "--watch", description = "Refresh the output every second until interrupted.")
   private boolean watch;
@@ -67,8 +84,14 @@ public final class StatusCommand extends NodeSubcommand {
   private boolean printStatus(Console console) throws IOException, InterruptedException {
     List<ArraySummary> arrays;
     NodeClient node = node();
+    Future<List<HostService>> local = startScan();
     try (var _ = WaitReasonPrinter.start(console, node)) {
       arrays = node.status();
+    } catch (CommandException e) {
+      if (e.code() == ExitCode.NO_NODE) {
+        noteOlderServices(console, await(local));
+      }
+      throw e;
     }
     Map<String, List<String>> risks = sendIfSupported(new NodeRequest.Risks()).orElse(Map.of());
     Optional<Health> health = sendIfSupported(new NodeRequest.Problems());
@@ -88,6 +111,8 @@ public final class StatusCommand extends NodeSubcommand {
             .addAll(PoolStatusFormatter.tables(pools, console))
             .addAll(SnapshotFormatter.summary(pools.snapshots(), console));
     health.ifPresent(known -> report.addAll(HealthReportFormatter.of(known, pools, console)));
+    OlderServicesReport older = olderServices(health, await(local));
+    report.addAll(console.isHumanReadable() ? older.text() : older.data());
     console.print(report.build());
     console.checkOutputWritten();
     // Nodes of earlier releases have no list of problems.
@@ -96,6 +121,46 @@ public final class StatusCommand extends NodeSubcommand {
             known.problems().stream()
                 .noneMatch(problem -> failsTest(problem, known.node(), arrays)))
         .orElseGet(() -> risks.isEmpty() && arrays.stream().allMatch(ArraySummary::hasAllMembers));
+  }
+
+  private OlderServicesReport olderServices(Optional<Health> health, List<HostService> local)
+      throws IOException, InterruptedException {
+    Optional<ClusterVersions> reported = sendIfSupported(new NodeRequest.Versions());
+    return reported.isPresent()
+        ? OlderServicesReport.of(BuildIdentity.current(), local, reported.get())
+        : OlderServicesReport.withOldNode(
+            BuildIdentity.current(), local, health.map(Health::node).orElseGet(HostName::local));
+  }
+
+  /** Reports the older services of a host without a running node, such as a witness. */
+  private static void noteOlderServices(Console console, List<HostService> local) {
+    var older =
+        OlderServicesReport.of(BuildIdentity.current(), local, new ClusterVersions("", List.of()));
+    if (!older.older().isEmpty()) {
+      console.note(
+          "these services of this host run an older version: %s; to switch them, run mirrorctl"
+              + " upgrade",
+          String.join(", ", older.older().stream().map(RunningVersion::label).toList()));
+    }
+  }
+
+  /**
+   * Scans this host while the node responds. With {@code --watch}, blocked scans do not pile up.
+   */
+  private Future<List<HostService>> startScan() {
+    if (scan == null || scan.isDone()) {
+      scan = Await.start(Env.system().ioOrHere(), () -> HostServices.ofThisProgram().scan());
+    }
+    return scan;
+  }
+
+  /** Returns the result of a scan, or nothing if it fails. The node's view then stands in. */
+  private static List<HostService> await(Future<List<HostService>> scan) {
+    try {
+      return Await.within(scan, SCAN_TIMEOUT, "scanning the processes");
+    } catch (IOException | TimeoutException e) {
+      return List.of();
+    }
   }
 
   /**

@@ -210,6 +210,7 @@ public final class NodeRequestDispatcher {
       case NodeRequest.Alerts r -> health.alertView(() -> incidents.exchange(r));
       case NodeRequest.Risks _ -> AtRiskMemberMonitor.notices(arrays.all());
       case NodeRequest.DiskIo _ -> DiskIoMethodStatus.ofProcess();
+      case NodeRequest.Versions _ -> health.versions();
       case NodeRequest.Config _ -> config.toMap();
       case NodeRequest.Members _ -> membership().members();
       case NodeRequest.AwayNodes _ -> membership().offlineNodes();

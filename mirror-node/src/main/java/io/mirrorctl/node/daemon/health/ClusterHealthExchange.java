@@ -18,6 +18,7 @@ import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.cluster.OfflineNode;
 import io.mirrorctl.node.daemon.Problem;
 import io.mirrorctl.node.daemon.ProblemCode;
+import io.mirrorctl.node.daemon.RunningVersion;
 import java.io.IOException;
 import java.util.LinkedHashMap;
 import java.util.List;
@@ -53,13 +54,25 @@ final class ClusterHealthExchange {
    *     earlier releases omit this key
    * @param missingCopies the number of missing copies of each array that lacks more than one; nodes
    *     of earlier releases omit this key
+   * @param services the builds of the node and of the other services on its host; nodes of earlier
+   *     releases omit this key
    */
   record NodeReport(
       List<String> shared,
       List<String> configured,
       List<String> starting,
       List<Problem> problems,
-      @JsonInclude(JsonInclude.Include.NON_EMPTY) Map<String, Integer> missingCopies) {
+      @JsonInclude(JsonInclude.Include.NON_EMPTY) Map<String, Integer> missingCopies,
+      @JsonInclude(JsonInclude.Include.NON_EMPTY) List<RunningVersion> services) {
+    NodeReport(
+        List<String> shared,
+        List<String> configured,
+        List<String> starting,
+        List<Problem> problems,
+        Map<String, Integer> missingCopies) {
+      this(shared, configured, starting, problems, missingCopies, List.of());
+    }
+
     NodeReport(
         List<String> shared,
         List<String> configured,
@@ -73,7 +86,9 @@ final class ClusterHealthExchange {
         @Nullable List<String> configured,
         @Nullable List<String> starting,
         List<Problem> problems,
-        @Nullable Map<String, Integer> missingCopies) {
+        @Nullable Map<String, Integer> missingCopies,
+        @Nullable List<RunningVersion> services) {
+      this.services = services == null ? List.of() : List.copyOf(services);
       this.missingCopies = missingCopies == null ? Map.of() : ImmutableMap.copyOf(missingCopies);
       this.shared = List.copyOf(shared);
       this.configured = configured == null ? List.of() : List.copyOf(configured);
@@ -94,8 +109,13 @@ final class ClusterHealthExchange {
                   configured,
                   starting,
                   problems.subList(0, problems.size() / 2),
-                  missingCopies)
+                  missingCopies,
+                  services)
               .encode();
+    }
+
+    NodeReport withServices(List<RunningVersion> running) {
+      return new NodeReport(shared, configured, starting, problems, missingCopies, running);
     }
 
     /** Decodes a report. An entry that this release cannot read is treated as missing. */

@@ -6,11 +6,14 @@ import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.reconcile.ArrayReconciler;
 import io.mirrorctl.dlm.reconcile.ArrayState;
+import io.mirrorctl.dlm.zookeeper.ZooKeeperOptions;
+import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.node.cluster.ClusterConfig;
 import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.cluster.ClusterSnapshot;
 import io.mirrorctl.node.cluster.OfflineNode;
 import io.mirrorctl.node.daemon.AlertView;
+import io.mirrorctl.node.daemon.ClusterVersions;
 import io.mirrorctl.node.daemon.Health;
 import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.NodeRequest;
@@ -25,6 +28,8 @@ import io.mirrorctl.node.daemon.arrays.RunningArrayRegistry;
 import io.mirrorctl.node.daemon.events.EventFeed;
 import io.mirrorctl.node.daemon.inventory.ShortDiskNameReader;
 import io.mirrorctl.node.daemon.iscsi.IscsiFrontEnd;
+import io.mirrorctl.node.daemon.versions.EnsembleVersions;
+import io.mirrorctl.node.daemon.versions.HostServices;
 import io.mirrorctl.node.daemon.volumes.NodeVolumes;
 import io.mirrorctl.node.targets.TargetRegistry;
 import java.io.IOException;
@@ -90,6 +95,7 @@ public final class NodeHealthMonitor implements AutoCloseable {
   private final AsyncProbeResultCache<List<HealthFinding>> attachments;
   private final AsyncProbeResultCache<ShortDiskNames> diskNames;
   private final AsyncProbeResultCache<PoolOverview> pools;
+  private final VersionMonitor versions;
   private volatile Await.Task<NodeVolumes.Report> poolQuery = () -> NodeVolumes.Report.EMPTY;
   private volatile Await.Task<List<Problem>> attachmentQuery = List::of;
   private volatile BooleanSupplier knowsItsArrays = () -> true;
@@ -110,6 +116,7 @@ public final class NodeHealthMonitor implements AutoCloseable {
       IscsiFrontEnd iscsi,
       ShortDiskNameReader diskNameReader,
       ArrayHolderMonitor holders,
+      Supplier<Map<String, List<Endpoint>>> nodeAddresses,
       EventFeed events,
       Env env) {
     this.name = config.name();
@@ -166,15 +173,22 @@ public final class NodeHealthMonitor implements AutoCloseable {
             Duration.ZERO,
             diskNameReader::read,
             env);
-    boolean hasSeveralServers =
+    Optional<ZooKeeperOptions> severalServers =
         config
             .cluster()
             .flatMap(ClusterConfig::servers)
-            .filter(options -> options.connectString().contains(","))
-            .isPresent();
+            .filter(options -> options.connectString().contains(","));
+    this.versions =
+        new VersionMonitor(
+            name,
+            HostServices.ofThisProgram(),
+            severalServers.map(options -> new EnsembleVersions(options, nodeAddresses, env)),
+            this::reportOf,
+            this::cluster,
+            env);
     Optional<ZooKeeperHealthCheck> servers =
         membership
-            .filter(_ -> hasSeveralServers)
+            .filter(_ -> severalServers.isPresent())
             .map(member -> new ZooKeeperHealthCheck(member::probeZooKeeper, env));
     this.ensemble =
         new AsyncProbeResultCache<>(
@@ -191,7 +205,7 @@ public final class NodeHealthMonitor implements AutoCloseable {
             Duration.ZERO,
             () ->
                 exchange.isPresent() && !hasLeftCluster()
-                    ? exchange.get().exchange(ownReport())
+                    ? exchange.get().exchange(ownReport().withServices(versions.ownServices()))
                     : ClusterHealthExchange.PeerReports.NONE,
             env);
     arrays.addStartListener(array -> array.mirror().listen(checkerFor(array)::onEvent));
@@ -231,6 +245,11 @@ public final class NodeHealthMonitor implements AutoCloseable {
     poolQuery = query;
   }
 
+  /** Returns the most recently known builds of the cluster's services. */
+  public ClusterVersions versions() {
+    return versions.current();
+  }
+
   /** Returns the pools and volumes. */
   public PoolOverview pools() {
     return pools.freshOrLatest();
@@ -257,6 +276,7 @@ public final class NodeHealthMonitor implements AutoCloseable {
   private boolean runCheckCycle() {
     Stream.of(resources, ensemble, attachments, diskNames, peerReports)
         .forEach(AsyncProbeResultCache::refresh);
+    versions.refresh();
     var _ = current();
     tracker.flushAnnouncements();
     return true;

@@ -191,6 +191,7 @@ public final class NodeDaemon implements Closeable {
                 nbd.exports(),
                 array -> failover.flatMap(records -> records.view(array)),
                 env),
+            addressRegistry::nbdAddresses,
             events,
             env);
     health.watchPools(volumes::report);

@@ -42,6 +42,7 @@ public final class DiskServerMetrics implements HttpEndpoint.Source, AutoCloseab
   public MetricSnapshots metrics() {
     var families = new MetricSampleCollector();
     families.add(Metric.READY, server.isPresent() ? 1 : 0);
+    NodeMetrics.addBuild(families);
     families.add(
         Metric.SERVED_DISK_CONNECTIONS, server.map(NbdServer::connections).orElse(0), disk.name());
     families.add(Metric.SERVED_DISK_AT_RISK, disk.checkPath().isPresent() ? 1 : 0, disk.name());

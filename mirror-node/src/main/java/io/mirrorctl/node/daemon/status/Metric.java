@@ -30,6 +30,13 @@ public final class Metric {
 
   static final Metric READY = gauge("ready", "1 while /ready returns 200, else 0.");
 
+  static final Metric BUILD_INFO =
+      gauge(
+          "build_info",
+          "Always 1. The labels give the version of this process, and its build with the commit.",
+          "version",
+          "build");
+
   static final Metric HEALTH_STATUS =
       gauge(
           "health_status",

@@ -4,6 +4,7 @@ import com.google.common.collect.ObjectArrays;
 import io.mirrorctl.core.array.ArrayStatus;
 import io.mirrorctl.core.array.Checksums;
 import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.env.BuildIdentity;
 import io.mirrorctl.iscsi.IscsiServer.TargetTraffic;
 import io.mirrorctl.node.cluster.ClusterMembers;
 import io.mirrorctl.node.cluster.ClusterMembership;
@@ -73,6 +74,7 @@ final class NodeMetrics {
   MetricSnapshots collect(boolean ready) {
     var families = new MetricSampleCollector();
     families.add(Metric.READY, ready ? 1 : 0);
+    addBuild(families);
     Health current = health.current();
     addHealth(current.local(), families);
     slots
@@ -99,6 +101,11 @@ final class NodeMetrics {
       addTarget(target, traffic.getOrDefault(target.iqn(), TargetTraffic.NONE), families);
     }
     return families.build();
+  }
+
+  static void addBuild(MetricSampleCollector samples) {
+    BuildIdentity build = BuildIdentity.current();
+    samples.add(Metric.BUILD_INFO, 1, build.version().orElse(build.text()), build.text());
   }
 
   static void addHealth(Health health, MetricSampleCollector samples) {

@@ -1,6 +1,7 @@
 package io.mirrorctl.node.daemon.status;
 
 import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.env.BuildIdentity;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.cluster.ClusterMembers;
 import io.mirrorctl.node.cluster.ClusterMembership;
@@ -133,6 +134,10 @@ final class StatusPageCollector {
         absent,
         health.pools(),
         nodes,
+        health.versions().olderServices(BuildIdentity.current()).stream()
+            .map(
+                one -> new StatusPageModel.OlderService(one.host(), one.label(), one.versionText()))
+            .toList(),
         iscsi.list(),
         health.iscsiPaths(),
         waits.freshOrLatest(),

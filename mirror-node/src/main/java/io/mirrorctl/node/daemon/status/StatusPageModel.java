@@ -22,6 +22,7 @@ import java.util.Optional;
  * @param paths the paths to multi-head iSCSI targets
  * @param absent the arrays that should be running here but are not
  * @param storage the pools and volumes
+ * @param olderServices the services that run an older version than others in the cluster
  * @param events the recent events, newest first
  */
 @JsonInclude(JsonInclude.Include.NON_ABSENT)
@@ -33,10 +34,14 @@ record StatusPageModel(
     List<AbsentArray> absent,
     PoolOverview storage,
     List<Peer> nodes,
+    List<OlderService> olderServices,
     List<TargetStatus> targets,
     List<TargetRegistry.HeadPath> paths,
     List<BlockedOperation> waits,
     List<RecentEvent> events) {
+
+  /** A service that runs an older version. */
+  record OlderService(String host, String service, String version) {}
 
   /** An entry in the status page's list of events. */
   record RecentEvent(String time, Severity severity, String text) {}

@@ -141,7 +141,7 @@ public final class HostServices {
   }
 
   /** Returns whether a process that {@link #scan} has found still exists. This does not block. */
-  boolean exists(HostService service) {
+  public boolean exists(HostService service) {
     return Files.exists(proc.resolve(Long.toString(service.pid())));
   }
 

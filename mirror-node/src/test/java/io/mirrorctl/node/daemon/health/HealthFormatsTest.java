@@ -5,6 +5,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import io.mirrorctl.dlm.store.Bytes;
 import io.mirrorctl.node.daemon.ArrayPlacement.State;
 import io.mirrorctl.node.daemon.ProblemCode;
+import io.mirrorctl.node.daemon.RunningVersion;
 import java.io.IOException;
 import java.time.Instant;
 import java.util.ArrayList;
@@ -78,6 +79,23 @@ class HealthFormatsTest {
   @Test
   void theReportOfAnEarlierReleaseListsNoConfiguredArrays() {
     assertThat(report("n2", "vol", "array-waiting").configured()).isEmpty();
+  }
+
+  @Test
+  void theServicesInAReportMayBeAbsentOrOfALaterRelease() {
+    assertThat(report("n2", "vol", "array-waiting").services()).isEmpty();
+    String text =
+        """
+        {"shared":[],"problems":[],"services":[
+          {"host":"n2","kind":"later","name":"","pid":7,"build":"0.6.0","more":1},
+          {"host":"n2","kind":"disk-server","name":"sdb","pid":8,"build":null}]}
+        """;
+    var report = ClusterHealthExchange.NodeReport.decode(Bytes.utf8(text)).orElseThrow();
+    assertThat(report.services())
+        .containsExactly(
+            new RunningVersion("n2", "later", "", 7, Optional.of("0.6.0")),
+            new RunningVersion("n2", "disk-server", "sdb", 8, Optional.empty()));
+    assertThat(ClusterHealthExchange.NodeReport.decode(report.encode())).contains(report);
   }
 
   @Test

@@ -58,6 +58,7 @@ class HttpEndpointTest {
         List.of(),
         List.of(),
         List.of(),
+        List.of(),
         List.of());
   }
 
