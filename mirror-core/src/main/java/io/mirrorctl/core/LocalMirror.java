@@ -18,7 +18,9 @@ import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.resync.SyncThread;
 import java.io.IOException;
+import java.io.InterruptedIOException;
 import java.nio.ByteBuffer;
+import java.nio.channels.ClosedByInterruptException;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.ArrayList;
@@ -140,6 +142,10 @@ public final class LocalMirror implements Mirror {
         created.add(Files.createFile(disk));
         SparseFileInitializer.initialize(disk, Math.ceilDiv(size + metadata, 1 << 20) << 20);
       }
+    } catch (ClosedByInterruptException e) {
+      deleteAll(created);
+      throw (IOException)
+          new InterruptedIOException("interrupted while creating array " + spec.name()).initCause(e);
     } catch (IOException e) {
       deleteAll(created);
       throw ArrayException.failed(

@@ -80,10 +80,12 @@ public final class LockManager implements AutoCloseable {
   private static final PastIncarnationIoTracker PAST_INCARNATIONS = new PastIncarnationIoTracker();
 
   /**
-   * The timeout for blocking calls. It is longer than the join timeout, so it expires only if
-   * ZooKeeper is unreachable.
+   * The time by which the timeout for blocking calls exceeds the join timeout, so that it expires
+   * only if ZooKeeper is unreachable.
    */
-  private static final Duration AWAIT_TIMEOUT = Duration.ofSeconds(90);
+  private static final Duration AWAIT_MARGIN = Duration.ofSeconds(30);
+
+  private static final Duration AWAIT_TIMEOUT = JOIN_TIMEOUT.plus(AWAIT_MARGIN);
 
   private final Loop loop;
   private final Membership membership;
@@ -188,7 +190,8 @@ public final class LockManager implements AutoCloseable {
     LockManager manager = new LockManager(loop, membership, callbacks, loopCloseDelay);
     boolean joined = false;
     try {
-      JoinResult result = manager.await(membership.join(limit), "the join");
+      JoinResult result =
+          manager.await(membership.join(limit), limit.plus(AWAIT_MARGIN), "the join");
       if (result instanceof JoinResult.Joined) {
         joined = true;
         return manager;
@@ -309,7 +312,7 @@ public final class LockManager implements AutoCloseable {
   /** Removes this node from the lockspace. The node can join the lockspace again afterwards. */
   private void leave(BroadcastChannel channel, Lockspace lockspace) {
     try {
-      await(
+      awaitUninterruptibly(
           channel.close().thenCompose(_ -> lockspace.leave(Lockspace.Leaving.CLEAN)),
           "leaving lockspace " + lockspace.name());
     } catch (IOException e) {
@@ -364,8 +367,11 @@ public final class LockManager implements AutoCloseable {
               completion.completeExceptionally(failure);
             }
           });
-    } catch (RuntimeException e) {
+    } catch (Exception e) { // Languages such as Kotlin do not declare checked exceptions.
       completion.completeExceptionally(e);
+    } catch (Throwable e) {
+      completion.completeExceptionally(e);
+      throw e;
     }
   }
 
@@ -421,7 +427,7 @@ public final class LockManager implements AutoCloseable {
   /**
    * Finishes delivering the messages in flight, releases all locks, and leaves the lockspaces and
    * the cluster. If ZooKeeper does not reply in time, the other nodes treat this node as dead.
-   * Further calls have no effect.
+   * An interrupt does not abort this method, and further calls have no effect.
    */
   @Override
   public void close() {
@@ -435,12 +441,13 @@ public final class LockManager implements AutoCloseable {
     }
     try {
       for (BroadcastChannel channel : open) {
-        await(channel.close(), "closing a channel");
+        awaitUninterruptibly(channel.close(), "closing a channel");
       }
       for (Lockspace lockspace : lockspaces.all()) {
-        await(lockspace.leave(Lockspace.Leaving.CLEAN), "leaving lockspace " + lockspace.name());
+        awaitUninterruptibly(
+            lockspace.leave(Lockspace.Leaving.CLEAN), "leaving lockspace " + lockspace.name());
       }
-      await(membership.leave(), "leaving the cluster");
+      awaitUninterruptibly(membership.leave(), "leaving the cluster");
     } catch (IOException e) {
       LOG.log(Level.WARNING, "could not leave the cluster cleanly: {0}", e.getMessage());
     } finally {
@@ -454,11 +461,21 @@ public final class LockManager implements AutoCloseable {
   }
 
   private <T> T await(CompletableFuture<T> future, String what) throws IOException {
+    return await(future, AWAIT_TIMEOUT, what);
+  }
+
+  private <T> T await(CompletableFuture<T> future, Duration timeout, String what)
+      throws IOException {
     try {
-      return Await.within(callbacks.relay(future), AWAIT_TIMEOUT, what);
+      return Await.within(callbacks.relay(future), timeout, what);
     } catch (TimeoutException e) {
       throw new IOException(
-          "%s did not complete within %d s".formatted(what, AWAIT_TIMEOUT.toSeconds()), e);
+          "%s did not complete within %d s".formatted(what, timeout.toSeconds()), e);
     }
+  }
+
+  /** Waits for a step of leaving. If it were abandoned, the others would treat the node as dead. */
+  private void awaitUninterruptibly(CompletableFuture<?> future, String what) throws IOException {
+    Await.despiteInterrupts(() -> await(future, what));
   }
 }

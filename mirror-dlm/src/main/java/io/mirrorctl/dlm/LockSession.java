@@ -92,7 +92,7 @@ final class LockSession {
           });
       store = Await.uninterruptibly(opened, "connecting to ZooKeeper");
       settings = settings(NodeNumberReservation.reserve(store, env));
-    } catch (IOException | RuntimeException e) {
+    } catch (IOException | RuntimeException | Error e) {
       closeIfOpen(store);
       loop.close();
       throw e;
@@ -107,7 +107,8 @@ final class LockSession {
             membership.get(),
             new CallbackExecutor(env, onFailure),
             settings.lastTasks(),
-            LockManager.JOIN_TIMEOUT),
+            // After a crash, the join has to wait until the dead process's session has expired.
+            LockManager.JOIN_TIMEOUT.plus(store.sessionTimeout())),
         loop,
         env);
   }
@@ -207,8 +208,6 @@ final class LockSession {
 
   void close() {
     end("the Locks instance was closed");
-    // Close on another thread, because an interrupt would abort the clean exit, and other processes
-    // would have to wait for the lease to expire.
-    CompletableFuture.runAsync(manager::close, env.ioOrHere()).join();
+    manager.close();
   }
 }

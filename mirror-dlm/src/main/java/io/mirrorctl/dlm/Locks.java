@@ -2,6 +2,7 @@ package io.mirrorctl.dlm;
 
 import static com.google.common.base.Preconditions.checkState;
 
+import com.google.common.base.Throwables;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.BackgroundTasks;
 import io.mirrorctl.core.env.Env;
@@ -12,9 +13,11 @@ import io.mirrorctl.dlm.zookeeper.CuratorStoreConnector;
 import io.mirrorctl.dlm.zookeeper.ZooKeeperOptions;
 import io.mirrorctl.dlm.zookeeper.ZooKeeperStore;
 import java.io.IOException;
+import java.io.InterruptedIOException;
 import java.time.Duration;
 import java.util.Objects;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ExecutionException;
 import java.util.concurrent.TimeoutException;
 import org.apache.curator.framework.CuratorFramework;
 
@@ -36,6 +39,9 @@ import org.apache.curator.framework.CuratorFramework;
  *
  * <p>If the ZooKeeper session is lost, all held locks are lost. The instance then reconnects
  * automatically, and waiting requests continue in the new session.
+ *
+ * <p>The methods that create an instance throw {@link InterruptedIOException} if the thread is
+ * interrupted, and leave its interrupt status set.
  */
 public final class Locks implements AutoCloseable {
   /** The maximum number of characters in a lock name. */
@@ -56,7 +62,24 @@ public final class Locks implements AutoCloseable {
 
   private Locks(LockSession.Connector connector) throws IOException {
     this.connector = connector;
-    this.session = CompletableFuture.completedFuture(LockSession.open(connector, env));
+    this.session = openSession();
+    try {
+      session.get();
+    } catch (ExecutionException e) {
+      Throwables.throwIfInstanceOf(e.getCause(), IOException.class);
+      Throwables.throwIfUnchecked(e.getCause());
+      throw new IOException("the locks cannot be opened: " + e.getCause(), e.getCause());
+    } catch (InterruptedException e) {
+      // An abandoned join would make the other processes wait for this one's session timeout.
+      var _ = session.thenAcceptAsync(LockSession::close, env::ioWhenPossible);
+      Thread.currentThread().interrupt();
+      throw (IOException)
+          new InterruptedIOException("interrupted while opening the locks").initCause(e);
+    }
+  }
+
+  private CompletableFuture<LockSession> openSession() {
+    return Await.start(env.io(), () -> LockSession.open(connector, env));
   }
 
   /**
@@ -145,7 +168,7 @@ public final class Locks implements AutoCloseable {
     checkState(!closed, "this Locks instance is closed");
     if (session.isDone()
         && (session.isCompletedExceptionally() || session.resultNow().hasEnded())) {
-      session = Await.start(env.io(), () -> LockSession.open(connector, env));
+      session = openSession();
     }
     return session;
   }

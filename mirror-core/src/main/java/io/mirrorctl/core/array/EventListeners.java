@@ -23,7 +23,7 @@ final class EventListeners implements Consumer<ArrayEvent> {
     for (ArrayEvent.Listener listener : listeners) {
       try {
         listener.happened(event);
-      } catch (RuntimeException e) {
+      } catch (Throwable e) { // The caller may be in the middle of changing the array.
         LOG.log(Level.ERROR, "an event listener threw an exception for the event " + event, e);
       }
     }

@@ -2,6 +2,7 @@ package io.mirrorctl.core.block;
 
 import static com.google.common.base.Preconditions.checkArgument;
 
+import io.mirrorctl.core.env.Await;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.nio.channels.ClosedChannelException;
@@ -15,8 +16,9 @@ import java.nio.channels.SeekableByteChannel;
  * block, modifies it and writes it back. Different nodes must therefore not write to the same block
  * concurrently unless the array is coherent.
  *
- * <p>The channel cannot change the size of the device. Closing the channel flushes its writes and
- * leaves the device open. The channel is thread-safe, and an interrupt does not close it.
+ * <p>The channel cannot change the size of the device. Closing the channel flushes its writes,
+ * even on an interrupted thread, and leaves the device open. The channel is thread-safe, and an
+ * interrupt does not close it.
  */
 public final class DeviceChannel implements SeekableByteChannel {
   private final BlockDevice device;
@@ -169,7 +171,10 @@ public final class DeviceChannel implements SeekableByteChannel {
     boolean flush = open && written;
     open = false;
     if (flush) {
-      device.flush();
+      Await.despiteInterrupts(() -> {
+        device.flush();
+        return null;
+      });
     }
   }
 

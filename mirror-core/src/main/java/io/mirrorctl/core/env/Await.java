@@ -90,6 +90,30 @@ public final class Await {
   }
 
   /**
+   * Runs a task again whenever an interrupt ends it with an {@link InterruptedIOException}. This
+   * suits cleanup that is safe to repeat. The thread's interrupt status is preserved.
+   */
+  public static <T> T despiteInterrupts(Task<T> task) throws IOException {
+    boolean interrupted = Thread.interrupted();
+    try {
+      while (true) {
+        try {
+          return task.run();
+        } catch (InterruptedIOException e) {
+          if (!Thread.interrupted()) {
+            throw e;
+          }
+          interrupted = true;
+        }
+      }
+    } finally {
+      if (interrupted) {
+        Thread.currentThread().interrupt();
+      }
+    }
+  }
+
+  /**
    * Returns a future's result if it arrives within the timeout.
    *
    * @throws InterruptedIOException if the thread is interrupted; its interrupt status stays set

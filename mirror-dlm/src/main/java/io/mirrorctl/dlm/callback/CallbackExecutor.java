@@ -104,9 +104,10 @@ public final class CallbackExecutor implements Executor {
     for (Runnable callback = next(); callback != null; callback = next()) {
       try {
         callback.run();
-      } catch (RuntimeException | Error e) {
+      } catch (Throwable e) { // Languages such as Kotlin do not declare checked exceptions.
         onFailure.accept(e);
       }
+      var _ = Thread.interrupted(); // The interrupt status would disturb the next callback.
     }
   }
 

@@ -59,10 +59,12 @@ final class DefaultLockspace extends EventLoopComponent implements Lockspace {
   }
 
   CompletableFuture<JoinOutcome> join(LockspaceSettings settings) {
+    // If the listener threw an exception on the loop, the join would never complete.
+    boolean takesOver = listener.takesOver();
     onLoop(() -> {
       node.store().onSession(event -> runUnlessEnded(() -> onSessionEvent(event)));
       viewTracker.start();
-      new LockspaceJoinProcedure(this, viewTracker, settings, listener.takesOver()).start();
+      new LockspaceJoinProcedure(this, viewTracker, settings, takesOver).start();
     });
     return joinOutcome;
   }

@@ -3,8 +3,10 @@ package io.mirrorctl.dlm.callback;
 import static com.google.common.util.concurrent.Uninterruptibles.awaitUninterruptibly;
 import static com.google.common.util.concurrent.Uninterruptibles.sleepUninterruptibly;
 import static org.assertj.core.api.Assertions.assertThat;
+import static org.awaitility.Awaitility.await;
 
 import io.mirrorctl.core.TestTimeout;
+import io.mirrorctl.core.Undeclared;
 import io.mirrorctl.core.env.Env;
 import java.io.IOException;
 import java.io.UncheckedIOException;
@@ -21,6 +23,8 @@ import java.util.zip.Deflater;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.condition.EnabledOnOs;
 import org.junit.jupiter.api.condition.OS;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.MethodSource;
 
 class CallbackExecutorTest {
   /** This is several times as long as a callback may block before it is overtaken. */
@@ -103,6 +107,28 @@ class CallbackExecutorTest {
     assertOvertaken(() -> awaitUninterruptibly(latch), latch::countDown);
 
     assertNotOvertaken(Thread::onSpinWait);
+  }
+
+  @ParameterizedTest
+  @MethodSource(Undeclared.FAILURES)
+  void everyFailureOfACallbackIsReported(Throwable failure) {
+    executor.execute(() -> {
+      throw Undeclared.raise(failure);
+    });
+
+    await().until(() -> failures.contains(failure));
+  }
+
+  @Test
+  void aCallbackDoesNotInheritTheInterruptStatusOfThePreviousOne() {
+    var interrupted = new CompletableFuture<Boolean>();
+
+    executor.execute(() -> {
+      executor.execute(() -> interrupted.complete(Thread.interrupted()));
+      Thread.currentThread().interrupt();
+    });
+
+    assertThat(interrupted.join()).isFalse();
   }
 
   private void assertNotOvertaken(Runnable step) {

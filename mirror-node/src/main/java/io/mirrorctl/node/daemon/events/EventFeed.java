@@ -155,10 +155,11 @@ public final class EventFeed implements AutoCloseable {
     private static void deliver(NodeEvent event, Consumer<NodeEvent> listener) {
       try {
         listener.accept(event);
-      } catch (RuntimeException | Error e) {
+      } catch (Throwable e) { // Languages such as Kotlin do not declare checked exceptions.
         LOG.log(
             Level.ERROR, "an event listener threw an exception for the event " + event.event(), e);
       }
+      var _ = Thread.interrupted(); // The listener's interrupt status would end the delivery.
     }
 
     @Override
