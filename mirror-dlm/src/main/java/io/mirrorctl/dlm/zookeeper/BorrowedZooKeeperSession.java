@@ -21,6 +21,7 @@ import org.apache.zookeeper.Watcher.Event.EventType;
 import org.apache.zookeeper.Watcher.Event.KeeperState;
 import org.apache.zookeeper.Watcher.WatcherType;
 import org.apache.zookeeper.ZooKeeper;
+import org.apache.zookeeper.client.ZKClientConfig;
 import org.apache.zookeeper.proto.CreateRequest;
 
 /**
@@ -42,13 +43,15 @@ final class BorrowedZooKeeperSession implements ZooKeeperSessionHandle {
    */
   private record ServerWatch(long session, String znode) {}
 
+  private record Registration(Watcher watcher, AddWatchMode mode) {}
+
   private static final SetMultimap<ServerWatch, BorrowedZooKeeperSession> WATCH_USERS =
       HashMultimap.create();
 
   private final ZooKeeper session;
   private final long sessionId;
   private final String servers;
-  private final SetMultimap<String, Watcher> watchers = HashMultimap.create();
+  private final SetMultimap<String, Registration> watchers = HashMultimap.create();
   private final Set<String> ephemerals = new LinkedHashSet<>();
   private final CompletableFuture<Void> closed = new CompletableFuture<>();
   private volatile Consumer<WatchedEvent> listener = _ -> {};
@@ -82,8 +85,22 @@ final class BorrowedZooKeeperSession implements ZooKeeperSessionHandle {
    * connection, and then continues without SASL. A refusal by the server ends the client instead.
    */
   private void onEvent(WatchedEvent event) {
+    if (event.getType() == EventType.None && event.getState() == KeeperState.SyncConnected) {
+      restoreWatches();
+    }
     if (event.getState() != KeeperState.AuthFailed || !session.getState().isAlive()) {
       listener.accept(event);
+    }
+  }
+
+  /**
+   * Registers the watches on a new connection, unless the client does that itself. The requests
+   * precede the store's barrier, after which the store reads whatever it has missed.
+   */
+  private synchronized void restoreWatches() {
+    if (session.getClientConfig().getBoolean(ZKClientConfig.DISABLE_AUTO_WATCH_RESET)) {
+      watchers.forEach(
+          (znode, watch) -> session.addWatch(znode, watch.watcher(), watch.mode(), IGNORED, null));
     }
   }
 
@@ -127,7 +144,7 @@ final class BorrowedZooKeeperSession implements ZooKeeperSessionHandle {
       callback.processResult(Code.SESSIONEXPIRED.intValue(), znode, null);
       return;
     }
-    watchers.put(znode, watcher);
+    watchers.put(znode, new Registration(watcher, mode));
     synchronized (WATCH_USERS) {
       WATCH_USERS.put(new ServerWatch(sessionId, znode), this);
       session.addWatch(znode, watcher, mode, callback, null);
@@ -137,13 +154,13 @@ final class BorrowedZooKeeperSession implements ZooKeeperSessionHandle {
   @Override
   public synchronized void removeWatches(String znode) {
     var watch = new ServerWatch(sessionId, znode);
-    Set<Watcher> own = watchers.removeAll(znode);
+    Set<Registration> own = watchers.removeAll(znode);
     synchronized (WATCH_USERS) {
       if (WATCH_USERS.remove(watch, this) && !WATCH_USERS.containsKey(watch)) {
         session.removeAllWatches(znode, WatcherType.Any, true, IGNORED, null);
       } else {
         own.forEach(
-            watcher -> session.removeWatches(znode, watcher, WatcherType.Any, true, IGNORED, null));
+            one -> session.removeWatches(znode, one.watcher(), WatcherType.Any, true, IGNORED, null));
       }
     }
   }

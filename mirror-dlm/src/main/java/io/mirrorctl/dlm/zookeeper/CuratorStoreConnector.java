@@ -68,10 +68,10 @@ public final class CuratorStoreConnector {
       return failure(Kind.OTHER, "the thread was interrupted", e);
     } catch (LinkageError e) {
       return CompletableFuture.failedFuture(ClientVersionCheck.failure(e));
-    } catch (Exception e) {
+    } catch (Throwable e) { // The client's retry policy and providers are the application's code.
       return failure(
           Kind.OTHER,
-          "the Curator client cannot use ZooKeeper %s: %s".formatted(servers, e.getMessage()),
+          "the Curator client cannot use ZooKeeper %s: %s".formatted(servers, e),
           e);
     }
   }
@@ -85,7 +85,7 @@ public final class CuratorStoreConnector {
     try {
       var creation = curator.usingNamespace(null).transactionOp().create().forPath(path).get();
       return ((CreateRequest) creation.toRequestRecord()).getAcl();
-    } catch (Exception e) {
+    } catch (Throwable e) {
       // Without an ACL, the servers reject the request, and the failure reaches its caller.
       LOG.log(Level.ERROR, "the Curator client cannot determine the ACL of %s".formatted(path), e);
       return new ArrayList<>();

@@ -3,14 +3,19 @@ package io.mirrorctl.dlm.zookeeper;
 import io.mirrorctl.dlm.store.StoreException;
 import io.mirrorctl.dlm.store.StoreException.Kind;
 import io.mirrorctl.dlm.store.StorePath;
+import java.io.IOException;
 import java.nio.charset.StandardCharsets;
 import java.util.List;
 import java.util.function.Function;
+import org.apache.curator.CuratorZookeeperClient;
+import org.apache.curator.RetryLoop;
 import org.apache.curator.framework.CuratorFramework;
 import org.apache.zookeeper.CreateMode;
 import org.apache.zookeeper.KeeperException;
+import org.apache.zookeeper.ZooKeeper;
 import org.apache.zookeeper.data.ACL;
 import org.apache.zookeeper.data.Stat;
+import org.jspecify.annotations.Nullable;
 
 /**
  * The znode below which a store keeps all its entries. The znode's data identifies it as the root
@@ -44,11 +49,12 @@ record RootZnode(String path) {
       curator.sync().forPath(path);
       var stat = new Stat();
       try {
-        byte[] data = curator.getData().storingStatIn(stat).forPath(path);
-        if (isUnused(data, stat)) {
-          curator.setData().withVersion(stat.getVersion()).forPath(path, marker);
+        byte[] stored = call(curator, client -> client.getData(path, false, stat));
+        String text = textOf(stored, curator);
+        if (text.isEmpty() && stat.getNumChildren() == 0) {
+          call(curator, client -> client.setData(path, marker, stat.getVersion()));
         } else {
-          verifyMarker(data == null ? "" : new String(data, StandardCharsets.UTF_8));
+          verifyMarker(text);
         }
         return;
       } catch (KeeperException.NoNodeException _) {
@@ -59,8 +65,30 @@ record RootZnode(String path) {
     }
   }
 
-  private static boolean isUnused(byte[] data, Stat stat) {
-    return (data == null || data.length == 0) && stat.getNumChildren() == 0;
+  private interface Request<T> {
+    T send(ZooKeeper client) throws KeeperException, InterruptedException;
+  }
+
+  /**
+   * Sends a request with Curator's retry policy, but without Curator's processing of the data. An
+   * application may have enabled compression, and other clients must be able to read the marker.
+   */
+  private static <T> T call(CuratorFramework curator, Request<T> request) throws Exception {
+    CuratorZookeeperClient client = curator.getZookeeperClient();
+    return RetryLoop.callWithRetry(client, () -> request.send(client.getZooKeeper()));
+  }
+
+  /** Decodes the root's data, which is compressed if a compressing client of release 0.4 wrote it. */
+  private String textOf(byte @Nullable [] stored, CuratorFramework curator) throws Exception {
+    String text = stored == null ? "" : new String(stored, StandardCharsets.UTF_8);
+    if (text.isEmpty() || text.startsWith(MAGIC)) {
+      return text;
+    }
+    try {
+      return new String(curator.getData().decompressed().forPath(path), StandardCharsets.UTF_8);
+    } catch (IOException | RuntimeException _) {
+      return text; // The data is not compressed.
+    }
   }
 
   /**
@@ -72,7 +100,14 @@ record RootZnode(String path) {
       throws Exception {
     try {
       create(curator, znode, aclProvider, data);
-    } catch (KeeperException.NoNodeException _) {
+    } catch (KeeperException.NoNodeException e) {
+      if (znode.equals(StorePath.ROOT)) {
+        throw new StoreException(
+            Kind.USER_REFUSED,
+            "the chroot path in the connect string %s does not exist; create it first"
+                .formatted(curator.getZookeeperClient().getCurrentConnectionString()),
+            e);
+      }
       createWithParents(curator, StorePath.parent(znode), aclProvider, new byte[0]);
       createWithParents(curator, znode, aclProvider, data);
     } catch (KeeperException.NodeExistsException _) {
@@ -89,11 +124,8 @@ record RootZnode(String path) {
   private static void create(
       CuratorFramework curator, String znode, Function<String, List<ACL>> aclProvider, byte[] data)
       throws Exception {
-    curator
-        .create()
-        .withMode(CreateMode.PERSISTENT)
-        .withACL(aclProvider.apply(znode))
-        .forPath(znode, data);
+    List<ACL> acl = aclProvider.apply(znode);
+    call(curator, client -> client.create(znode, data, acl, CreateMode.PERSISTENT));
   }
 
   private void verifyMarker(String data) throws StoreException {

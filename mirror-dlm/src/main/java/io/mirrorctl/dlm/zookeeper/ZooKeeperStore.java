@@ -416,7 +416,7 @@ public final class ZooKeeperStore implements Store {
   private void onEvent(WatchedEvent event) {
     if (event.getType() == EventType.None) {
       switch (event.getState()) {
-        case SyncConnected -> sendBarrier();
+        case SyncConnected, ConnectedReadOnly -> sendBarrier();
         case Disconnected -> suspend();
         case Expired, AuthFailed, Closed -> onSessionLost();
         default -> {}
@@ -466,6 +466,8 @@ public final class ZooKeeperStore implements Store {
       onSessionLost();
     } else if (Code.get(code) == Code.THROTTLEDOP) {
       sendBarrierLater();
+    } else if (Code.get(code) == Code.NOTREADONLY) {
+      onReadOnly();
     } else if (answered && state == State.SUSPENDED) {
       state = State.CONNECTED;
       if (opened.isDone()) {
@@ -474,6 +476,19 @@ public final class ZooKeeperStore implements Store {
         opened.complete(this);
       }
       List.copyOf(reads.values()).forEach(Runnable::run);
+    }
+  }
+
+  /**
+   * Handles a borrowed client that is connected to a read-only server. An open store stays
+   * suspended until the client reaches a quorum, but a caller must not wait for that to open one.
+   */
+  private void onReadOnly() {
+    String problem =
+        "ZooKeeper %s is read-only because it has no quorum; start the missing servers"
+            .formatted(connection.servers());
+    if (opened.completeExceptionally(new StoreException(Kind.NO_QUORUM, problem))) {
+      close();
     }
   }
 
