@@ -78,7 +78,19 @@ class OtherClientsTest {
     try (var rig = new LocksRig(directory)) {
       assertThat(results("oldest", rig)).containsExactly("result: held", "result: held");
       assertThat(results("too-old", rig)).containsExactly("result: refused", "result: refused");
+      assertThat(results("old-guava", rig)).containsExactly("result: refused", "result: refused");
     }
+  }
+
+  /** A trial would miss the methods that are called only when something fails. */
+  @Test
+  @EnabledIfSystemProperty(named = "client.jars", matches = ".+")
+  void theOldestSupportedLibrariesHaveEverythingThatIsUsed() throws Exception {
+    Path oldest = Path.of(System.getProperty("client.jars"), "oldest");
+
+    // As docs/java.md says, the embedded server needs a current ZooKeeper.
+    assertThat(UnresolvedReferences.of(List.of(Env.class, Locks.class), oldest))
+        .containsExactly("io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper$Server.getClientPort()I");
   }
 
   private static List<String> results(String libraries, LocksRig rig) {

@@ -32,7 +32,15 @@ public final class Slf4jLoggerBridge implements System.Logger {
 
   @Override
   public boolean isLoggable(Level level) {
-    return level != Level.OFF && target.isEnabledForLevel(toSlf4j(level));
+    // The application may use SLF4J 1.7, which lacks isEnabledForLevel.
+    return switch (level) {
+      case ALL, TRACE -> target.isTraceEnabled();
+      case DEBUG -> target.isDebugEnabled();
+      case INFO -> target.isInfoEnabled();
+      case WARNING -> target.isWarnEnabled();
+      case ERROR -> target.isErrorEnabled();
+      case OFF -> false;
+    };
   }
 
   @Override
@@ -44,12 +52,12 @@ public final class Slf4jLoggerBridge implements System.Logger {
     if (!isLoggable(level)) {
       return;
     }
-    switch (toSlf4j(level)) {
-      case TRACE -> target.trace(message, thrown);
+    switch (level) {
+      case ALL, TRACE -> target.trace(message, thrown);
       case DEBUG -> target.debug(message, thrown);
       case INFO -> target.info(message, thrown);
-      case WARN -> target.warn(message, thrown);
-      case ERROR -> target.error(message, thrown);
+      case WARNING -> target.warn(message, thrown);
+      case ERROR, OFF -> target.error(message, thrown);
     }
   }
 
@@ -67,15 +75,5 @@ public final class Slf4jLoggerBridge implements System.Logger {
           isPlainText ? format : MessageFormat.format(format, parameters),
           (Throwable) null);
     }
-  }
-
-  private static org.slf4j.event.Level toSlf4j(Level level) {
-    return switch (level) {
-      case ALL, TRACE -> org.slf4j.event.Level.TRACE;
-      case DEBUG -> org.slf4j.event.Level.DEBUG;
-      case INFO -> org.slf4j.event.Level.INFO;
-      case WARNING -> org.slf4j.event.Level.WARN;
-      case ERROR, OFF -> org.slf4j.event.Level.ERROR;
-    };
   }
 }
