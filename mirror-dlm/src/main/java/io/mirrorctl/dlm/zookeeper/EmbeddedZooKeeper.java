@@ -1,5 +1,6 @@
 package io.mirrorctl.dlm.zookeeper;
 
+import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.log.Slf4jLoggerBridge;
 import io.mirrorctl.dlm.store.StoreException;
 import java.io.IOException;
@@ -26,8 +27,8 @@ import org.apache.zookeeper.util.ServiceUtils;
  * <p>The server has no authentication and no TLS. Any client that can reach the port has full
  * access, so the server listens on the loopback address unless configured otherwise.
  *
- * <p>This class disables ZooKeeper's admin server for the whole process. It also prevents ZooKeeper
- * from terminating the process when a disk fails; {@link #ended} reports the failure instead.
+ * <p>The server has no admin server. This class prevents every ZooKeeper server in the process from
+ * terminating it when a disk fails; {@link #ended} reports the failure instead.
  *
  * <p>Threading: {@code start} and {@code close} block. All methods are safe to call from any
  * thread.
@@ -72,6 +73,7 @@ public final class EmbeddedZooKeeper implements AutoCloseable {
   }
 
   private static final System.Logger LOG = Slf4jLoggerBridge.of(EmbeddedZooKeeper.class);
+  private static final String ADMIN_SERVER_PROPERTY = "zookeeper.admin.enableServer";
   private static final long START_TIMEOUT_SECONDS = 60;
   private static final int KEPT_SNAPSHOTS = 3;
   private static final int PURGE_INTERVAL_HOURS = 24;
@@ -101,7 +103,6 @@ public final class EmbeddedZooKeeper implements AutoCloseable {
       throw new StoreException(
           "zookeeper.forceSync=no is set: ZooKeeper could lose changes that it has acknowledged");
     }
-    System.setProperty("zookeeper.admin.enableServer", "false");
     ServiceUtils.setSystemExitProcedure(code ->
         LOG.log(
             Level.ERROR,
@@ -110,12 +111,33 @@ public final class EmbeddedZooKeeper implements AutoCloseable {
     ZooKeeperDataDirectory directory = ZooKeeperDataDirectory.claim(options.directory());
     boolean serving = false;
     try {
-      EmbeddedZooKeeper embedded = start(options, directory);
+      EmbeddedZooKeeper embedded = startIsolated(options, directory);
       serving = true;
       return embedded;
     } finally {
       if (!serving) {
         directory.release();
+      }
+    }
+  }
+
+  /**
+   * Starts a server, and then restores the settings of the process. ZooKeeper's admin server can be
+   * disabled only by a system property. The first server also installs a default handler for
+   * uncaught exceptions, which would hide those of the application.
+   */
+  private static synchronized EmbeddedZooKeeper startIsolated(
+      Options options, ZooKeeperDataDirectory directory) throws StoreException {
+    Thread.UncaughtExceptionHandler handler = Thread.getDefaultUncaughtExceptionHandler();
+    String adminServer = System.setProperty(ADMIN_SERVER_PROPERTY, "false");
+    try {
+      return start(options, directory);
+    } finally {
+      Thread.setDefaultUncaughtExceptionHandler(handler);
+      if (adminServer == null) {
+        System.clearProperty(ADMIN_SERVER_PROPERTY);
+      } else {
+        System.setProperty(ADMIN_SERVER_PROPERTY, adminServer);
       }
     }
   }
@@ -240,7 +262,8 @@ public final class EmbeddedZooKeeper implements AutoCloseable {
 
   private void stop() {
     purge.shutdown();
-    server.close();
+    // On an interrupted thread, ZooKeeper would cut its shutdown short and clear the status.
+    CompletableFuture.runAsync(server::close, Env.system().ioOrHere()).join();
     ended.orTimeout(START_TIMEOUT_SECONDS, TimeUnit.SECONDS).handle((_, _) -> null).join();
   }
 }
