@@ -145,7 +145,8 @@ public final class LocalMirror implements Mirror {
     } catch (ClosedByInterruptException e) {
       deleteAll(created);
       throw (IOException)
-          new InterruptedIOException("interrupted while creating array " + spec.name()).initCause(e);
+          new InterruptedIOException("interrupted while creating array " + spec.name())
+              .initCause(e);
     } catch (IOException e) {
       deleteAll(created);
       throw ArrayException.failed(

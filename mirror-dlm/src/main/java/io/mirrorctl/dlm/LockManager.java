@@ -426,8 +426,8 @@ public final class LockManager implements AutoCloseable {
 
   /**
    * Finishes delivering the messages in flight, releases all locks, and leaves the lockspaces and
-   * the cluster. If ZooKeeper does not reply in time, the other nodes treat this node as dead.
-   * An interrupt does not abort this method, and further calls have no effect.
+   * the cluster. If ZooKeeper does not reply in time, the other nodes treat this node as dead. An
+   * interrupt does not abort this method, and further calls have no effect.
    */
   @Override
   public void close() {

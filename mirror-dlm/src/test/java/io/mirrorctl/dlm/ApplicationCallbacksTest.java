@@ -57,8 +57,8 @@ class ApplicationCallbacksTest {
           throw Undeclared.raise(failure);
         });
 
-    assertThatThrownBy(() ->
-            manager.channel("a", settings, new LockspaceListener() {}, applying(_ -> {})))
+    assertThatThrownBy(
+            () -> manager.channel("a", settings, new LockspaceListener() {}, applying(_ -> {})))
         .isInstanceOf(IOException.class)
         .hasRootCause(failure);
   }

@@ -216,7 +216,8 @@ class BorrowedClientTest {
             assertThat(Throwables.getCausalChain(failure))
                 .hasAtLeastOneElementOfType(IOException.class)
                 .anyMatch(cause ->
-                    cause instanceof StoreException refusal && refusal.kind() == Kind.USER_REFUSED));
+                    cause instanceof StoreException refusal
+                        && refusal.kind() == Kind.USER_REFUSED));
   }
 
   private static ACLProvider acls(Function<String, List<ACL>> ofPath) {

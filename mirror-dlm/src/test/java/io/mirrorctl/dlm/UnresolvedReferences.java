@@ -20,7 +20,9 @@ import java.util.Set;
 import java.util.TreeSet;
 import java.util.stream.Stream;
 
-/** Finds the fields and methods that a module uses, but that other versions of its libraries lack. */
+/**
+ * Finds the fields and methods that a module uses, but that other versions of its libraries lack.
+ */
 final class UnresolvedReferences {
   private final ClassLoader loader;
   private final Set<String> unresolved = new TreeSet<>();
@@ -42,7 +44,8 @@ final class UnresolvedReferences {
         path.add(jar.toUri().toURL());
       }
     }
-    for (String entry : Splitter.on(File.pathSeparator).split(System.getProperty("java.class.path"))) {
+    for (String entry :
+        Splitter.on(File.pathSeparator).split(System.getProperty("java.class.path"))) {
       path.add(Path.of(entry).toUri().toURL());
     }
     try (var loader =
@@ -50,7 +53,8 @@ final class UnresolvedReferences {
       var references = new UnresolvedReferences(loader);
       for (Class<?> module : modules) {
         Path classes = Path.of(module.getProtectionDomain().getCodeSource().getLocation().toURI());
-        try (FileSystem jar = Files.isDirectory(classes) ? null : FileSystems.newFileSystem(classes)) {
+        try (FileSystem jar =
+            Files.isDirectory(classes) ? null : FileSystems.newFileSystem(classes)) {
           references.checkAll(jar == null ? classes : jar.getPath("/"));
         }
       }
@@ -92,10 +96,12 @@ final class UnresolvedReferences {
             Stream.of(type.getDeclaredFields())
                 .map(field -> field.getName() + field.getType().descriptorString()),
             Stream.of(type.getDeclaredConstructors())
-                .map(constructor -> "<init>" + descriptor(void.class, constructor.getParameterTypes())),
+                .map(constructor ->
+                    "<init>" + descriptor(void.class, constructor.getParameterTypes())),
             Stream.of(type.getDeclaredMethods())
                 .map(method ->
-                    method.getName() + descriptor(method.getReturnType(), method.getParameterTypes())),
+                    method.getName()
+                        + descriptor(method.getReturnType(), method.getParameterTypes())),
             supertypes.flatMap(UnresolvedReferences::members))
         .flatMap(names -> names);
   }

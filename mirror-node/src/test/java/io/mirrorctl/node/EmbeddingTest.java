@@ -149,7 +149,8 @@ class EmbeddingTest {
       Path directory = Path.of(arguments[0]);
 
       LocalMirror.open(array(directory)).close();
-      try (var server = EmbeddedZooKeeper.start(EmbeddedZooKeeper.Options.in(directory.resolve("z")));
+      try (var server =
+              EmbeddedZooKeeper.start(EmbeddedZooKeeper.Options.in(directory.resolve("z")));
           var node = MirrorNode.join(ClusterConfig.of("c", "n1", server.connectString()));
           var locks = Locks.connect(server.connectString(), "/shop");
           var _ = locks.acquire("x", LockMode.EX, Duration.ofDays(1))) {

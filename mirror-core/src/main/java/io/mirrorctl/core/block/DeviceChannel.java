@@ -16,8 +16,8 @@ import java.nio.channels.SeekableByteChannel;
  * block, modifies it and writes it back. Different nodes must therefore not write to the same block
  * concurrently unless the array is coherent.
  *
- * <p>The channel cannot change the size of the device. Closing the channel flushes its writes,
- * even on an interrupted thread, and leaves the device open. The channel is thread-safe, and an
+ * <p>The channel cannot change the size of the device. Closing the channel flushes its writes, even
+ * on an interrupted thread, and leaves the device open. The channel is thread-safe, and an
  * interrupt does not close it.
  */
 public final class DeviceChannel implements SeekableByteChannel {

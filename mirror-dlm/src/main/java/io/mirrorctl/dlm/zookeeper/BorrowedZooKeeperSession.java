@@ -159,8 +159,8 @@ final class BorrowedZooKeeperSession implements ZooKeeperSessionHandle {
       if (WATCH_USERS.remove(watch, this) && !WATCH_USERS.containsKey(watch)) {
         session.removeAllWatches(znode, WatcherType.Any, true, IGNORED, null);
       } else {
-        own.forEach(
-            one -> session.removeWatches(znode, one.watcher(), WatcherType.Any, true, IGNORED, null));
+        own.forEach(one ->
+            session.removeWatches(znode, one.watcher(), WatcherType.Any, true, IGNORED, null));
       }
     }
   }

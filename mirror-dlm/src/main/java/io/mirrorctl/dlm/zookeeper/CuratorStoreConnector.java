@@ -70,9 +70,7 @@ public final class CuratorStoreConnector {
       return CompletableFuture.failedFuture(ClientVersionCheck.failure(e));
     } catch (Throwable e) { // The client's retry policy and providers are the application's code.
       return failure(
-          Kind.OTHER,
-          "the Curator client cannot use ZooKeeper %s: %s".formatted(servers, e),
-          e);
+          Kind.OTHER, "the Curator client cannot use ZooKeeper %s: %s".formatted(servers, e), e);
     }
   }
 

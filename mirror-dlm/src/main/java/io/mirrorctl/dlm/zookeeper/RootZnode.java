@@ -78,7 +78,9 @@ record RootZnode(String path) {
     return RetryLoop.callWithRetry(client, () -> request.send(client.getZooKeeper()));
   }
 
-  /** Decodes the root's data, which is compressed if a compressing client of release 0.4 wrote it. */
+  /**
+   * Decodes the root's data, which is compressed if a compressing client of release 0.4 wrote it.
+   */
   private String textOf(byte @Nullable [] stored, CuratorFramework curator) throws Exception {
     String text = stored == null ? "" : new String(stored, StandardCharsets.UTF_8);
     if (text.isEmpty() || text.startsWith(MAGIC)) {

@@ -37,9 +37,14 @@ class BorrowedClientOutagesTest {
 
   @Test
   void aReadOnlyConnectionHoldsNoLocks() throws Exception {
-    List<String> ensemble = List.of(address(1), address(2), "initLimit=20", "syncLimit=10",
-        "localSessionsEnabled=true", // A read-only server accepts no other sessions.
-        "localSessionsUpgradingEnabled=true");
+    List<String> ensemble =
+        List.of(
+            address(1),
+            address(2),
+            "initLimit=20",
+            "syncLimit=10",
+            "localSessionsEnabled=true", // A read-only server accepts no other sessions.
+            "localSessionsUpgradingEnabled=true");
     StandaloneServer first = server(1, ensemble);
     StandaloneServer second = server(2, ensemble);
     CuratorFramework curator = client(first.connectString(), Duration.ofSeconds(10));
