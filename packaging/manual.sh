@@ -64,3 +64,23 @@ type_console() {
     done
   done < <(sed -e "${3:-}" <<<"$block")
 }
+
+# prints PATTERN COMMAND...: the command must succeed, and print a line that matches.
+prints() {
+  local output
+  output=$("${@:2}") || fail "this has failed: ${*:2}"$'\n'"$output"
+  grep -E -- "$1" <<<"$output" || fail "${*:2} did not print $1:"$'\n'"$output"
+}
+
+# add_settings HOST: adds standard input to the configuration of the node, and applies it as the manual describes.
+add_settings() {
+  cat >>"$work/$1/etc/mirrorctl/node.yaml"
+  type_inline "$1" install.md 'mirrorctl config --check /etc/mirrorctl/node.yaml'
+  type_inline "$1" install.md 'mirrorctl ok-to-stop --wait'
+  type_inline "$1" install.md 'systemctl restart mirrorctl@node'
+}
+
+# http_get HOST ADDRESS:PORT PATH
+http_get() {
+  on "$1" "exec 3<>/dev/tcp/${2/://}; printf 'GET $3 HTTP/1.0\r\nHost: $2\r\nAccept: text/html,*/*\r\n\r\n' >&3; cat <&3"
+}

@@ -101,6 +101,6 @@ add_tls() {
   step "a host outside the cluster attaches with a certificate"
   on h4 'mirrorctl detach out --forget; rm /etc/mirrorctl/client-tls.conf'
   refused h4 'requires TLS' 'mirrorctl attach out --nbd nbd://h1'
-  on h4 "$(awk -v RS='```' '/--nbd nbds:..h2/' "$here/../docs/security.md" | sed '/^scp /d; s/attach vol/attach out/')"
+  type_manual h4 security.md '--nbd nbds://h2' '/^scp /d; s/attach vol/attach out/'
   check_outside_mount
 }

@@ -6,17 +6,8 @@
 # shellcheck disable=SC2034  # test-hosts.sh reads these.
 extra_packages=(borgbackup postgresql) logged_units=('backup@vol' pgbench) disk_size=4G usr_copy_options=(--link)
 
-# backups_block WORDS: prints the block of the page that contains the words.
-backups_block() {
-  awk -v RS='```' -v words="$1" 'sub(/^(sh|ini)\n/, "") && index($0, words) { printf "%s", $0; found++ } END { exit found != 1 }' \
-    "$here/../docs/backups.md" || fail "the page does not have exactly one block with: $1"
-}
-
-# type_backups HOST WORDS
-type_backups() {
-  backups_block "$2" | tee "$work/$1/root/typed"
-  on "$1" 'BORG_UNKNOWN_UNENCRYPTED_REPO_ACCESS_IS_OK=yes bash -e typed'
-}
+# Borg would ask whether it may use a repository that it has not seen before.
+readonly trust_repository='1i export BORG_UNKNOWN_UNENCRYPTED_REPO_ACCESS_IS_OK=yes'
 
 # as_postgres COMMAND...: runs one of PostgreSQL's programs on h3.
 as_postgres() {
@@ -77,16 +68,14 @@ check_backups() {
 }
 
 check_nightly_backup() {
-  local unit
   step "the timer makes a backup, although a snapshot was left behind"
-  for unit in service timer; do
-    backups_block "# /etc/systemd/system/backup@.$unit" >"$work/h3/etc/systemd/system/backup@.$unit"
-  done
+  manual_block backups.md 'backup@.service' >"$work/h3/etc/systemd/system/backup@.service"
+  manual_block backups.md 'backup@.timer' >"$work/h3/etc/systemd/system/backup@.timer"
   mkdir "$work/h3/backup" "$work/h3/etc/systemd/system/backup@.timer.d"
   printf '%s\n' '[Timer]' OnActiveSec=1 AccuracySec=1 >"$work/h3/etc/systemd/system/backup@.timer.d/now.conf"
   on h3 'mirrorctl snapshot vol@borg'
   record_commits backup
-  type_backups h3 'borg init'
+  type_manual h3 backups.md 'borg init' "$trust_repository"
   await "the backup" on h3 'journalctl -u backup@vol | grep -E "Finished|Failed to start"'
   on h3 'journalctl -u backup@vol; ! systemctl is-failed backup@vol'
   on h3 'systemctl show -p TimersCalendar backup@vol.timer | grep 02:00:00; systemctl disable --now backup@vol.timer'
@@ -124,14 +113,14 @@ backups() {
   step "a snapshot, a clone, an export and an import under pgbench"
   record_commits monday
   on h3 'echo monday >/data/report.txt' # The snapshot must write this back.
-  type_backups h3 'create test'
+  type_manual h3 backups.md 'create test'
   check_database test monday
   check_database vol2 monday
   on h3 'mirrorctl delete test --force; mirrorctl delete vol2 --force; md5sum monday.img' | tail -n 1 >"$work/monday.sum"
 
   step "restoring one file"
   on h3 'rm /data/report.txt'
-  type_backups h3 report.txt
+  type_manual h3 backups.md 'report.txt'
   on h3 'grep -x monday /data/report.txt'
 
   check_nightly_backup
@@ -140,9 +129,9 @@ backups() {
   record_commits present
   on h3 'systemctl is-active pgbench; systemctl stop pgbench'
   as_postgres 'pg_ctl stop --silent --mode immediate -D /data/pg'
-  ! type_backups h1 before- || fail "an attached volume was rolled back"
+  ! type_manual h1 backups.md 'before-' || fail "an attached volume was rolled back"
   on h3 'mirrorctl detach vol --forget'
-  type_backups h1 before-
+  type_manual h1 backups.md 'before-'
   # shellcheck disable=SC2016  # The host expands this.
   on h3 'mirrorctl create saved --from "$(mirrorctl snapshot --list | grep -o "^vol@before-[0-9]*")"'
   check_database saved present
@@ -153,13 +142,13 @@ backups() {
   step "all hosts are lost, and only the pool of h1 and the backup are left"
   for host in h1 h2 h3; do cut_power $host; done
   for host in h1 h2 h3; do reinstall $host; done
-  type_backups h1 'mount -o ro'
+  type_manual h1 backups.md 'mount -o ro'
   on h1 'md5sum monday.img' | cmp - "$work/monday.sum"
-  type_backups h1 latest.img
+  type_manual h1 backups.md 'latest.img'
 
   step "restoring into a new cluster"
   type_block '--cluster lab' '/mirrorctl \(create\|attach\)/d; s/sdb/sdc/'
-  type_backups h3 'borg extract'
+  type_manual h3 backups.md 'borg extract' "$trust_repository"
   check_database restored backup
   on h1 'mirrorctl create latest --from latest.img'
   on h3 'mirrorctl attach latest --at /mnt/latest; grep -x latest /mnt/latest/report.txt'

@@ -10,17 +10,9 @@ readonly service_address=192.0.2.50 ledger=$work/h4/root/ledger
 results=()
 
 type_recipe() {
-  local prompt command host hosts
-  while read -r prompt command; do
-    hosts=("${prompt%#}")
-    [[ $prompt != 'all#' ]] || hosts=(h1 h2 h3)
-    command=${command//10.0.0.50/$service_address}
-    [[ $command != 'apt install '* ]] || command="dpkg --status ${command#apt install } >/dev/null" # The hosts are offline.
-    for host in "${hosts[@]}"; do
-      echo "$host# $command"
-      on "$host" "$command"
-    done
-  done < <(awk -v RS='```' 'sub(/^console\n/, "") { printf "%s", $0 }' "$here/../docs/failover.md")
+  type_console failover.md 'apt install' 's/apt install \(.*\)/dpkg --status \1 >\/dev\/null/' # The hosts are offline.
+  type_console failover.md 'cp -a' "s/10.0.0.50/$service_address/"
+  type_console failover.md 'create user app'
 }
 
 # Each line of the ledger has the time of an acknowledged commit, its number, the server's host and its start time.

@@ -48,6 +48,17 @@ public final class Manual {
     return pages;
   }
 
+  /** Returns the file names of the pages for operators, except that on manual configuration. */
+  public static List<String> pagesThatAssumeSetup() {
+    return read(README)
+        .lines()
+        .filter(line -> line.startsWith("| operators"))
+        .flatMap(line -> USER_PAGE.matcher(line).results())
+        .map(link -> Path.of(link.group(1)).getFileName().toString())
+        .filter(page -> !page.equals("manual-setup.md"))
+        .toList();
+  }
+
   /** Returns all code blocks. */
   public static List<Block> blocks() {
     var blocks = new ArrayList<Block>();
@@ -64,7 +75,7 @@ public final class Manual {
   /**
    * Returns the text of the only block of a page that contains these words. {@code
    * ManualCoverageTest} counts a block as tested if a test calls this method for it with two
-   * literals.
+   * literals, unless its page {@linkplain #pagesThatAssumeSetup assumes setup}.
    */
   public static String block(String page, String words) {
     List<Block> found = blocks().stream().filter(block -> block.is(page, words)).toList();
