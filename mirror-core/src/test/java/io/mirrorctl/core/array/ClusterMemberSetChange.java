@@ -101,7 +101,7 @@ final class ClusterMemberSetChange {
         change.alsoFailing(further);
         further = holdOthers(held, true);
       }
-      ClusterPort.Committed committed = commit();
+      ClusterPort.Committed committed = orDie(change::commit);
       cluster.step(sender, "committed");
       int settled = 0;
       Optional<ClusterPort.Committed> pending = Optional.of(committed);
@@ -110,7 +110,7 @@ final class ClusterMemberSetChange {
           settle(other, pending.get().events());
           cluster.step(sender, "settled " + ++settled);
         }
-        pending = change.conclude();
+        pending = orDie(change::conclude);
       }
       cluster.step(sender, "concluded");
       int resumed = 0;
@@ -145,9 +145,14 @@ final class ClusterMemberSetChange {
     return further;
   }
 
-  private ClusterPort.Committed commit() throws IOException {
+  private interface Step<T> {
+    T run() throws IOException;
+  }
+
+  /** Halts the sender if the step fails, so that a survivor completes the change. */
+  private <T> T orDie(Step<T> step) throws IOException {
     try {
-      return change.commit();
+      return step.run();
     } catch (IOException e) {
       sender.die("its change failed: " + e.getMessage());
       throw e;

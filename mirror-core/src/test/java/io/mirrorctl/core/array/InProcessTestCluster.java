@@ -449,7 +449,8 @@ public final class InProcessTestCluster implements AutoCloseable {
         agreed = first.control().conclude();
       } catch (IOException e) {
         first.die("it cannot agree: " + e.getMessage());
-        break;
+        agree(Set.copyOf(survivors)); // I/O must not resume before the change has been concluded.
+        return;
       }
     }
     survivors.forEach(node -> node.control().resume());
