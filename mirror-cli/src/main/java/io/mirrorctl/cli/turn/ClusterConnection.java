@@ -18,7 +18,7 @@ import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 
 /** A command's own connection to the ZooKeeper servers of its host's cluster. */
-public final class ClusterConnection implements AutoCloseable {
+final class ClusterConnection implements AutoCloseable {
   private static final System.Logger LOG = System.getLogger(ClusterConnection.class.getName());
   private static final Duration CLOSE_TIMEOUT = Duration.ofSeconds(3);
 
@@ -28,7 +28,7 @@ public final class ClusterConnection implements AutoCloseable {
   private CompletableFuture<Void> closed = CompletableFuture.completedFuture(null);
 
   /** Returns the settings for each cluster that the files in {@code /etc/mirrorctl} name. */
-  public static List<ZooKeeperOptions> configured(HostSystem host, Subcommand.Root root)
+  static List<ZooKeeperOptions> configured(HostSystem host, Subcommand.Root root)
       throws IOException {
     Set<List<String>> seen = new HashSet<>();
     return new HostClusters(host, root)
@@ -36,7 +36,7 @@ public final class ClusterConnection implements AutoCloseable {
   }
 
   /** Creates a connection that is opened when it is first used. */
-  public ClusterConnection(ZooKeeperOptions options, Env env) {
+  ClusterConnection(ZooKeeperOptions options, Env env) {
     // This property avoids a deprecation warning from the JVM.
     System.setProperty("io.netty.noUnsafe", "true");
     this.options = options;
@@ -55,7 +55,7 @@ public final class ClusterConnection implements AutoCloseable {
     return options;
   }
 
-  public TurnSession session() {
+  TurnSession session() {
     return session;
   }
 

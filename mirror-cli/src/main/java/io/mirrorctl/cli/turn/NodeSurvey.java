@@ -120,9 +120,13 @@ record NodeSurvey(
         arrays,
         autostart.configured(),
         autostart.remembered(),
-        // Pools arrived in the same release as that proof.
-        ifSupported(node, new NodeRequest.Pools()).isPresent(),
+        !isBeforeTurns(node),
         withObjections ? node.call(new NodeRequest.OkToStop()).reasons() : List.of());
+  }
+
+  /** Returns whether a node runs release 0.4 or earlier. Pools arrived with release 0.5. */
+  static boolean isBeforeTurns(NodeClient node) throws IOException, InterruptedException {
+    return ifSupported(node, new NodeRequest.Pools()).isEmpty();
   }
 
   private static boolean isServed(ArraySummary summary) {

@@ -139,7 +139,12 @@ final class RestartVerdict {
   }
 
   private void onLastCopy(String name, NodeSurvey.Array array, Reason reason) {
-    if (rules.leavesDisk(array.members())) {
+    if (array.members().stream().noneMatch(rules::servesDisk)) {
+      // With address translation, a server of this host can look like another host's.
+      if (!recognizesThisHost()) {
+        add(Effect.WAIT_UNLESS_ALLOWED, reason.kind(), reason.text());
+      }
+    } else if (rules.leavesDisk(array.members())) {
       await(reason);
     } else if (array.members().size() < array.copies() && !isSingleHost()) {
       add(Effect.WAIT_UNLESS_ALLOWED, reason.kind(), reason.text());
@@ -181,7 +186,8 @@ final class RestartVerdict {
         && !array.rebuilding()
         && array.inSync().size() > 1) {
       add(
-          Effect.REFUSE,
+          // A member that is still listed may be re-added automatically.
+          array.members().size() < array.copies() ? Effect.REFUSE : Effect.WAIT_UNLESS_ALLOWED,
           "degraded",
           "%1$s lacks a copy, so it may need mirrorctl assemble %1$s --run after the restart; restore the copy first"
               .formatted(name));
@@ -200,6 +206,14 @@ final class RestartVerdict {
                 "last-copy",
                 "%s may need the disks of this host (%s); restore its copies, or start it on this host's node, which can check them"
                     .formatted(name, problem.code())));
+  }
+
+  private boolean recognizesThisHost() {
+    return survey.servers().keySet().stream().anyMatch(rules::runsServer)
+        || survey.nodes().stream()
+            .flatMap(node -> node.arrays().values().stream())
+            .flatMap(array -> array.members().stream())
+            .anyMatch(rules::servesDisk);
   }
 
   /** Returns whether no other host has a node, or shares ZooKeeper's majority with this one. */

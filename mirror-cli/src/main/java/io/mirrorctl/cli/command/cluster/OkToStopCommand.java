@@ -5,15 +5,12 @@ import io.mirrorctl.cli.command.base.NodeSubcommand;
 import io.mirrorctl.cli.host.HostSystem;
 import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.cli.output.Console;
-import io.mirrorctl.cli.turn.ClusterConnection;
+import io.mirrorctl.cli.turn.OldNodeTurnCheck;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.dlm.upgrade.TurnState;
-import io.mirrorctl.dlm.zookeeper.ZooKeeperOptions;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.HostShutdownReadiness;
 import io.mirrorctl.node.daemon.NodeRequest;
-import io.mirrorctl.node.daemon.commands.HostStopRules;
 import java.io.IOException;
 import java.time.Duration;
 import java.util.List;
@@ -81,25 +78,8 @@ public final class OkToStopCommand extends NodeSubcommand {
   private HostShutdownReadiness check() throws IOException, InterruptedException {
     HostShutdownReadiness report = askNode();
     return report.reasons().isEmpty()
-        ? new HostShutdownReadiness(turnUnknownToNode().stream().toList(), report.notes())
+        ? new HostShutdownReadiness(OldNodeTurnCheck.run(node(), HostSystem.local(), root()).stream().toList(), report.notes())
         : report;
-  }
-
-  /** A node of release 0.4, which has no pools either, ignores the turn of another host. */
-  private Optional<HostShutdownReadiness.Reason> turnUnknownToNode()
-      throws IOException, InterruptedException {
-    if (sendIfSupported(new NodeRequest.Pools()).isPresent()) {
-      return Optional.empty();
-    }
-    Optional<String> suffix = node().call(new NodeRequest.Discover()).cluster().map("/"::concat);
-    for (ZooKeeperOptions cluster : ClusterConnection.configured(HostSystem.local(), root())) {
-      if (suffix.filter(cluster.root()::endsWith).isPresent()) {
-        try (var connection = new ClusterConnection(cluster, Env.system())) {
-          return HostStopRules.checkTurn(() -> TurnState.read(connection.session().store()));
-        }
-      }
-    }
-    return Optional.empty();
   }
 
   private HostShutdownReadiness askNode() throws IOException, InterruptedException {
