@@ -47,7 +47,8 @@ class UpgradeTurnIT {
           "{name: n1, cluster: c, zookeeper: '%s'}".formatted(zookeeper.connectString()));
       var ownNode = new NodeClient(own.ready().socket());
       var peerNode = new NodeClient(peer.ready().socket());
-      try (UpgradeTurn turn = HostUpgradeTurn.open(host, root, List.of(ownNode), options, _ -> {})) {
+      try (UpgradeTurn turn =
+          HostUpgradeTurn.open(host, root, List.of(ownNode), options, _ -> {})) {
         turn.awaitPermission(Set.of(UpgradeTurn.Service.NODE));
         assertThat(OldNodeTurnCheck.run(peerNode, host, root).map(Reason::kind))
             .contains("upgrade");

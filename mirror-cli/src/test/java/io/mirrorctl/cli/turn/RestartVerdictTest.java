@@ -155,8 +155,7 @@ class RestartVerdictTest {
     List<String> disks = List.of(OWN, SECOND, THIRD);
     run(3, disks, disks);
     Set<String> goals = goals().before(Set.of(ZOOKEEPER, DISK_SERVER, NODE));
-    assertThat(goals)
-        .containsExactly("array h1 m 1", "node h1", "pools h1", "zookeeper h1%3A2281");
+    assertThat(goals).containsExactly("array h1 m 1", "node h1", "pools h1", "zookeeper h1%3A2281");
     assertThat(goals().unreached(goals)).isEmpty();
 
     servers.put("h1:2281", ServerStatus.DOWN);

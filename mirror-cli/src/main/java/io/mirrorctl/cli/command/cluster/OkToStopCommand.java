@@ -78,7 +78,9 @@ public final class OkToStopCommand extends NodeSubcommand {
   private HostShutdownReadiness check() throws IOException, InterruptedException {
     HostShutdownReadiness report = askNode();
     return report.reasons().isEmpty()
-        ? new HostShutdownReadiness(OldNodeTurnCheck.run(node(), HostSystem.local(), root()).stream().toList(), report.notes())
+        ? new HostShutdownReadiness(
+            OldNodeTurnCheck.run(node(), HostSystem.local(), root()).stream().toList(),
+            report.notes())
         : report;
   }
 
