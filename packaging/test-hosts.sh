@@ -200,6 +200,13 @@ set_frozen() {
   done
 }
 
+# set_address HOST ADDRESS: replaces the address of a host, which need not be running, and updates its name on all hosts.
+set_address() {
+  ip -n "$prefix-$1" -4 address flush dev eth0
+  ip -n "$prefix-$1" address add "$2/24" dev eth0
+  sed -i "s/.* $1\$/$2 $1/" "$work"/h?/etc/hosts
+}
+
 # Drops the traffic of a host, whose link stays up.
 isolate() {
   ip -n "$prefix" link set "$1" nomaster

@@ -1,6 +1,7 @@
 package io.mirrorctl.net;
 
 import com.google.common.net.HostAndPort;
+import com.google.common.net.InetAddresses;
 import io.mirrorctl.core.env.Backoff;
 import io.mirrorctl.core.env.Env;
 import java.io.Closeable;
@@ -92,8 +93,26 @@ public final class ListeningSocket implements Closeable {
       };
     } catch (IOException | IllegalArgumentException e) {
       throw new IOException(
-          "cannot listen on %s: %s; give another address".formatted(address, e.getMessage()), e);
+          "cannot listen on %s: %s; give another address%s"
+              .formatted(
+                  address,
+                  e.getMessage(),
+                  isForeign(address)
+                      ? ". If setup has configured this host and its address has changed, run mirrorctl setup for instructions"
+                      : ""),
+          e);
     }
+  }
+
+  /** Returns whether an endpoint has a numeric address that this host does not have. */
+  private static boolean isForeign(Endpoint endpoint) throws IOException {
+    if (!(endpoint instanceof Endpoint.Tcp tcp) || !InetAddresses.isInetAddress(tcp.host())) {
+      return false;
+    }
+    InetAddress address = InetAddresses.forString(tcp.host());
+    return !address.isAnyLocalAddress()
+        && !address.isLoopbackAddress()
+        && NetworkInterface.getByInetAddress(address) == null;
   }
 
   /**

@@ -4,6 +4,7 @@ import com.google.common.collect.Comparators;
 import io.mirrorctl.core.env.Backoff;
 import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.net.Endpoint;
+import io.mirrorctl.net.MovedHosts;
 import java.io.IOException;
 import java.net.InetAddress;
 import java.net.NetworkInterface;
@@ -58,7 +59,7 @@ final class LocalNodeReturnPolicy {
       return Proximity.LOCAL_SOCKET;
     }
     try {
-      InetAddress address = InetAddress.getByName(tcp.host());
+      InetAddress address = MovedHosts.resolve(tcp.host())[0];
       return address.isLoopbackAddress() || NetworkInterface.getByInetAddress(address) != null
           ? Proximity.LOCAL_ADDRESS
           : Proximity.REMOTE;

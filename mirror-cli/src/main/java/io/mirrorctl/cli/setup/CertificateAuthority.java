@@ -76,7 +76,10 @@ record CertificateAuthority(String keyStore) {
     }
   }
 
-  /** Returns a new private key and its certificate in PEM format. */
+  /**
+   * Returns a new private key and its certificate in PEM format. The certificate includes the
+   * host's earlier addresses, because clients verify it against the address in their URL.
+   */
   String issue(ClusterHost host) throws IOException {
     String store =
         generate(
@@ -88,7 +91,7 @@ record CertificateAuthority(String keyStore) {
             "-dname",
             "CN=" + host.name(),
             "-ext",
-            "san=dns:%s,ip:%s".formatted(host.name(), host.address()));
+            "san=dns:%s,ip:%s".formatted(host.name(), String.join(",ip:", host.allAddresses())));
     KeyStore.PrivateKeyEntry entry = entry(store, HOST);
     return withPublicKey(
         pem("PRIVATE KEY", entry.getPrivateKey().getEncoded()) + certificate(entry));

@@ -3,6 +3,7 @@ package io.mirrorctl.cli.setup;
 import static com.google.common.base.Preconditions.checkArgument;
 import static java.util.Objects.requireNonNull;
 import static java.util.stream.Collectors.joining;
+import static java.util.stream.Collectors.toSet;
 
 import com.fasterxml.jackson.annotation.JsonInclude;
 import io.mirrorctl.core.block.SizeLimitedFileIo;
@@ -19,8 +20,10 @@ import java.util.ArrayList;
 import java.util.Comparator;
 import java.util.HashSet;
 import java.util.List;
+import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
+import java.util.TreeMap;
 import java.util.TreeSet;
 import java.util.stream.IntStream;
 
@@ -138,7 +141,28 @@ record ClusterDefinition(
     return name.equals(other.name)
         && (tls == other.tls || tlsAddedLater || other.tlsAddedLater)
         && zookeeper.equals(other.zookeeper)
-        && (revision > other.revision || Set.copyOf(hosts).equals(Set.copyOf(other.hosts)));
+        && (revision > other.revision || hasSameHosts(other));
+  }
+
+  /** Returns the current address for each address that a host has left. */
+  Map<String, String> moves() {
+    Map<String, String> moves = new TreeMap<>();
+    for (ClusterHost host : hosts) {
+      host.earlierAddresses().forEach(earlier -> moves.put(earlier, host.address()));
+      moves.remove(host.address());
+    }
+    return moves;
+  }
+
+  /** Returns whether both definitions have the same hosts, apart from their earlier addresses. */
+  boolean hasSameHosts(ClusterDefinition other) {
+    return currentHosts().equals(other.currentHosts());
+  }
+
+  private Set<ClusterHost> currentHosts() {
+    return hosts.stream()
+        .map(host -> new ClusterHost(host.name(), host.address(), host.serverId()))
+        .collect(toSet());
   }
 
   /** Returns the host list in the syntax of {@code --hosts}. */
@@ -147,13 +171,14 @@ record ClusterDefinition(
   }
 
   /**
-   * Returns a copy with a new host list. Hosts that stay in the list keep their ZooKeeper IDs. Any
+   * Returns a copy with a new host list. Hosts that stay in the list keep their ZooKeeper IDs, even at a new address. Any
    * unused IDs are assigned, in list order, to hosts that have no ID. The set of ZooKeeper IDs
    * never changes, so a majority before the change always overlaps a majority after it.
    */
   ClusterDefinition withHosts(List<ClusterHost> wanted) {
     List<ClusterHost> next = new ArrayList<>(wanted);
-    next.replaceAll(host -> hosts.stream().filter(host::isSameMachine).findFirst().orElse(host));
+    next.replaceAll(host ->
+        host(host.name()).map(known -> known.movedTo(host.address()).yielding(wanted)).orElse(host));
     if (zookeeper.isEmpty()) {
       checkArgument(
           next.size() >= VOTERS,

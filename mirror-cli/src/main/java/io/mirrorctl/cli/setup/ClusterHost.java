@@ -2,9 +2,15 @@ package io.mirrorctl.cli.setup;
 
 import static com.google.common.base.Preconditions.checkArgument;
 
+import com.fasterxml.jackson.annotation.JsonInclude;
 import com.google.common.net.InetAddresses;
 import io.mirrorctl.net.Endpoint;
+import io.mirrorctl.net.MovedHosts;
 import java.net.InetAddress;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.stream.Stream;
+import org.jspecify.annotations.Nullable;
 
 /**
  * A host of a cluster.
@@ -13,8 +19,12 @@ import java.net.InetAddress;
  * @param address the numeric address on which the host's services listen. The address is numeric so
  *     that booting does not depend on DNS
  * @param serverId the ID of the host's ZooKeeper server, or 0 if the host runs no ZooKeeper server
+ * @param earlierAddresses the addresses from which the host has moved, oldest first; see {@link
+ *     MovedHosts}. Earlier releases could not reach the disks of such a host, so it is intended
+ *     that they reject a file with this key
  */
-record ClusterHost(String name, String address, int serverId) {
+record ClusterHost(String name, String address, int serverId,
+    @JsonInclude(JsonInclude.Include.NON_EMPTY) List<String> earlierAddresses) {
   static final int NODE_PORT = 10809;
   static final int FIRST_DISK_PORT = 10810;
   static final int ZOOKEEPER_PORT = 2281;
@@ -23,8 +33,22 @@ record ClusterHost(String name, String address, int serverId) {
 
   private static final String LABEL = "[A-Za-z0-9]([A-Za-z0-9-]*[A-Za-z0-9])?";
 
-  ClusterHost {
+  ClusterHost(String name, String address, int serverId, @Nullable List<String> earlierAddresses) {
     checkName(name);
+    this.name = name;
+    this.address = normalize(name, address);
+    this.serverId = serverId;
+    this.earlierAddresses =
+        earlierAddresses == null
+            ? List.of()
+            : earlierAddresses.stream().map(one -> normalize(name, one)).distinct().toList();
+  }
+
+  ClusterHost(String name, String address, int serverId) {
+    this(name, address, serverId, List.of());
+  }
+
+  private static String normalize(String name, String address) {
     checkArgument(
         InetAddresses.isInetAddress(address),
         "%s=%s: the address must be an IP address",
@@ -36,7 +60,7 @@ record ClusterHost(String name, String address, int serverId) {
         "%s=%s: other hosts cannot connect to this address",
         name,
         address);
-    address = InetAddresses.toAddrString(parsed);
+    return InetAddresses.toAddrString(parsed);
   }
 
   static void checkName(String name) {
@@ -52,6 +76,11 @@ record ClusterHost(String name, String address, int serverId) {
     return serverId > 0;
   }
 
+  /** Returns the port that opens first when the host's services start. */
+  int firstPort() {
+    return votes() ? ZOOKEEPER_PORT : NODE_PORT;
+  }
+
   String endpoint(int port) {
     return new Endpoint.Tcp(address, port).toString();
   }
@@ -60,11 +89,39 @@ record ClusterHost(String name, String address, int serverId) {
   boolean runs(Endpoint server) {
     return server instanceof Endpoint.Tcp(String host, int _)
         && (InetAddresses.isInetAddress(host)
-            ? InetAddresses.forString(host).equals(InetAddresses.forString(address))
+            ? allAddresses().contains(InetAddresses.toAddrString(InetAddresses.forString(host)))
             : host.equalsIgnoreCase(name));
   }
 
-  boolean isSameMachine(ClusterHost other) {
-    return name.equals(other.name) && address.equals(other.address);
+  /** Returns the address in the URLs of the host's disks and pools, which never changes. */
+  String firstAddress() {
+    return allAddresses().getFirst();
+  }
+
+  /** Returns the earlier addresses, followed by the current one. */
+  List<String> allAddresses() {
+    return Stream.concat(earlierAddresses.stream(), Stream.of(address)).distinct().toList();
+  }
+
+  /** Returns this host at the given address, which may be its current one. */
+  ClusterHost movedTo(String next) {
+    return next.equals(address) ? this : new ClusterHost(name, next, serverId, allAddresses());
+  }
+
+  /** Returns this host without the earlier addresses that other hosts have taken over. */
+  ClusterHost yielding(List<ClusterHost> hosts) {
+    List<String> kept = new ArrayList<>(earlierAddresses);
+    for (ClusterHost other : hosts) {
+      if (!other.name.equals(name) && !other.address.equals(address)) {
+        checkArgument(
+            !other.address.equals(firstAddress()),
+            "%s cannot use %s, because that was the first address of %s and still identifies its disks; choose another address",
+            other.name,
+            other.address,
+            name);
+        kept.remove(other.address);
+      }
+    }
+    return new ClusterHost(name, address, serverId, kept);
   }
 }

@@ -6,6 +6,7 @@ import io.mirrorctl.cli.host.SystemdUnitEscaper;
 import io.mirrorctl.core.block.ShellQuoter;
 import io.mirrorctl.nbd.ClientTlsPolicy;
 import io.mirrorctl.nbd.NbdTls;
+import io.mirrorctl.net.MovedHosts;
 import io.mirrorctl.node.daemon.ControlSocketJsonSettings;
 import io.mirrorctl.node.daemon.inventory.VersionedJsonCodec;
 import java.io.IOException;
@@ -54,6 +55,9 @@ final class HostConfigFileGenerator {
       files.put(cluster.file(), VersionedJsonCodec.encode(cluster));
       files.put(CA, cluster.authority().certificate());
       files.put(IDENTITY, settings.identity());
+      if (!cluster.moves().isEmpty()) {
+        files.put(MovedHosts.HOST_FILE, HEADER + MovedHosts.format(cluster.moves()));
+      }
       if (cluster.tlsAddedLater()) {
         files.put(ClientTlsPolicy.HOST_FILE, HEADER + clientPolicy(cluster, tlsHosts).format());
       }
@@ -102,7 +106,7 @@ final class HostConfigFileGenerator {
 
   private static ClientTlsPolicy clientPolicy(ClusterDefinition cluster, List<String> tlsHosts) {
     Stream<String> current =
-        cluster.hosts().stream().flatMap(host -> Stream.of(host.name(), host.address()));
+        cluster.hosts().stream().flatMap(host -> Stream.concat(Stream.of(host.name()), host.allAddresses().stream()));
     return new ClientTlsPolicy(
         cluster.tls(),
         Stream.concat(tlsHosts.stream(), current).distinct().toList(),

@@ -1,8 +1,7 @@
 package io.mirrorctl.cli.setup;
 
-import static java.util.stream.Collectors.joining;
+import static java.util.Objects.requireNonNull;
 
-import com.google.common.base.Splitter;
 import com.google.common.collect.Iterables;
 import com.google.common.collect.ObjectArrays;
 import com.google.common.collect.Sets;
@@ -10,13 +9,14 @@ import io.mirrorctl.cli.host.HostSystem;
 import io.mirrorctl.core.block.SizeLimitedFileIo;
 import io.mirrorctl.dlm.zookeeper.ServerDataDirectory;
 import io.mirrorctl.nbd.ClientTlsPolicy;
+import io.mirrorctl.net.MovedHosts;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import java.io.IOException;
 import java.nio.file.DirectoryStream;
 import java.nio.file.Files;
 import java.nio.file.Path;
-import java.util.Collections;
+import java.nio.file.attribute.PosixFilePermissions;
 import java.util.HashMap;
 import java.util.LinkedHashMap;
 import java.util.List;
@@ -77,20 +77,31 @@ final class HostConfigInstaller {
    * @param waitForNode whether the node can become ready now, which requires a ZooKeeper majority
    */
   void install(HostSetupSettings settings, boolean waitForNode) throws IOException {
+    install(settings, waitForNode, List.of(), _ -> {});
+  }
+
+  /**
+   * Works like {@link #install(HostSetupSettings, boolean)}.
+   *
+   * @param lostAddresses the earlier addresses that this host no longer has
+   * @param notes receives remarks about the operator's own settings
+   */
+  void install(HostSetupSettings settings, boolean waitForNode, List<String> lostAddresses, Consumer<String> notes) throws IOException {
     checkNoOtherNode();
     var desired = new HostConfigFileGenerator(settings, generatedTlsHosts());
-    Map<String, String> writes = new LinkedHashMap<>();
+    var edits = new OperatorEdits(host, generated, settings, lostAddresses);
+    Map<String, FileContents> writes = new LinkedHashMap<>();
     Set<String> restarts =
         new TreeSet<>(previous.map(SetupState::pendingRestarts).orElse(List.of()));
     for (Map.Entry<String, String> file : desired.files().entrySet()) {
-      if (needsWrite(file.getKey(), file.getValue(), settings)) {
-        writes.put(file.getKey(), file.getValue());
-      }
+      edits.update(file.getKey(), file.getValue()).ifPresent(next -> writes.put(file.getKey(), next));
       if (writes.containsKey(file.getKey())
           || !file.getValue().equals(generated.get(file.getKey()))) {
         desired.unitOf(file.getKey()).ifPresent(restarts::add);
       }
     }
+    edits.notes().forEach(notes);
+    Sets.difference(edits.edited(), writes.keySet()).forEach(file -> steps.accept(new Step("keep", file)));
     List<HostPools.Entry> added = settings.pools().notIn(previousPools);
     for (HostPools.Entry pool : added) {
       pools.create(pool, settings);
@@ -106,8 +117,11 @@ final class HostConfigInstaller {
       write(
           writes,
           new SetupState(settings, desired.files(), desired.units(), List.copyOf(restarts)));
+      for (String file : desired.files().keySet()) {
+        SizeLimitedFileIo.delete(host.path(OperatorEdits.originalOf(file)));
+      }
     }
-    writes.keySet().forEach(file -> steps.accept(new Step("write", file)));
+    writes.keySet().forEach(file -> steps.accept(new Step(edits.edited().contains(file) ? "merge" : "write", file)));
     if (host.runsSystemd()) {
       if (hasUnitFile(writes.keySet())
           || (!restarts.isEmpty() && hasUnitFile(desired.files().keySet()))) {
@@ -227,122 +241,37 @@ final class HostConfigInstaller {
     return text == null ? List.of() : ClientTlsPolicy.parse(text).hosts();
   }
 
-  private boolean needsWrite(String file, String text, HostSetupSettings settings)
-      throws IOException {
-    Optional<String> current = host.read(file);
-    if (current.isEmpty()) {
-      return true;
-    }
-    if (current.get().equals(text)) {
-      return false;
-    }
-    if (current.get().equals(generated.get(file)) || isCopyOfClusterFile(file, settings)) {
-      return true;
-    }
-    if (!generated.containsKey(file)) {
-      throw new CommandException(
-          ExitCode.PROTECTED,
-          "%s exists and was not written by setup; move it away, and repeat this command"
-              .formatted(file));
-    }
-    // The host's key changes only in its encoding, and a refusal would print the key.
-    if (!file.equals(HostConfigFileGenerator.IDENTITY)) {
-      checkEditsIncludeChange(file, generated.get(file), text, current.get());
-    }
-    steps.accept(new Step("keep", file));
-    return false;
-  }
-
-  /**
-   * Returns whether the file is a copy of the cluster file and is therefore safe to overwrite. The
-   * operator might have saved the {@code --join} file at the same path that setup writes to.
-   */
-  private boolean isCopyOfClusterFile(String file, HostSetupSettings settings) throws IOException {
-    Optional<ClusterDefinition> cluster = settings.cluster().filter(own -> own.file().equals(file));
-    if (cluster.isEmpty()) {
-      return false;
-    }
-    ClusterDefinition copy = ClusterDefinition.read(host.path(file));
-    if (!copy.authority().equals(cluster.get().authority())) {
-      throw new CommandException(
-          ExitCode.PROTECTED,
-          "%s belongs to another cluster; join it with --join, or move the file away"
-              .formatted(file));
-    }
-    if (copy.revision() > cluster.get().revision()) {
-      throw new CommandException(
-          ExitCode.PROTECTED,
-          "the host list in %1$s is newer than the one that this host uses; to apply it, add --join %1$s"
-              .formatted(file));
-    }
-    if (!cluster.get().supersedes(copy)) {
-      throw new CommandException(
-          ExitCode.PROTECTED,
-          "%s was edited, but no service reads it; move it away, and change the hosts with --hosts"
-              .formatted(file));
-    }
-    return true;
-  }
-
-  /**
-   * Checks that a manually edited file already contains the change that setup would make. The check
-   * compares values instead of lines, because the operator may have extended a list such as {@code
-   * allow}.
-   */
-  private static void checkEditsIncludeChange(
-      String file, String before, String after, String edited) throws CommandException {
-    Set<String> present = words(edited);
-    if (present.containsAll(Sets.difference(words(after), words(before)))
-        && Collections.disjoint(present, Sets.difference(words(before), words(after)))) {
-      return;
-    }
-    String removed = linesOnlyIn(before, after);
-    String added = linesOnlyIn(after, before);
-    throw new CommandException(
-        ExitCode.PROTECTED,
-        "%s was edited manually, so setup has made no changes; in that file, %s, and repeat this command"
-            .formatted(
-                file,
-                removed.isEmpty()
-                    ? "add '%s'".formatted(added)
-                    : "replace '%s' with '%s'".formatted(removed, added)));
-  }
-
-  private static Set<String> words(String text) {
-    return Set.copyOf(
-        Splitter.onPattern("[\\s,=\"'\\[\\]\\\\]")
-            .omitEmptyStrings()
-            .splitToList(text.replaceAll("(?m)(^|\\s)#.*", "")));
-  }
-
-  private static String linesOnlyIn(String text, String other) {
-    return text.lines()
-        .filter(line -> other.lines().noneMatch(line::equals))
-        .collect(joining("' and '"));
-  }
-
   /**
    * Writes all files and the setup state. If a write fails, this method restores the previous
    * versions of the files.
    */
-  private void write(Map<String, String> files, SetupState state) throws IOException {
-    Map<String, Optional<String>> replaced = new HashMap<>();
-    replaced.put(SetupState.POOLS, host.read(SetupState.POOLS));
+  private void write(Map<String, FileContents> files, SetupState state) throws IOException {
+    Map<String, Optional<FileContents>> replaced = new HashMap<>();
+    replaced.put(SetupState.POOLS, FileContents.read(host, SetupState.POOLS));
     try {
       if (previous.isEmpty()) {
         replaced.put(HostSystem.SETUP_STATE, Optional.empty());
         state.save(host); // After a crash, the next run must reuse the generated keys.
       }
-      for (Map.Entry<String, String> file : files.entrySet()) {
-        Optional<String> old = host.read(file.getKey());
-        host.write(file.getKey(), file.getValue());
+      for (Map.Entry<String, FileContents> file : files.entrySet()) {
+        Optional<FileContents> old = FileContents.read(host, file.getKey());
+        if (OperatorEdits.syntaxOf(file.getKey()).isPresent()) {
+          file.getValue().write(host, file.getKey());
+        } else {
+          host.write(file.getKey(), file.getValue().text()); // Keys must be private.
+        }
         replaced.put(file.getKey(), old);
+        if (old.isEmpty() && file.getKey().equals(MovedHosts.HOST_FILE)) {
+          // Clients that do not run as root need the addresses too.
+          Files.setPosixFilePermissions(
+              host.path(file.getKey()), PosixFilePermissions.fromString("rw-r--r--"));
+        }
       }
       state.save(host);
     } catch (IOException e) {
-      for (Map.Entry<String, Optional<String>> file : replaced.entrySet()) {
+      for (Map.Entry<String, Optional<FileContents>> file : replaced.entrySet()) {
         if (file.getValue().isPresent()) {
-          host.write(file.getKey(), file.getValue().get());
+          file.getValue().get().write(host, file.getKey());
         } else {
           SizeLimitedFileIo.delete(host.path(file.getKey()));
         }
@@ -370,6 +299,8 @@ final class HostConfigInstaller {
         steps.accept(new Step(edited ? "keep" : "delete", file));
         if (!edited && !dryRun) {
           SizeLimitedFileIo.delete(host.path(file));
+        } else if (!dryRun && OperatorEdits.syntaxOf(file).isPresent()) {
+          host.write(OperatorEdits.originalOf(file), requireNonNull(generated.get(file)));
         }
       }
     }

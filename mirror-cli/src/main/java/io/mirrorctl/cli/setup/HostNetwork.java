@@ -33,18 +33,22 @@ interface HostNetwork {
     if (found.stream().noneMatch(HostNetwork::isReachable)
         && found.stream().anyMatch(InetAddress::isLoopbackAddress)
         && !name.equals("localhost")) {
-      List<InetAddress> own =
-          others.stream()
-              .map(InetAddresses::forString)
-              .flatMap(other ->
-                  addressesTowards(other).stream()
-                      .filter(one -> one.getClass() == other.getClass()))
-              .filter(HostNetwork::isReachable)
-              .distinct()
-              .toList();
-      found = own.size() == 1 ? own : List.of();
+      return ownAddressTowards(others);
     }
     return found.stream().filter(HostNetwork::isReachable).map(HostNetwork::format).findFirst();
+  }
+
+  /** Returns the address from which this host reaches the others, if there is exactly one. */
+  default Optional<String> ownAddressTowards(List<String> others) {
+    List<InetAddress> own =
+        others.stream()
+            .map(InetAddresses::forString)
+            .flatMap(other ->
+                addressesTowards(other).stream().filter(one -> one.getClass() == other.getClass()))
+            .filter(HostNetwork::isReachable)
+            .distinct()
+            .toList();
+    return own.size() == 1 ? Optional.of(format(own.getFirst())) : Optional.empty();
   }
 
   private static boolean isReachable(InetAddress address) {

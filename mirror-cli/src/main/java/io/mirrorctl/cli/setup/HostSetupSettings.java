@@ -85,7 +85,7 @@ record HostSetupSettings(
   String url(Export disk) {
     return new NbdUri(
             cluster.orElseThrow().tls() && !cluster.orElseThrow().tlsAddedLater(),
-            new Endpoint.Tcp(self().address(), disk.port()),
+            new Endpoint.Tcp(self().firstAddress(), disk.port()),
             disk.name(),
             Optional.empty())
         .toString();

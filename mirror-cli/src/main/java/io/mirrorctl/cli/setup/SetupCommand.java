@@ -32,7 +32,7 @@ import picocli.CommandLine.Option;
       "Configure and start the services of this host.",
       "Without options, a new host gets a standalone node. The command writes ordinary files to"
           + " /etc/mirrorctl/ and enables systemd units. It can be repeated, restarts only services"
-          + " whose settings have changed, and never overwrites an edited file or a disk that holds data."
+          + " whose settings have changed, keeps your own settings in those files, and never overwrites a disk that holds data."
     },
     footer = {
       "",
@@ -47,7 +47,7 @@ public final class SetupCommand extends Subcommand {
       names = "--remove",
       description =
           "Stop and disable the services, and delete the unedited files that setup wrote."
-              + " Disks and the data in /var/lib/mirrorctl/ are kept.")
+              + " Edited files, disks and the data in /var/lib/mirrorctl/ are kept.")
   private boolean remove;
 
   @Option(
@@ -143,6 +143,8 @@ public final class SetupCommand extends Subcommand {
         console.note(
             "%s is still mounted, because a program uses it; stop that program, and unmount it",
             step.target());
+      } else if (remove && step.action().equals("keep")) {
+        console.note("%s is kept, because it was edited", step.target());
       }
     }
     tlsAdvice.forEach(report::line);
@@ -224,7 +226,7 @@ public final class SetupCommand extends Subcommand {
     List<HostSetupSettings.Export> before =
         previous.map(HostSetupSettings::disks).orElse(List.of());
     exports.record(settings.disks().stream().filter(disk -> !before.contains(disk)).toList());
-    installer.install(settings, majority);
+    installer.install(settings, majority, lostAddresses(settings), note -> console.note("%s", note));
     exports.forgetExcept(before, settings.disks());
     if (!dryRun.isGiven()) {
       rollout.finish();
@@ -238,7 +240,40 @@ public final class SetupCommand extends Subcommand {
       }
     }
     warnIfUnprotected(settings, console);
+    settings.cluster().ifPresent(cluster -> noteRenumberedNames(cluster, console));
     return summary(settings, previous, majority);
+  }
+
+  private List<String> lostAddresses(HostSetupSettings settings) throws IOException {
+    List<String> lost = new ArrayList<>();
+    if (settings.cluster().isPresent()) {
+      for (String address : settings.self().earlierAddresses()) {
+        if (!network.isLocal(address)) {
+          lost.add(address);
+        }
+      }
+    }
+    return lost;
+  }
+
+  /**
+   * Reports the names in {@code --hosts} that seem to have a new address. A name alone never moves
+   * a host, because it may resolve to another of that host's networks.
+   */
+  private void noteRenumberedNames(ClusterDefinition cluster, Console console) {
+    for (ClusterHost other : cluster.hosts()) {
+      if (options.hosts.contains(other.name())) {
+        network
+            .resolve(other.name(), List.of())
+            .filter(found ->
+                !other.allAddresses().contains(found)
+                    && !network.acceptsConnections(other.address(), other.firstPort()))
+            .ifPresent(found ->
+                console.note(
+                    "%1$s does not respond at %2$s, and its name resolves to %3$s; if it has moved, list it as %1$s=%3$s",
+                    other.name(), other.address(), found));
+      }
+    }
   }
 
   private static void warnIfUnprotected(HostSetupSettings settings, Console console) {

@@ -22,8 +22,8 @@ final class SetupOptions {
       split = ",",
       description =
           "All hosts of the cluster, each as NAME or NAME=ADDRESS. The first three run"
-              + " ZooKeeper. To add, replace or remove a host, pass the new list on every host,"
-              + " one at a time.")
+              + " ZooKeeper. To add, replace or remove a host, or to change its address, pass the"
+              + " new list on every host, one at a time. A known NAME keeps its address.")
   List<String> hosts = new ArrayList<>();
 
   @Option(

@@ -1,6 +1,7 @@
 package io.mirrorctl.cli.setup;
 
 import static com.google.common.base.Preconditions.checkArgument;
+import static java.util.stream.Collectors.joining;
 
 import com.google.common.base.Splitter;
 import com.google.common.collect.Sets;
@@ -72,7 +73,13 @@ record SetupPlanner(
     checkArgument(
         previous.isEmpty() || previous.get().witness() == witness,
         "this host runs a node; to make it a witness, first run mirrorctl setup --remove");
-    String identity = previous.map(HostSetupSettings::identity).orElse("");
+    String identity =
+        previous
+            .filter(old ->
+                old.cluster().isPresent() && old.self().allAddresses().equals(self.allAddresses()))
+            .map(HostSetupSettings::identity)
+            .orElse("");
+    checkMovedHostsRun(cluster, self);
     var settings =
         new HostSetupSettings(
             self.name(),
@@ -110,13 +117,17 @@ record SetupPlanner(
     }
     checkSameCluster(own.get().authority().equals(given.authority()), own.get());
     checkArgument(
-        given.revision() != own.get().revision()
-            || Set.copyOf(given.hosts()).equals(Set.copyOf(own.get().hosts())),
+        given.revision() != own.get().revision() || given.hasSameHosts(own.get()),
         "the file lists the hosts %s, but this host has %s; pass the correct list with --hosts instead of --join",
         given.hostList(),
         own.get().hostList());
+    // A host that has learned the list from --hosts alone may lack the earlier addresses.
+    boolean newer =
+        given.revision() > own.get().revision()
+            || (given.revision() == own.get().revision()
+                && given.moves().size() > own.get().moves().size());
     // Only --tls takes a running host through a pass, because that needs its checks.
-    return given.revision() > own.get().revision() ? Optional.of(given.withTlsOf(own.get())) : own;
+    return newer ? Optional.of(given.withTlsOf(own.get())) : own;
   }
 
   private static void checkSameCluster(boolean same, ClusterDefinition own) {
@@ -164,8 +175,17 @@ record SetupPlanner(
     }
     ClusterDefinition next = current.withHosts(parseHosts(current.hosts()));
     for (ClusterHost old : current.hosts()) {
-      if (next.hosts().stream().noneMatch(host -> host.address().equals(old.address()))
-          && isRunning(old)) {
+      if (next.hosts().stream().anyMatch(host -> host.address().equals(old.address()))) {
+        continue;
+      }
+      Optional<ClusterHost> moved = next.host(old.name());
+      if (moved.isPresent() && !isSetUpAs(old) && isRunning(old)) {
+        throw new CommandException(
+            ExitCode.PROTECTED,
+            "%s is still running at %s; to move it to %s, first run this command there"
+                .formatted(old.name(), old.address(), moved.get().address()));
+      }
+      if (moved.isEmpty() && isRunning(old)) {
         throw new CommandException(
             ExitCode.PROTECTED,
             "--hosts omits %s, which is still running at %s; list it, or first run mirrorctl setup --remove there"
@@ -175,9 +195,40 @@ record SetupPlanner(
     return next;
   }
 
+  private boolean isSetUpAs(ClusterHost host) {
+    return previous.filter(old -> old.name().equals(host.name())).isPresent();
+  }
+
+  /**
+   * Checks that a ZooKeeper server has started at its new address before this host restarts its own
+   * server, because the ensemble would otherwise lose its majority.
+   */
+  private void checkMovedHostsRun(ClusterDefinition next, ClusterHost self)
+      throws CommandException {
+    List<ClusterHost> moved =
+        next.voters().stream()
+            .filter(host ->
+                previous
+                    .flatMap(HostSetupSettings::cluster)
+                    .flatMap(old -> old.host(host.name()))
+                    .filter(old -> !old.address().equals(host.address()))
+                    .isPresent())
+            .toList();
+    if (!self.votes() || moved.contains(self)) {
+      return;
+    }
+    for (ClusterHost host : moved) {
+      if (!isRunning(host)) {
+        throw new CommandException(
+            ExitCode.PROTECTED,
+            "%s does not respond at %s, so ZooKeeper would lose its majority while this host restarts its server; check the address, and first run setup there"
+                .formatted(host.name(), host.endpoint(ClusterHost.ZOOKEEPER_PORT)));
+      }
+    }
+  }
+
   private boolean isRunning(ClusterHost host) {
-    return network.acceptsConnections(
-        host.address(), host.votes() ? ClusterHost.ZOOKEEPER_PORT : ClusterHost.NODE_PORT);
+    return network.acceptsConnections(host.address(), host.firstPort());
   }
 
   private List<ClusterHost> parseHosts(List<ClusterHost> known) {
@@ -227,6 +278,10 @@ record SetupPlanner(
         local.add(host);
       }
     }
+    Optional<ClusterHost> known = previous.flatMap(old -> cluster.host(old.name()));
+    if (local.isEmpty() && known.isPresent()) {
+      throw new IllegalArgumentException(adviceForLostAddress(cluster, known.get()));
+    }
     checkArgument(
         local.size() == 1,
         "this host has %s of the addresses in %s; pass --hosts with a list that includes it exactly once",
@@ -235,12 +290,27 @@ record SetupPlanner(
     ClusterHost self = local.getFirst();
     previous.ifPresent(old ->
         checkArgument(
-            old.cluster().isPresent()
-                ? old.self().isSameMachine(self)
-                : old.name().equals(self.name()),
-            "this host was set up as %s, and its name and address cannot change; keep them in --hosts, or first run mirrorctl setup --remove",
+            old.name().equals(self.name()),
+            "this host was set up as %s, and its name cannot change; keep it in --hosts, or first run mirrorctl setup --remove",
             old.name()));
     return self;
+  }
+
+  private String adviceForLostAddress(ClusterDefinition cluster, ClusterHost self)
+      throws IOException {
+    List<String> others =
+        cluster.hosts().stream().filter(one -> !one.equals(self)).map(ClusterHost::address).toList();
+    Optional<String> found = network.resolve(self.name(), others);
+    if (found.isEmpty() || !network.isLocal(found.get())) {
+      found = network.ownAddressTowards(others);
+    }
+    String entry = self.name() + "=" + found.orElse("ADDRESS");
+    return "this host has none of the addresses in %s; if its address has changed, run mirrorctl setup --hosts %s here, and then on each other host"
+        .formatted(
+            cluster.hostList(),
+            cluster.hosts().stream()
+                .map(host -> host.equals(self) ? entry : host.name())
+                .collect(joining(",")));
   }
 
   private List<HostSetupSettings.Export> disks(ClusterHost self) throws IOException {

@@ -5,7 +5,7 @@
  * <p>{@code SetupPlanner} validates the request and returns the desired {@code HostSetupSettings}.
  * {@code HostConfigFileGenerator} renders those settings as files, and {@code HostConfigInstaller}
  * applies the difference to the host. {@code PoolPlanner} and {@code PoolPreparer} do the same for
- * pools.
+ * pools. {@code OperatorEdits} carries the operator's own settings over into the new files.
  *
  * <p>Not API: may change in any release.
  */

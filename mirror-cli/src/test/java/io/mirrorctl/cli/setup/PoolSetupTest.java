@@ -161,12 +161,55 @@ class PoolSetupTest {
         system.active.clear();
         setupWithoutChanges(4, "--remove-pool", "b");
         system.active.add(HostConfigFileGenerator.NODE_UNIT);
+        checkRemovalFromACluster();
 
         var _ = node.deleteSnapshot("db@x");
         await().atMost(TestTimeout.AFTER).until(() -> node.pools().snapshots().isEmpty());
         setupWithoutChanges(0, "--remove-pool", "a", "--remove-pool", "b", "--dry-run");
       }
     }
+  }
+
+  /**
+   * Checks the guard of {@code --remove}, which applies only in a cluster. The record of setup is
+   * changed for that purpose, and restored afterwards.
+   */
+  private void checkRemovalFromACluster() throws IOException {
+    SetupState state = SetupState.load(host).orElseThrow();
+    joinCluster(state);
+
+    assertThat(setup(4, "--remove")).contains("db@x", "--force");
+    setupWithoutChanges(0, "--remove", "--force", "--dry-run");
+    system.active.clear();
+    setupWithoutChanges(4, "--remove");
+
+    system.active.add(HostConfigFileGenerator.NODE_UNIT);
+    state.save(host);
+  }
+
+  private void joinCluster(SetupState state) throws IOException {
+    var self = new ClusterHost(state.settings().name(), "192.0.2.1", 1);
+    var cluster =
+        new ClusterDefinition(
+            "lab", 1, false, List.of(self), Optional.empty(), new CertificateAuthority(""));
+    new SetupState(state.settings().with(cluster), state.files(), state.units(), List.of())
+        .save(host);
+  }
+
+  @Test
+  void aForcedRemovalKeepsTheFilesOfSnapshots() throws IOException {
+    setup(0, "--pool", pool);
+    SetupState state = SetupState.load(host).orElseThrow();
+    joinCluster(state);
+    Path image = Files.writeString(pool.resolve("db@x.%s.img".formatted(new UUID(1, 2))), "data");
+    system.active.clear();
+
+    setupWithoutChanges(4, "--remove");
+    setup(0, "--remove", "--force");
+
+    assertThat(system.files()).isEmpty();
+    assertThat(system.enabled).isEmpty();
+    assertThat(image).hasContent("data");
   }
 
   @Test

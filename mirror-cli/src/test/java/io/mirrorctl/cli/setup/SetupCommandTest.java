@@ -1,28 +1,36 @@
 package io.mirrorctl.cli.setup;
 
+import static java.nio.charset.StandardCharsets.ISO_8859_1;
+import static java.nio.charset.StandardCharsets.UTF_16LE;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import com.google.common.base.Splitter;
+import com.google.common.collect.Streams;
 import io.mirrorctl.cli.command.Cli;
 import io.mirrorctl.cli.command.Mirrorctl;
 import io.mirrorctl.cli.command.NodeRig;
 import io.mirrorctl.cli.host.FakeSystemd;
 import io.mirrorctl.cli.host.HostSystem;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.net.MovedHosts;
 import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.ScanConfig;
 import io.mirrorctl.node.daemon.WantedArray;
 import io.mirrorctl.node.daemon.control.NodeClient;
 import io.mirrorctl.node.daemon.process.NodeDaemon;
+import java.io.ByteArrayInputStream;
 import java.io.IOException;
 import java.io.PrintWriter;
 import java.io.StringWriter;
 import java.net.InetAddress;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.nio.file.StandardOpenOption;
 import java.nio.file.attribute.PosixFilePermissions;
 import java.security.KeyFactory;
+import java.security.cert.CertificateFactory;
+import java.security.cert.X509Certificate;
 import java.security.interfaces.ECPrivateKey;
 import java.security.spec.ECPrivateKeySpec;
 import java.security.spec.PKCS8EncodedKeySpec;
@@ -45,6 +53,7 @@ import picocli.CommandLine;
 class SetupCommandTest {
   private static final String NODE = "/etc/mirrorctl/node.yaml";
   private static final String ZOO = "/etc/mirrorctl/zoo.cfg";
+  private static final String DISK = "/etc/mirrorctl/disk-sdb.env";
   private static final String IDENTITY = "/etc/mirrorctl/host.pem";
   private static final String CLUSTER = "/etc/mirrorctl/lab.cluster";
 
@@ -56,9 +65,11 @@ class SetupCommandTest {
     final int number;
     final FakeSystemd system;
     final Set<String> moreAddresses = new HashSet<>();
+    final Set<String> addresses = new HashSet<>();
 
     Machine(int number) throws IOException {
       this.number = number;
+      addresses.add("192.0.2." + number);
       system = new FakeSystemd(directory.resolve("h" + number));
     }
 
@@ -74,15 +85,14 @@ class SetupCommandTest {
 
     @Override
     public List<InetAddress> addressesTowards(InetAddress other) {
-      return Stream.concat(
-              Stream.of("fe80::1", "2001:db8::1", "192.0.2." + number), moreAddresses.stream())
+      return Streams.concat(Stream.of("fe80::1", "2001:db8::1"), addresses.stream(), moreAddresses.stream())
           .map(InetAddress::ofLiteral)
           .toList();
     }
 
     @Override
     public boolean isLocal(String address) {
-      return address.equals("192.0.2." + number);
+      return addresses.contains(address);
     }
 
     @Override
@@ -268,6 +278,11 @@ class SetupCommandTest {
     assertThat(h1.setup(0, "")).doesNotContain(edited.lines().toList().get(1));
 
     assertThat(h1.path(IDENTITY)).hasContent(edited);
+
+    h1.addresses.add("192.0.2.11");
+    assertThat(h1.setupWithoutChanges(4, "--hosts h1=192.0.2.11,h2,h3"))
+        .contains(IDENTITY)
+        .doesNotContain(edited.lines().toList().get(1));
   }
 
   @Test
@@ -293,21 +308,118 @@ class SetupCommandTest {
   }
 
   @Test
+  void theOperatorsSettingsSurviveEveryRun() throws IOException {
+    Machine h1 = firstHost("--disk " + disk("sdb"));
+    Path cluster = Files.copy(h1.path(CLUSTER), directory.resolve("copy"));
+    String edited =
+        "\uFEFFhttp: ':9809' # é\r\n"
+            + Files.readString(h1.path(NODE))
+                .replace("allow: [", "allow: [198.51.100.0/24, ")
+                .replace("\n", "\r\n")
+            + "iscsi:\r\n- 192.0.2.1";
+    Path linked = Files.writeString(directory.resolve("linked.yaml"), edited, UTF_16LE);
+    Files.setPosixFilePermissions(linked, PosixFilePermissions.fromString("rw-r-----"));
+    Files.delete(h1.path(NODE));
+    Files.createSymbolicLink(h1.path(NODE), linked);
+    String zoo = Files.readString(h1.path(ZOO)) + "# é\ntickTime=700";
+    Files.writeString(h1.path(ZOO), zoo, ISO_8859_1);
+    String env = Files.readString(h1.path(DISK)).replace("--name", "--http :9810 --name");
+    Files.writeString(h1.path(DISK), env);
+
+    assertThat(h1.setup(0, "")).contains("keep    " + NODE, "700");
+    assertThat(h1.system.commands).isEmpty();
+    h1.setup(0, "--hosts h1,h3,h4 --dry-run");
+    assertThat(linked).content(UTF_16LE).isEqualTo(edited);
+
+    assertThat(h1.setup(0, "--hosts h1,h3,h4")).contains("merge   " + NODE);
+    assertThat(h1.system.commands).contains("restart --no-block mirrorctl@node.service");
+    String moved = edited.replace("192.0.2.2", "192.0.2.4");
+    assertThat(linked).content(UTF_16LE).isEqualTo(moved);
+    assertThat(PosixFilePermissions.toString(Files.getPosixFilePermissions(linked)))
+        .isEqualTo("rw-r-----");
+    assertThat(h1.path(ZOO)).content(ISO_8859_1).isEqualTo(zoo.replace("192.0.2.2", "192.0.2.4"));
+    assertThat(h1.path(DISK)).content().isEqualTo(env.replace("192.0.2.2", "192.0.2.4"));
+
+    h1.system.active.clear();
+    h1.setup(0, "--remove");
+    assertThat(linked).content(UTF_16LE).isEqualTo(moved);
+    h1.setup(0, "--join " + cluster + " --disk " + directory.resolve("sdb"));
+    assertThat(linked).content(UTF_16LE).isEqualTo(edited);
+    assertThat(h1.path(DISK)).content().isEqualTo(env);
+    assertThat(h1.path(OperatorEdits.originalOf(NODE))).doesNotExist();
+  }
+
+  @Test
   void anEditedFileIsNeverOverwritten() throws IOException {
     Machine h1 = firstHost("");
-    String edited =
-        Files.readString(h1.path(NODE)).replace("allow: [", "allow: [198.51.100.0/24, ");
+    String generated = Files.readString(h1.path(NODE));
+    String edited = generated.replace("192.0.2.3:2281", "zk:2281");
     Files.writeString(h1.path(NODE), edited);
     assertThat(h1.setupWithoutChanges(0, "")).contains("keep    " + NODE);
-    assertThat(h1.setupWithoutChanges(4, "--hosts h1,h2,h3,h4"))
-        .contains("was edited", "192.0.2.4");
+    assertThat(h1.setupWithoutChanges(4, "--hosts h1,h3,h4"))
+        .contains("was edited", "zk:2281", "192.0.2.4:2281");
+    Files.writeString(h1.path(NODE), edited + "http: [");
+    h1.setupWithoutChanges(0, "");
+    h1.setupWithoutChanges(4, "--hosts h1,h2,h3,h4");
 
+    // Earlier releases have asked the operator to make the change.
     edited = edited.replace("allow: [", "allow: [192.0.2.4, ");
     Files.writeString(h1.path(NODE), edited);
     h1.setup(0, "--hosts h1,h2,h3,h4");
     assertThat(h1.system.commands).containsExactly("restart --no-block mirrorctl@node.service");
     h1.setup(0, "--remove");
-    assertThat(h1.system.files()).isEqualTo(Map.of(h1.path(NODE), edited));
+    assertThat(h1.system.files())
+        .containsOnlyKeys(h1.path(NODE), h1.path(OperatorEdits.originalOf(NODE)))
+        .containsEntry(h1.path(NODE), edited);
+  }
+
+  @Test
+  void aHostKeepsItsVoteItsUrlsAndItsSettingsAtANewAddress() throws Exception {
+    Machine h1 = firstHost("--tls --hosts h4");
+    var h2 = new Machine(2);
+    h2.setup(0, "--join " + h1.path(CLUSTER) + " --disk " + disk("sdb"));
+    Files.writeString(h2.path(NODE), "http: 192.0.2.2:9809\n", StandardOpenOption.APPEND);
+    assertThat(h1.path(CLUSTER)).content().doesNotContain("earlierAddresses");
+    String move = "--hosts h4,h1,h2=192.0.2.12,h3";
+
+    listening.add("192.0.2.2:2281");
+    assertThat(h1.setupWithoutChanges(4, move)).contains("still running");
+    h2.addresses.add("192.0.2.12");
+    h2.setup(0, move);
+    assertThat(h2.path(NODE))
+        .content()
+        .contains("nbd: \"192.0.2.12:10809\"", "nbds://192.0.2.2:10810/sdb", "192.0.2.2:9809");
+    assertThat(h2.path(DISK)).content().contains("--nbd=192.0.2.12:10810");
+    String identity = Files.readString(h2.path(IDENTITY));
+    var certificate =
+        (X509Certificate)
+            CertificateFactory.getInstance("X.509")
+                .generateCertificate(
+                    new ByteArrayInputStream(
+                        identity.substring(identity.indexOf("-----BEGIN CERT")).getBytes(ISO_8859_1)));
+    assertThat(certificate.getSubjectAlternativeNames())
+        .map(name -> (Object) name.get(1))
+        .containsExactlyInAnyOrder("h2", "192.0.2.2", "192.0.2.12");
+    h2.addresses.remove("192.0.2.2");
+    h2.setup(0, "");
+    assertThat(h2.path(NODE)).content().endsWith("http: \"192.0.2.12:9809\"\n");
+    h2.setupWithoutChanges(0, move);
+
+    listening.clear();
+    assertThat(h1.setupWithoutChanges(4, move)).contains("192.0.2.12:2281");
+    listening.add("192.0.2.12:2281");
+    h1.setup(0, move);
+    assertThat(h1.path(ZOO)).content().contains("server.2=192.0.2.12:");
+    assertThat(h1.path(NODE)).content().contains("\"192.0.2.12\"").doesNotContain("192.0.2.2");
+    assertThat(h1.path(MovedHosts.HOST_FILE)).content().endsWith("\n192.0.2.2=192.0.2.12\n");
+    assertThat(h1.path(CLUSTER)).hasSameTextualContentAs(h2.path(CLUSTER));
+    assertThat(h1.setupWithoutChanges(2, "--hosts h1,h2,h3,h5=192.0.2.2")).contains("first address");
+
+    h2.addresses.clear();
+    h2.addresses.add("192.0.2.2");
+    assertThat(h2.setupWithoutChanges(2, "")).contains("--hosts h4,h1,h2=192.0.2.2,h3");
+    h2.setup(0, "--hosts h4,h1,h2=192.0.2.2,h3");
+    assertThat(h2.path(MovedHosts.HOST_FILE)).content().endsWith(".\n192.0.2.12=192.0.2.2\n");
   }
 
   @Test

@@ -270,6 +270,26 @@ class TlsRolloutTest {
   }
 
   @Test
+  void bothPassesKeepTheOperatorsSettings() throws IOException {
+    String own = "# For Prometheus\nhttp: ':9809'\n";
+    h1.system.host.write(NODE, own + h1.system.host.read(NODE).orElseThrow());
+    h1.system.host.write(
+        DISK, h1.system.host.read(DISK).orElseThrow().replace("--name", "--http :9810 --name"));
+
+    firstPass();
+    assertThat(List.of(h1.mode(NODE), h1.mode(DISK))).containsOnly(Mode.ALLOW);
+    h1.setup(0, "--tls");
+
+    assertThat(List.of(h1.mode(NODE), h1.mode(DISK))).containsOnly(Mode.REQUIRE);
+    assertThat(h1.system.host.path(NODE)).content().startsWith(own).doesNotContain("\"allow\"");
+    assertThat(h1.system.host.path(DISK))
+        .content()
+        .contains("--http :9810")
+        .doesNotContain("--tls=allow");
+    h1.checkNodeAcceptsItsFile();
+  }
+
+  @Test
   void theSecondPassNamesWhatStillNeedsPlainConnections() throws IOException {
     firstPass();
 

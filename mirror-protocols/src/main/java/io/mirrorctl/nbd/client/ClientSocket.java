@@ -8,6 +8,7 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.net.BlockingByteStream;
 import io.mirrorctl.net.Endpoint;
+import io.mirrorctl.net.MovedHosts;
 import io.mirrorctl.net.PeerSocket.Keepalive;
 import io.mirrorctl.net.TcpRetransmissionCounter;
 import io.mirrorctl.net.TlsStream;
@@ -182,7 +183,7 @@ final class ClientSocket implements Closeable {
    */
   private static InetAddress[] resolve(String host, Deadline deadline) throws IOException {
     if (InetAddresses.isInetAddress(host)) {
-      return InetAddress.getAllByName(host);
+      return MovedHosts.resolve(host);
     }
     var found = new FutureTask<>(() -> InetAddress.getAllByName(host));
     Env.runOrHere(Thread.ofPlatform().name("mirror-look-up").daemon()::start, found);

@@ -1,6 +1,7 @@
 package io.mirrorctl.nbd.client;
 
 import io.mirrorctl.net.Endpoint;
+import io.mirrorctl.net.MovedHosts;
 import java.io.IOException;
 import java.net.InetAddress;
 import java.net.NetworkInterface;
@@ -18,7 +19,7 @@ final class ServerLocation {
       return true;
     }
     try {
-      for (InetAddress address : InetAddress.getAllByName(tcp.host())) {
+      for (InetAddress address : MovedHosts.resolve(tcp.host())) {
         if (address.equals(OWN_NAME) || NetworkInterface.getByInetAddress(address) != null) {
           return true;
         }

@@ -2,6 +2,7 @@ package io.mirrorctl.node.daemon.commands;
 
 import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.net.Endpoint;
+import io.mirrorctl.net.MovedHosts;
 import java.io.IOException;
 import java.net.InetAddress;
 import java.net.NetworkInterface;
@@ -71,7 +72,7 @@ record HostShutdownImpactAnalysis(Predicate<String> isLocal) {
 
   private static boolean isLocalAddress(String host) {
     try {
-      for (InetAddress address : InetAddress.getAllByName(host)) {
+      for (InetAddress address : MovedHosts.resolve(host)) {
         if (address.isLoopbackAddress()
             || address.isAnyLocalAddress()
             || NetworkInterface.getByInetAddress(address) != null) {

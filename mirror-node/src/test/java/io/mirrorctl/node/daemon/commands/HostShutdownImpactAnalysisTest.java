@@ -2,9 +2,14 @@ package io.mirrorctl.node.daemon.commands;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
+import io.mirrorctl.net.MovedHosts;
+import java.io.IOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
 import java.util.List;
 import java.util.Map;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
 
 class HostShutdownImpactAnalysisTest {
   private static final String A = "nbd://h1:10810";
@@ -38,6 +43,18 @@ class HostShutdownImpactAnalysisTest {
   void socketsAndLoopbackAddressesAreOnThisHost() {
     List<String> local = List.of("nbd+unix:///?socket=/run/a", "nbd://127.0.0.2", "nbd://[::1]");
     assertThat(HostShutdownImpactAnalysis.OF_THIS_HOST.leavesCopy(local, local)).isFalse();
+  }
+
+  @Test
+  void theEarlierAddressOfThisHostIsOnThisHost(@TempDir Path directory) throws IOException {
+    List<String> local = List.of("nbd://192.0.2.77", "nbd://127.0.0.1");
+    Path file = Files.writeString(directory.resolve("moved"), "192.0.2.77=127.0.0.1\n");
+    System.setProperty(MovedHosts.PROPERTY, file.toString());
+    try {
+      assertThat(HostShutdownImpactAnalysis.OF_THIS_HOST.leavesCopy(local, local)).isFalse();
+    } finally {
+      System.clearProperty(MovedHosts.PROPERTY);
+    }
   }
 
   @Test
