@@ -171,14 +171,17 @@ record ClusterDefinition(
   }
 
   /**
-   * Returns a copy with a new host list. Hosts that stay in the list keep their ZooKeeper IDs, even at a new address. Any
-   * unused IDs are assigned, in list order, to hosts that have no ID. The set of ZooKeeper IDs
-   * never changes, so a majority before the change always overlaps a majority after it.
+   * Returns a copy with a new host list. Hosts that stay in the list keep their ZooKeeper IDs, even
+   * at a new address. Any unused IDs are assigned, in list order, to hosts that have no ID. The set
+   * of ZooKeeper IDs never changes, so a majority before the change always overlaps a majority
+   * after it.
    */
   ClusterDefinition withHosts(List<ClusterHost> wanted) {
     List<ClusterHost> next = new ArrayList<>(wanted);
     next.replaceAll(host ->
-        host(host.name()).map(known -> known.movedTo(host.address()).yielding(wanted)).orElse(host));
+        host(host.name())
+            .map(known -> known.movedTo(host.address()).yielding(wanted))
+            .orElse(host));
     if (zookeeper.isEmpty()) {
       checkArgument(
           next.size() >= VOTERS,

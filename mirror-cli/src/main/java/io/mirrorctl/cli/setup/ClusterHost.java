@@ -23,7 +23,10 @@ import org.jspecify.annotations.Nullable;
  *     MovedHosts}. Earlier releases could not reach the disks of such a host, so it is intended
  *     that they reject a file with this key
  */
-record ClusterHost(String name, String address, int serverId,
+record ClusterHost(
+    String name,
+    String address,
+    int serverId,
     @JsonInclude(JsonInclude.Include.NON_EMPTY) List<String> earlierAddresses) {
   static final int NODE_PORT = 10809;
   static final int FIRST_DISK_PORT = 10810;

@@ -143,7 +143,8 @@ final class EnvironmentSyntax implements SettingsSyntax {
     Map<String, List<Value>> settings = parse(text);
     int end =
         settings.entrySet().stream()
-            .filter(one -> settings.containsKey(key) ? one.getKey().equals(key) : isOption(one.getKey()))
+            .filter(one ->
+                settings.containsKey(key) ? one.getKey().equals(key) : isOption(one.getKey()))
             .map(one -> one.getValue().getLast().end())
             .max(Comparator.naturalOrder())
             .orElseThrow(() -> new IllegalArgumentException("it sets no " + OPTIONS));

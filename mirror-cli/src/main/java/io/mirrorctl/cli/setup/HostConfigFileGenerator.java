@@ -106,7 +106,8 @@ final class HostConfigFileGenerator {
 
   private static ClientTlsPolicy clientPolicy(ClusterDefinition cluster, List<String> tlsHosts) {
     Stream<String> current =
-        cluster.hosts().stream().flatMap(host -> Stream.concat(Stream.of(host.name()), host.allAddresses().stream()));
+        cluster.hosts().stream()
+            .flatMap(host -> Stream.concat(Stream.of(host.name()), host.allAddresses().stream()));
     return new ClientTlsPolicy(
         cluster.tls(),
         Stream.concat(tlsHosts.stream(), current).distinct().toList(),

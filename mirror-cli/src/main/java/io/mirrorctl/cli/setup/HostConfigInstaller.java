@@ -86,7 +86,12 @@ final class HostConfigInstaller {
    * @param lostAddresses the earlier addresses that this host no longer has
    * @param notes receives remarks about the operator's own settings
    */
-  void install(HostSetupSettings settings, boolean waitForNode, List<String> lostAddresses, Consumer<String> notes) throws IOException {
+  void install(
+      HostSetupSettings settings,
+      boolean waitForNode,
+      List<String> lostAddresses,
+      Consumer<String> notes)
+      throws IOException {
     checkNoOtherNode();
     var desired = new HostConfigFileGenerator(settings, generatedTlsHosts());
     var edits = new OperatorEdits(host, generated, settings, lostAddresses);
@@ -94,14 +99,17 @@ final class HostConfigInstaller {
     Set<String> restarts =
         new TreeSet<>(previous.map(SetupState::pendingRestarts).orElse(List.of()));
     for (Map.Entry<String, String> file : desired.files().entrySet()) {
-      edits.update(file.getKey(), file.getValue()).ifPresent(next -> writes.put(file.getKey(), next));
+      edits
+          .update(file.getKey(), file.getValue())
+          .ifPresent(next -> writes.put(file.getKey(), next));
       if (writes.containsKey(file.getKey())
           || !file.getValue().equals(generated.get(file.getKey()))) {
         desired.unitOf(file.getKey()).ifPresent(restarts::add);
       }
     }
     edits.notes().forEach(notes);
-    Sets.difference(edits.edited(), writes.keySet()).forEach(file -> steps.accept(new Step("keep", file)));
+    Sets.difference(edits.edited(), writes.keySet())
+        .forEach(file -> steps.accept(new Step("keep", file)));
     List<HostPools.Entry> added = settings.pools().notIn(previousPools);
     for (HostPools.Entry pool : added) {
       pools.create(pool, settings);
@@ -121,7 +129,10 @@ final class HostConfigInstaller {
         SizeLimitedFileIo.delete(host.path(OperatorEdits.originalOf(file)));
       }
     }
-    writes.keySet().forEach(file -> steps.accept(new Step(edits.edited().contains(file) ? "merge" : "write", file)));
+    writes
+        .keySet()
+        .forEach(file ->
+            steps.accept(new Step(edits.edited().contains(file) ? "merge" : "write", file)));
     if (host.runsSystemd()) {
       if (hasUnitFile(writes.keySet())
           || (!restarts.isEmpty() && hasUnitFile(desired.files().keySet()))) {

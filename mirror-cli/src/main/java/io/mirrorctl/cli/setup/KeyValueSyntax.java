@@ -37,7 +37,8 @@ final class KeyValueSyntax implements SettingsSyntax {
             .matcher(text)
             .region(line.start(2), line.end(2))
             .results()
-            .forEach(one -> values.add(new Value(one.group(), one.group(), one.start(), one.end())));
+            .forEach(
+                one -> values.add(new Value(one.group(), one.group(), one.start(), one.end())));
       } else {
         String source = line.group(2).stripTrailing();
         values.add(

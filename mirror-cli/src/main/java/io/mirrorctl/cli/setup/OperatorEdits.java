@@ -30,7 +30,11 @@ final class OperatorEdits {
    * @param generated the text that the last run has generated for each file
    * @param lostAddresses the earlier addresses that this host no longer has
    */
-  OperatorEdits(HostSystem host, Map<String, String> generated, HostSetupSettings settings, List<String> lostAddresses) {
+  OperatorEdits(
+      HostSystem host,
+      Map<String, String> generated,
+      HostSetupSettings settings,
+      List<String> lostAddresses) {
     this.host = host;
     this.generated = generated;
     this.settings = settings;
@@ -81,7 +85,9 @@ final class OperatorEdits {
       return Optional.empty();
     }
     Optional<String> before =
-        generated.containsKey(file) ? Optional.of(generated.get(file)) : host.read(originalOf(file));
+        generated.containsKey(file)
+            ? Optional.of(generated.get(file))
+            : host.read(originalOf(file));
     if (before.equals(Optional.of(current.text())) || isCopyOfClusterFile(file)) {
       return Optional.of(new FileContents(text));
     }
@@ -114,7 +120,8 @@ final class OperatorEdits {
     }
   }
 
-  private String merge(String file, SettingsSyntax syntax, String before, String after, String current)
+  private String merge(
+      String file, SettingsSyntax syntax, String before, String after, String current)
       throws CommandException {
     SettingsMerge merge;
     try {
@@ -133,13 +140,17 @@ final class OperatorEdits {
       throw refusal(file, String.join(". Also, ", merge.conflicts()));
     }
     merge.notes().forEach(note -> notes.add(file + " " + note));
-    settings.cluster().map(ClusterDefinition::moves).orElse(Map.of()).forEach((old, next) -> {
-      if (!before.equals(after) && count(old, merge.text()) > count(old, after)) {
-        notes.add(
-            "%s still mentions %s; if that refers to the host that is now at %s, change it"
-                .formatted(file, old, next));
-      }
-    });
+    settings
+        .cluster()
+        .map(ClusterDefinition::moves)
+        .orElse(Map.of())
+        .forEach((old, next) -> {
+          if (!before.equals(after) && count(old, merge.text()) > count(old, after)) {
+            notes.add(
+                "%s still mentions %s; if that refers to the host that is now at %s, change it"
+                    .formatted(file, old, next));
+          }
+        });
     return merge.text();
   }
 

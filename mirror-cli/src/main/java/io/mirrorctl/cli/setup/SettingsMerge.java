@@ -92,7 +92,7 @@ final class SettingsMerge {
 
   /** Compares the values that apply. The order of ZooKeeper's servers has no meaning. */
   private static boolean isSame(List<Value> one, List<Value> other) {
-    return one.isEmpty() || other.isEmpty()
+    return (one.isEmpty() || other.isEmpty())
         ? one.isEmpty() == other.isEmpty()
         : parts(one.getLast()).equals(parts(other.getLast()));
   }

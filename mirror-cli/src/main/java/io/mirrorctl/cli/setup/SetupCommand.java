@@ -226,7 +226,8 @@ public final class SetupCommand extends Subcommand {
     List<HostSetupSettings.Export> before =
         previous.map(HostSetupSettings::disks).orElse(List.of());
     exports.record(settings.disks().stream().filter(disk -> !before.contains(disk)).toList());
-    installer.install(settings, majority, lostAddresses(settings), note -> console.note("%s", note));
+    installer.install(
+        settings, majority, lostAddresses(settings), note -> console.note("%s", note));
     exports.forgetExcept(before, settings.disks());
     if (!dryRun.isGiven()) {
       rollout.finish();

@@ -299,7 +299,10 @@ record SetupPlanner(
   private String adviceForLostAddress(ClusterDefinition cluster, ClusterHost self)
       throws IOException {
     List<String> others =
-        cluster.hosts().stream().filter(one -> !one.equals(self)).map(ClusterHost::address).toList();
+        cluster.hosts().stream()
+            .filter(one -> !one.equals(self))
+            .map(ClusterHost::address)
+            .toList();
     Optional<String> found = network.resolve(self.name(), others);
     if (found.isEmpty() || !network.isLocal(found.get())) {
       found = network.ownAddressTowards(others);

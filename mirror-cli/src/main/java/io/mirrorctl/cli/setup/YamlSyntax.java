@@ -129,7 +129,8 @@ final class YamlSyntax implements SettingsSyntax {
 
     private void readEntries(YAMLParser parser) {
       checkArgument(
-          parser.currentToken() == JsonToken.START_OBJECT, "it has no lines of the form KEY: VALUE");
+          parser.currentToken() == JsonToken.START_OBJECT,
+          "it has no lines of the form KEY: VALUE");
       flow = text.charAt(offset(parser.currentTokenLocation())) == '{';
       while (parser.nextToken() != JsonToken.END_OBJECT) {
         Value key = scalar(parser);
@@ -143,8 +144,7 @@ final class YamlSyntax implements SettingsSyntax {
           values.add(whole);
         }
         checkArgument(
-            entries.put(key.meaning(), new Entry(key.start(), whole, shape, values))
-                == null,
+            entries.put(key.meaning(), new Entry(key.start(), whole, shape, values)) == null,
             "the key %s appears more than once",
             key.meaning());
       }
@@ -212,8 +212,7 @@ final class YamlSyntax implements SettingsSyntax {
     String withEntry(String entry) {
       List<Entry> all = List.copyOf(entries.values());
       if (!flow) {
-        return insertLine(
-            text, end, (all.isEmpty() ? "" : indent(all.getFirst().start())) + entry);
+        return insertLine(text, end, (all.isEmpty() ? "" : indent(all.getFirst().start())) + entry);
       }
       int last = all.isEmpty() ? end : all.getLast().whole().end();
       return splice(text, last, last, (all.isEmpty() ? "" : ", ") + entry);

@@ -85,7 +85,8 @@ class SetupCommandTest {
 
     @Override
     public List<InetAddress> addressesTowards(InetAddress other) {
-      return Streams.concat(Stream.of("fe80::1", "2001:db8::1"), addresses.stream(), moreAddresses.stream())
+      return Streams.concat(
+              Stream.of("fe80::1", "2001:db8::1"), addresses.stream(), moreAddresses.stream())
           .map(InetAddress::ofLiteral)
           .toList();
     }
@@ -396,7 +397,9 @@ class SetupCommandTest {
             CertificateFactory.getInstance("X.509")
                 .generateCertificate(
                     new ByteArrayInputStream(
-                        identity.substring(identity.indexOf("-----BEGIN CERT")).getBytes(ISO_8859_1)));
+                        identity
+                            .substring(identity.indexOf("-----BEGIN CERT"))
+                            .getBytes(ISO_8859_1)));
     assertThat(certificate.getSubjectAlternativeNames())
         .map(name -> (Object) name.get(1))
         .containsExactlyInAnyOrder("h2", "192.0.2.2", "192.0.2.12");
@@ -413,7 +416,8 @@ class SetupCommandTest {
     assertThat(h1.path(NODE)).content().contains("\"192.0.2.12\"").doesNotContain("192.0.2.2");
     assertThat(h1.path(MovedHosts.HOST_FILE)).content().endsWith("\n192.0.2.2=192.0.2.12\n");
     assertThat(h1.path(CLUSTER)).hasSameTextualContentAs(h2.path(CLUSTER));
-    assertThat(h1.setupWithoutChanges(2, "--hosts h1,h2,h3,h5=192.0.2.2")).contains("first address");
+    assertThat(h1.setupWithoutChanges(2, "--hosts h1,h2,h3,h5=192.0.2.2"))
+        .contains("first address");
 
     h2.addresses.clear();
     h2.addresses.add("192.0.2.2");
