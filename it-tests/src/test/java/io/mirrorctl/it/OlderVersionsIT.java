@@ -80,11 +80,13 @@ class OlderVersionsIT {
         awaitOlder(h2, "127.0.0.2 zookeeper null", "h1 node " + EARLIER);
 
         install("witness", Jvm.classPath(), LATER);
+        Tool query = Tool.of(command("witness", "status", "--socket", directory.resolve("none")));
+        // On an overloaded host, the command omits the note rather than wait for it.
         Tool.Output witness =
-            Tool.of(command("witness", "status", "--socket", directory.resolve("none")))
-                .runUnchecked();
+            await()
+                .atMost(TestTimeout.AFTER)
+                .until(query::runUnchecked, output -> output.err().contains("mirrorctl upgrade"));
         assertThat(witness.status()).isEqualTo(ExitCode.NO_NODE.code());
-        assertThat(witness.err()).contains("mirrorctl upgrade");
       }
     }
   }

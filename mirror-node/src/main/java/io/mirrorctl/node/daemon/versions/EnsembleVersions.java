@@ -27,6 +27,9 @@ import java.util.function.Supplier;
 public final class EnsembleVersions {
   private static final Duration INTERVAL = Duration.ofSeconds(10);
 
+  /** The interval while every server runs this node's build. Each query costs a TLS handshake. */
+  private static final Duration SETTLED_INTERVAL = Duration.ofMinutes(1);
+
   private final ZooKeeperOptions options;
   private final Supplier<Map<String, List<Endpoint>>> nodeAddresses;
   private final Env env;
@@ -63,19 +66,25 @@ public final class EnsembleVersions {
       addresses = nodeAddresses.get();
     }
     skipped = hosts;
-    dueMillis = env.millis() + INTERVAL.toMillis();
+    dueMillis = env.millis() + INTERVAL.toMillis(); // This applies if a query throws.
     List<RunningVersion> servers = new ArrayList<>();
     boolean isOwnEnsemble = false;
+    boolean isSettled = true;
     for (String server : EnsembleProbe.servers(options)) {
       String host = hostOf(server);
       if (hosts.contains(host)) {
         isOwnEnsemble = true;
-      } else if (EnsembleProbe.build(options, server).orElse(null)
-          instanceof ServerBuild(Optional<BuildIdentity> build)) {
-        isOwnEnsemble |= build.isPresent();
+        continue;
+      }
+      Optional<ServerBuild> response = EnsembleProbe.build(options, server);
+      Optional<BuildIdentity> build = response.flatMap(ServerBuild::build);
+      isOwnEnsemble |= build.isPresent();
+      isSettled &= build.equals(Optional.of(BuildIdentity.current()));
+      if (response.isPresent()) {
         servers.add(RunningVersion.of(host, ServiceKind.ZOOKEEPER, build));
       }
     }
+    dueMillis = env.millis() + (isSettled ? SETTLED_INTERVAL : INTERVAL).toMillis();
     found = isOwnEnsemble ? List.copyOf(servers) : List.of();
     return found;
   }
