@@ -20,7 +20,6 @@ import io.mirrorctl.core.resync.SyncThread;
 import java.io.IOException;
 import java.io.InterruptedIOException;
 import java.nio.ByteBuffer;
-import java.nio.channels.ClosedByInterruptException;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.ArrayList;
@@ -142,13 +141,13 @@ public final class LocalMirror implements Mirror {
         created.add(Files.createFile(disk));
         SparseFileInitializer.initialize(disk, Math.ceilDiv(size + metadata, 1 << 20) << 20);
       }
-    } catch (ClosedByInterruptException e) {
-      deleteAll(created);
-      throw (IOException)
-          new InterruptedIOException("interrupted while creating array " + spec.name())
-              .initCause(e);
     } catch (IOException e) {
       deleteAll(created);
+      if (Thread.currentThread().isInterrupted()) {
+        throw (IOException)
+            new InterruptedIOException("interrupted while creating array " + spec.name())
+                .initCause(e);
+      }
       throw ArrayException.failed(
           "the files of array %s cannot be created (%s); check that their directories exist and are writable"
               .formatted(spec.name(), e),
