@@ -293,6 +293,11 @@ public record AttachmentStateRecord(
     return running(process);
   }
 
+  /** Returns the supervisor of the attach service, if it holds this attachment and is running. */
+  Optional<ProcessHandle> serviceProcess() {
+    return service.flatMap(entry -> running(entry.process()));
+  }
+
   private static Optional<ProcessHandle> running(String process) {
     return ProcessHandle.of(Long.parseLong(process.substring(0, process.indexOf('@'))))
         .filter(handle -> handle.isAlive() && processIdentity(handle.pid()).equals(process));

@@ -4,6 +4,7 @@ import io.mirrorctl.attach.PrctlIoFlusherFlag;
 import io.mirrorctl.attach.worker.AttachWorkerMain;
 import io.mirrorctl.cli.attach.AttachServiceMain;
 import io.mirrorctl.cli.command.Mirrorctl;
+import io.mirrorctl.cli.host.EnvironmentFileChecker;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.answer.ExitCode;
 import java.io.PrintWriter;

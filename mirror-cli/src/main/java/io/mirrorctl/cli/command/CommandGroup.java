@@ -41,6 +41,7 @@ import io.mirrorctl.cli.setup.SetupCommand;
 import io.mirrorctl.cli.shutdown.OrderShutdownCommand;
 import io.mirrorctl.cli.simulate.SimulateCommand;
 import io.mirrorctl.cli.soak.SoakCommand;
+import io.mirrorctl.cli.upgrade.UpgradeCommand;
 import java.util.Arrays;
 import java.util.List;
 import picocli.CommandLine.Command;
@@ -83,6 +84,7 @@ public enum CommandGroup {
   SERVERS(
       "Servers",
       SetupCommand.class,
+      UpgradeCommand.class,
       NodeCommand.class,
       ConfigCommand.class,
       ServeDiskCommand.class,

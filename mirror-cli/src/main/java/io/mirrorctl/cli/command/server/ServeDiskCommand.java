@@ -3,6 +3,7 @@ package io.mirrorctl.cli.command.server;
 import io.mirrorctl.cli.command.base.DurationOptionParser;
 import io.mirrorctl.cli.command.base.ServerLifecycle;
 import io.mirrorctl.cli.command.base.Subcommand;
+import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.core.block.SizeLimitedFileIo;
 import io.mirrorctl.core.env.Env;
@@ -115,6 +116,11 @@ public final class ServeDiskCommand extends Subcommand {
 
   @Mixin private NbdListenOptions listenOptions;
 
+  @Option(
+      names = "--check",
+      description = "Validate the options and find the disk, without starting the server.")
+  private boolean check;
+
   @Override
   protected ExitCode run(Console console) throws IOException, InterruptedException {
     if (NbdUri.hasNbdScheme(disk)) {
@@ -125,6 +131,14 @@ public final class ServeDiskCommand extends Subcommand {
       return servePool(configured, console);
     }
     var tracker = new ExportedDiskTracker(configured, console);
+    if (check) {
+      // The state file is left alone, because a running server may still use its legacy location.
+      if (!Files.exists(tracker.disk())) {
+        throw new CommandException(
+            ExitCode.FAILED, tracker.disk() + " does not exist; connect the disk again");
+      }
+      return checkOptions(console);
+    }
     DiskServer.Config config = config(configured, tracker.disk());
     Duration rebuildTimeout = rebuildTimeout();
     NbdListenOptions.warnIfExposed(
@@ -147,6 +161,9 @@ public final class ServeDiskCommand extends Subcommand {
   private ExitCode servePool(Path directory, Console console)
       throws IOException, InterruptedException {
     PoolServer.Config config = poolConfig(directory);
+    if (check) {
+      return checkOptions(console);
+    }
     Duration rebuildTimeout = rebuildTimeout();
     NbdListenOptions.warnIfExposed(
         config.nbd().addresses(), config.nbd().tls(), config.nbd().allowed(), console);
@@ -156,6 +173,22 @@ public final class ServeDiskCommand extends Subcommand {
         GracefulServerShutdown.stop(
             server, () -> server.announceShutdown(rebuildTimeout), console));
     ServerLifecycle.serve(server.readyLine(), console);
+    return ExitCode.DONE;
+  }
+
+  private ExitCode checkOptions(Console console) throws IOException {
+    try {
+      var _ = nbdConfig();
+      var _ = http.address();
+      var _ = rebuildTimeout();
+    } catch (IllegalArgumentException e) {
+      throw usage("%s", e.getMessage());
+    }
+    console.print(
+        CommandOutputReport.builder()
+            .line("A server can start with these options.")
+            .data("usable", true)
+            .build());
     return ExitCode.DONE;
   }
 

@@ -2,6 +2,7 @@ package io.mirrorctl.cli.command.server;
 
 import io.mirrorctl.cli.command.base.ServerLifecycle;
 import io.mirrorctl.cli.command.base.Subcommand;
+import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.core.env.BackgroundTasks;
 import io.mirrorctl.core.env.Env;
@@ -12,6 +13,7 @@ import java.io.IOException;
 import java.nio.file.Path;
 import java.time.Duration;
 import picocli.CommandLine.Command;
+import picocli.CommandLine.Option;
 import picocli.CommandLine.Parameters;
 
 /**
@@ -49,8 +51,14 @@ public final class ZooKeeperCommand extends Subcommand {
   @Parameters(paramLabel = "FILE", description = "A standard zoo.cfg.")
   private Path file;
 
+  @Option(names = "--check", description = "Validate the file without starting the server.")
+  private boolean check;
+
   @Override
   protected ExitCode run(Console console) throws IOException, InterruptedException {
+    if (check) {
+      return checkFile(console);
+    }
     // This property avoids a deprecation warning from the JVM.
     System.setProperty("io.netty.noUnsafe", "true");
     System.setProperty(SERVER_LOG_PROPERTY, "true");
@@ -77,6 +85,20 @@ public final class ZooKeeperCommand extends Subcommand {
       env.sleep(POLL_INTERVAL);
     }
     ServerLifecycle.serve("ready serving=" + member.isServing(), console);
+    return ExitCode.DONE;
+  }
+
+  private ExitCode checkFile(Console console) {
+    try {
+      EnsembleMember.check(file);
+    } catch (IllegalArgumentException e) {
+      throw usage("%s", e.getMessage());
+    }
+    console.print(
+        CommandOutputReport.builder()
+            .line("A ZooKeeper server can start with this configuration.")
+            .data("usable", true)
+            .build());
     return ExitCode.DONE;
   }
 }

@@ -1,4 +1,4 @@
-package io.mirrorctl.cli;
+package io.mirrorctl.cli.host;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
@@ -18,9 +18,9 @@ import java.util.regex.Pattern;
  * without such a line might lack a restriction, such as {@code --allow}. The syntax is described in
  * {@code systemd.exec(5)}.
  */
-final class EnvironmentFileChecker {
+public final class EnvironmentFileChecker {
   /** The variable in which a unit names its file. */
-  static final String VARIABLE = "MIRRORCTL_ENVIRONMENT_FILE";
+  public static final String VARIABLE = "MIRRORCTL_ENVIRONMENT_FILE";
 
   /** The ways in which a setting gets lost. */
   enum Fault {
@@ -59,7 +59,7 @@ final class EnvironmentFileChecker {
   private EnvironmentFileChecker() {}
 
   /** Returns the error message for a faulty file. A missing file has no faults. */
-  static Optional<String> check(Path file) {
+  public static Optional<String> check(Path file) {
     try {
       return firstFinding(new String(Files.readAllBytes(file), UTF_8))
           .map(found -> "%s, line %d: %s".formatted(file, found.line(), found.fault().text));

@@ -1,11 +1,10 @@
-package io.mirrorctl.cli;
+package io.mirrorctl.cli.host;
 
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.junit.jupiter.params.provider.Arguments.arguments;
 
-import io.mirrorctl.cli.EnvironmentFileChecker.Fault;
-import io.mirrorctl.cli.EnvironmentFileChecker.Finding;
-import io.mirrorctl.cli.host.SystemdUnitEscaper;
+import io.mirrorctl.cli.host.EnvironmentFileChecker.Fault;
+import io.mirrorctl.cli.host.EnvironmentFileChecker.Finding;
 import java.nio.file.Path;
 import java.util.List;
 import java.util.stream.Stream;

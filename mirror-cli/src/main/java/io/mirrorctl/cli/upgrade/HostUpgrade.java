@@ -1,0 +1,322 @@
+package io.mirrorctl.cli.upgrade;
+
+import static java.util.Comparator.comparingInt;
+import static java.util.stream.Collectors.toSet;
+
+import io.mirrorctl.attach.AttachmentReloader.Supervisor;
+import io.mirrorctl.cli.host.HostSystem;
+import io.mirrorctl.cli.setup.SetupFileRefresher;
+import io.mirrorctl.cli.turn.UpgradeTurn;
+import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.daemon.ServiceKind;
+import io.mirrorctl.node.daemon.control.NodeClient;
+import io.mirrorctl.node.daemon.versions.HostService;
+import java.io.IOException;
+import java.nio.file.Path;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.Set;
+import java.util.function.Consumer;
+
+/**
+ * The steps that switch the services of this host to the installed version.
+ *
+ * <p>Threading: one thread.
+ */
+final class HostUpgrade {
+  private static final String SHUTDOWN_UNIT = "mirrorctl-shutdown.service";
+
+  /** The services that other hosts depend on, and which therefore restart only during a turn. */
+  private static final Map<ServiceKind, UpgradeTurn.Service> SERVERS =
+      Map.of(
+          ServiceKind.ZOOKEEPER, UpgradeTurn.Service.ZOOKEEPER,
+          ServiceKind.DISK_SERVER, UpgradeTurn.Service.DISK_SERVER,
+          ServiceKind.NODE, UpgradeTurn.Service.NODE);
+
+  private static final Set<ServiceKind> AUXILIARIES =
+      Set.of(ServiceKind.MONITOR, ServiceKind.SHUTDOWN);
+
+  /** The order of restarts. A node comes last, because it needs the other servers to start. */
+  private static final List<ServiceKind> ORDER =
+      List.of(
+          ServiceKind.ZOOKEEPER,
+          ServiceKind.DISK_SERVER,
+          ServiceKind.NODE,
+          ServiceKind.SHUTDOWN,
+          ServiceKind.MONITOR);
+
+  /** A step, which is reported when it begins. A dry run only reports it. */
+  record Step(String action, String target) {}
+
+  /**
+   * What the command has left to the operator.
+   *
+   * @param supervisors the outdated supervisors of attachments
+   * @param unmanaged the outdated services that no unit of mirrorctl runs, in the order of restarts
+   */
+  record Remainder(List<Supervisor> supervisors, List<HostService> unmanaged) {
+    boolean hasServer() {
+      return unmanaged.stream().anyMatch(service -> SERVERS.containsKey(service.kind()));
+    }
+  }
+
+  /** An outdated service, and the unit of mirrorctl that runs it. */
+  private record Outdated(HostService service, Optional<SystemdUnit> unit) {}
+
+  private record Server(UpgradeTurn.Service kind, SystemdUnit unit) {}
+
+  private final HostSystem host;
+  private final HostProcesses processes;
+  private final boolean dryRun;
+  private final Consumer<Step> steps;
+  private final Consumer<String> notes;
+  private final InstallationCheck installation;
+  private final ServerCheck settings;
+  private final UnitRestarter restarter;
+  private final AttachmentUpgrade attachments;
+
+  /**
+   * Prepares an upgrade.
+   *
+   * @param home the directory of the installed program
+   * @param timeout the limit for each wait
+   */
+  HostUpgrade(
+      HostSystem host,
+      HostProcesses processes,
+      Path home,
+      Optional<Duration> timeout,
+      boolean dryRun,
+      Consumer<Step> steps,
+      Consumer<String> notes) {
+    this.host = host;
+    this.processes = processes;
+    this.dryRun = dryRun;
+    this.steps = steps;
+    this.notes = notes;
+    this.installation = new InstallationCheck(host, home);
+    this.settings = new ServerCheck(host, notes);
+    this.restarter = new UnitRestarter(host, processes, timeout);
+    this.attachments = new AttachmentUpgrade(processes, timeout);
+  }
+
+  /** Performs the steps that are still needed. */
+  Remainder run(UpgradeTurn turn, List<NodeClient> nodes) throws IOException, InterruptedException {
+    loadInstallation();
+    Optional<SystemdUnit> unfinished = restarter.unfinished();
+    check(unfinished);
+    if (unfinished.isPresent()) {
+      resume(unfinished.get());
+    } else if (!dryRun) {
+      restarter.clear();
+    }
+    if (dryRun) {
+      previewServers(turn, unfinished);
+    } else {
+      restartServers(turn, nodes);
+    }
+    // A worker that fails to reload harms no other host, so it must not keep the turn reserved.
+    Optional<CommandException> failure = reloadAttachments();
+    if (!dryRun) {
+      turn.finish();
+    }
+    refreshSetupFiles();
+    restartAuxiliaries();
+    if (failure.isPresent()) {
+      throw failure.get();
+    }
+    return new Remainder(
+        attachments.outdated(),
+        outdated().stream().filter(one -> one.unit().isEmpty()).map(Outdated::service).toList());
+  }
+
+  /** Checks the installation, and makes systemd read its units. */
+  private void loadInstallation() throws IOException {
+    if (!host.runsSystemd()) {
+      return;
+    }
+    List<SystemdUnit> units = SystemdUnit.all(host);
+    for (SystemdUnit unit : units) {
+      if (!unit.isDown()) {
+        installation.checkLauncher(unit);
+      }
+    }
+    installation.checkCopiedUnits();
+    if (units.stream().anyMatch(unit -> unit.get("NeedDaemonReload").equals("yes"))) {
+      steps.accept(new Step("reload", "systemd"));
+      if (!dryRun) {
+        host.run("systemctl", "daemon-reload");
+      }
+    }
+  }
+
+  private void check(Optional<SystemdUnit> unfinished) throws IOException {
+    List<SystemdUnit> servers = outdatedServers().stream().map(Server::unit).toList();
+    for (SystemdUnit unit : servers) {
+      settings.check(unit);
+    }
+    if (unfinished.isPresent() && isServerUnit(unfinished.get())) {
+      settings.check(unfinished.get());
+    }
+    if (!servers.isEmpty() || !attachments.reloadable().isEmpty()) {
+      // A reload does not read these files, so a fault would appear only at the next boot.
+      for (SystemdUnit unit : SystemdUnit.all(host)) {
+        if (unit.name().startsWith("mirrorctl-attach@") && !unit.isDown()) {
+          settings.checkEnvironmentFiles(unit);
+        }
+      }
+    }
+  }
+
+  private boolean isServerUnit(SystemdUnit unit) {
+    return unit.command(host).orElse(List.of()).stream()
+        .anyMatch(Set.of("node", "serve-disk", "zookeeper")::contains);
+  }
+
+  /** Starting a service that is down needs no permission, and the turn cannot end without it. */
+  private void resume(SystemdUnit unit) throws IOException, InterruptedException {
+    steps.accept(new Step("start", unit.name()));
+    if (dryRun) {
+      return;
+    }
+    if (unit.hasJob()) {
+      restarter.await(unit.name());
+    } else {
+      restarter.restart(unit);
+    }
+    startShutdownService();
+  }
+
+  private void previewServers(UpgradeTurn turn, Optional<SystemdUnit> unfinished)
+      throws IOException, InterruptedException {
+    List<Server> servers = outdatedServers();
+    if (!servers.isEmpty() && unfinished.isEmpty()) {
+      turn.preview(kinds(servers)).forEach(reason -> notes.accept("it would wait: " + reason));
+    }
+    servers.forEach(server -> steps.accept(new Step("restart", server.unit().name())));
+    if (!servers.isEmpty()) {
+      startShutdownService();
+    }
+  }
+
+  private void restartServers(UpgradeTurn turn, List<NodeClient> nodes)
+      throws IOException, InterruptedException {
+    for (List<Server> left = outdatedServers(); !left.isEmpty(); left = outdatedServers()) {
+      Server next = left.getFirst();
+      turn.awaitPermission(kinds(left));
+      // The operator may have stopped or restarted the service during the wait.
+      if (isOutdated(next.unit())) {
+        InitiatorPaths paths =
+            InitiatorPaths.of(
+                processes, next.kind() == UpgradeTurn.Service.NODE ? nodes : List.of());
+        restart(next.unit());
+        startShutdownService();
+        paths.awaitReturn(notes);
+      }
+    }
+  }
+
+  private void restart(SystemdUnit unit) throws IOException, InterruptedException {
+    steps.accept(new Step("restart", unit.name()));
+    if (dryRun) {
+      return;
+    }
+    restarter.restart(unit);
+    if (isOutdated(unit)) {
+      throw new CommandException(
+          ExitCode.FAILED,
+          ("%1$s has restarted, but does not run the same program as this command; check its"
+                  + " command with systemctl cat %1$s, and then run mirrorctl upgrade to continue")
+              .formatted(unit.name()));
+    }
+  }
+
+  /** Reloads all attachments that can be reloaded, and returns the first failure. */
+  private Optional<CommandException> reloadAttachments() throws IOException, InterruptedException {
+    List<CommandException> failures = new ArrayList<>();
+    for (Supervisor supervisor : attachments.reloadable()) {
+      supervisor.arrays().forEach(array -> steps.accept(new Step("reload", "attachment " + array)));
+      try {
+        if (!dryRun) {
+          attachments.reload(supervisor);
+        }
+      } catch (CommandException e) {
+        failures.add(e);
+      }
+    }
+    failures.stream().skip(1).forEach(later -> notes.accept(String.valueOf(later.getMessage())));
+    return failures.stream().findFirst();
+  }
+
+  private void refreshSetupFiles() {
+    try {
+      SetupFileRefresher.refresh(host, dryRun)
+          .forEach(file -> steps.accept(new Step("write", file)));
+    } catch (IOException e) {
+      notes.accept("the files of setup were not updated: " + e.getMessage());
+    }
+  }
+
+  private void restartAuxiliaries() throws IOException, InterruptedException {
+    for (Outdated one : outdated()) {
+      if (AUXILIARIES.contains(one.service().kind()) && one.unit().isPresent()) {
+        restart(one.unit().get());
+      }
+    }
+  }
+
+  /** Every server wants this unit, which 0.4 lacks, but the restarts ignore such dependencies. */
+  private void startShutdownService() throws IOException {
+    SystemdUnit unit = SystemdUnit.named(host, SHUTDOWN_UNIT);
+    if (unit.isDown() && !unit.hasJob() && unit.get("LoadState").equals("loaded")) {
+      steps.accept(new Step("start", SHUTDOWN_UNIT));
+      if (!dryRun) {
+        host.run("systemctl", "start", "--no-block", SHUTDOWN_UNIT);
+      }
+    }
+  }
+
+  private static Set<UpgradeTurn.Service> kinds(List<Server> servers) {
+    return servers.stream().map(Server::kind).collect(toSet());
+  }
+
+  private boolean isOutdated(SystemdUnit unit) throws IOException {
+    return outdated().stream()
+        .flatMap(one -> one.unit().stream())
+        .anyMatch(current -> current.name().equals(unit.name()));
+  }
+
+  private List<Server> outdatedServers() throws IOException {
+    List<Server> servers = new ArrayList<>();
+    for (Outdated one : outdated()) {
+      UpgradeTurn.Service kind = SERVERS.get(one.service().kind());
+      if (kind != null) {
+        one.unit().ifPresent(unit -> servers.add(new Server(kind, unit)));
+      }
+    }
+    return servers;
+  }
+
+  /** Returns the outdated services in the order of their restarts, except those that stop. */
+  private List<Outdated> outdated() throws IOException {
+    List<HostService> services = processes.scan();
+    List<SystemdUnit> units = SystemdUnit.all(host);
+    return services.stream()
+        .filter(service -> !service.runsInstalled() && ORDER.contains(service.kind()))
+        .sorted(
+            comparingInt((HostService service) -> ORDER.indexOf(service.kind()))
+                .thenComparing(service -> service.unit().orElse("")))
+        .map(service ->
+            new Outdated(
+                service,
+                units.stream()
+                    .filter(unit -> service.unit().equals(Optional.of(unit.name())))
+                    .findAny()))
+        .filter(one -> one.unit().filter(unit -> unit.isStopping() || unit.isDown()).isEmpty())
+        .toList();
+  }
+}

@@ -1,0 +1,64 @@
+package io.mirrorctl.cli.command.server;
+
+import static org.assertj.core.api.Assertions.assertThat;
+
+import io.mirrorctl.cli.command.Mirrorctl;
+import java.io.IOException;
+import java.io.PrintWriter;
+import java.io.Writer;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.util.UUID;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
+
+/** Tests the option with which {@code upgrade} checks the settings of a server. */
+class CheckOptionTest {
+  @TempDir Path directory;
+
+  private static int check(String command) {
+    String[] arguments = (command + " --check").split(" ", -1);
+    var discarded = new PrintWriter(Writer.nullWriter());
+    return Mirrorctl.commandLineFor(arguments)
+        .setOut(discarded)
+        .setErr(discarded)
+        .execute(arguments);
+  }
+
+  @Test
+  void aDiskServerIsCheckedWithoutCreatingAnything() throws IOException {
+    Path disk = directory.resolve("disk");
+    String command = "serve-disk %s --nbd unix:%s".formatted(disk, directory.resolve("socket"));
+    assertThat(check(command)).isEqualTo(1);
+    Files.createFile(disk);
+
+    assertThat(check(command)).isZero();
+    assertThat(check(command + " --tls require")).isEqualTo(2);
+    assertThat(check(command + " --rebuild-wait soon")).isEqualTo(2);
+    assertThat(check("serve-disk " + disk)).isEqualTo(2);
+    assertThat(directory.toFile().list()).containsExactly("disk");
+  }
+
+  @Test
+  void aPoolServerMayStartWithoutItsPool() {
+    String command =
+        "serve-disk %s --nbd 127.0.0.1:0 --pool-uuid %s".formatted(directory, new UUID(1, 2));
+
+    assertThat(check(command)).isZero();
+    assertThat(check(command + " --force")).isEqualTo(2);
+  }
+
+  @Test
+  void aZooKeeperServerIsCheckedWithoutStartingIt() throws IOException {
+    Files.writeString(directory.resolve("myid"), "1\n");
+    String settings = "dataDir=%s\ninitLimit=5\nsyncLimit=5\nclientPort=1\n".formatted(directory);
+    Path file = Files.writeString(directory.resolve("zoo.cfg"), settings);
+    assertThat(check("zookeeper " + file)).isEqualTo(2);
+
+    Files.writeString(
+        file,
+        settings + "server.1=127.0.0.1:2:3\nserver.2=127.0.0.1:4:5\nserver.3=127.0.0.1:6:7\n");
+    assertThat(check("zookeeper " + file)).isZero();
+    assertThat(directory.toFile().list()).containsExactlyInAnyOrder("myid", "zoo.cfg");
+  }
+}

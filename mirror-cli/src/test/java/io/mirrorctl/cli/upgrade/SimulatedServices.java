@@ -1,0 +1,190 @@
+package io.mirrorctl.cli.upgrade;
+
+import io.mirrorctl.attach.AttachmentReloader.Supervisor;
+import io.mirrorctl.cli.host.HostSystem;
+import io.mirrorctl.node.daemon.ServiceKind;
+import io.mirrorctl.node.daemon.control.NodeClient;
+import io.mirrorctl.node.daemon.versions.HostService;
+import io.mirrorctl.node.targets.TargetStatus;
+import java.io.IOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.TreeMap;
+import java.util.function.Supplier;
+
+/** The units, processes and clock of a simulated host, whose services begin as outdated. */
+final class SimulatedServices implements HostProcesses {
+  /** A service. A restart takes a second. */
+  static final class Unit {
+    final ServiceKind kind;
+    final String command;
+    String state = "active";
+    String enablement = "enabled";
+    String environmentFile = "";
+    boolean installed;
+    long jobEnd = -1;
+
+    /** The state in which a restart ends: active, failed, auto-restart or start. */
+    String afterRestart = "active";
+
+    boolean restartsOldProgram;
+    boolean rejectsSettings;
+
+    Unit(ServiceKind kind, String command) {
+      this.kind = kind;
+      this.command = command;
+    }
+  }
+
+  final HostSystem host;
+  final Map<String, Unit> units = new TreeMap<>();
+  final List<HostService> others = new ArrayList<>();
+  final List<Supervisor> supervisors = new ArrayList<>();
+
+  /** Everything that has changed the host, in order. */
+  final List<String> events = new ArrayList<>();
+
+  final List<List<String>> checks = new ArrayList<>();
+  Supplier<List<TargetStatus>> targets = List::of;
+  Optional<String> reloadFailure = Optional.empty();
+
+  /** Whether the command dies at its next pause. */
+  boolean kill;
+
+  private long now;
+
+  SimulatedServices(Path root) throws IOException {
+    Files.createDirectories(root.resolve("run/systemd/system"));
+    host = new HostSystem(root, this::run);
+  }
+
+  Unit add(String name, ServiceKind kind, String arguments) {
+    var unit = new Unit(kind, "/usr/bin/mirrorctl " + arguments);
+    units.put(name + ".service", unit);
+    return unit;
+  }
+
+  void addProcess(ServiceKind kind, long pid, long parent) {
+    others.add(new HostService(kind, pid, parent, Optional.empty(), "", Optional.empty(), false));
+  }
+
+  void attach(String array, long pid, ServiceKind supervisor, boolean hasWorker) {
+    supervisors.add(
+        new Supervisor(
+            pid, supervisor == ServiceKind.ATTACH_SERVICE, List.of(array), Optional.empty()));
+    addProcess(supervisor, pid, 1);
+    if (hasWorker) {
+      addProcess(ServiceKind.ATTACH_WORKER, pid + 1, pid);
+    }
+  }
+
+  private String run(List<String> command) throws IOException {
+    if (command.getFirst().equals("systemd-run")) {
+      checks.add(command);
+      String checked = String.join(" ", command);
+      if (units.values().stream()
+          .anyMatch(unit -> unit.rejectsSettings && checked.contains(unit.command))) {
+        host.write("/run/mirrorctl-upgrade.check", "mirrorctl: unknown key colour\nUsage: ...\n");
+        throw new IOException("exit status 1");
+      }
+      return "";
+    }
+    String name = command.getLast();
+    if (command.get(1).equals("show")) {
+      return name.contains("*")
+          ? String.join("\n", units.keySet().stream().map(this::show).toList())
+          : show(name);
+    }
+    events.add(command.get(1) + " " + name.replace(".service", ""));
+    units.get(name).state = "deactivating";
+    units.get(name).jobEnd = now + 1000;
+    return "";
+  }
+
+  private String show(String name) {
+    Unit unit = units.get(name);
+    if (unit == null) {
+      return "Id=%s\nLoadState=not-found\nActiveState=inactive\n".formatted(name);
+    }
+    return """
+    Id=%s
+    LoadState=loaded
+    ActiveState=%s
+    SubState=%s
+    UnitFileState=%s
+    Job=%s
+    NRestarts=%s
+    ExecStart={ path=/usr/bin/mirrorctl ; argv[]=%s ; ignore_errors=no ; pid=7 ; status=0/0 }
+    MainPID=7
+    EnvironmentFiles=%s
+    """
+        .formatted(
+            name,
+            List.of("auto-restart", "start").contains(unit.state) ? "activating" : unit.state,
+            unit.state,
+            unit.enablement,
+            unit.jobEnd >= 0 || unit.state.equals("start") ? "17" : "",
+            unit.state.equals("auto-restart") ? now / 2000 : 0,
+            unit.command,
+            unit.environmentFile.isEmpty() ? "" : unit.environmentFile + " (ignore_errors=no)");
+  }
+
+  @Override
+  public List<HostService> scan() {
+    List<HostService> all = new ArrayList<>(others);
+    units.forEach((name, unit) -> {
+      if (List.of("active", "deactivating", "start").contains(unit.state)) {
+        all.add(
+            new HostService(
+                unit.kind, 7, 1, Optional.of(name), "", Optional.empty(), unit.installed));
+      }
+    });
+    return all;
+  }
+
+  @Override
+  public List<Supervisor> supervisors() {
+    return List.copyOf(supervisors);
+  }
+
+  @Override
+  public boolean reload(Supervisor supervisor) {
+    events.add("reload " + supervisor.arrays().getFirst());
+    supervisors.set(
+        supervisors.indexOf(supervisor),
+        new Supervisor(
+            supervisor.pid(), supervisor.isService(), supervisor.arrays(), reloadFailure));
+    others.removeIf(one -> reloadFailure.isEmpty() && one.parentPid() == supervisor.pid());
+    return true;
+  }
+
+  @Override
+  public List<TargetStatus> targets(NodeClient node) {
+    return targets.get();
+  }
+
+  @Override
+  public long millis() {
+    return now;
+  }
+
+  @Override
+  public void pause() {
+    if (kill) {
+      kill = false;
+      throw new IllegalStateException("killed");
+    }
+    now += 500;
+    for (Unit unit : units.values()) {
+      if (unit.jobEnd >= 0 && now >= unit.jobEnd) {
+        unit.jobEnd = -1;
+        unit.state = unit.afterRestart;
+        unit.installed = !unit.restartsOldProgram;
+      }
+    }
+  }
+}
