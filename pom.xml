@@ -397,6 +397,18 @@
           <groupId>org.apache.maven.plugins</groupId>
           <artifactId>maven-jar-plugin</artifactId>
           <version>3.5.0</version>
+          <executions>
+            <execution>
+              <id>default-jar</id>
+              <configuration>
+                <archive>
+                  <manifestEntries>
+                    <Automatic-Module-Name>${module.name}</Automatic-Module-Name>
+                  </manifestEntries>
+                </archive>
+              </configuration>
+            </execution>
+          </executions>
         </plugin>
       </plugins>
     </pluginManagement>
@@ -451,7 +463,7 @@
       </dependencies>
     </profile>
     <profile>
-      <!-- mvn package -Prelease builds the additional artifacts that are published.
+      <!-- This profile builds the additional artifacts that are published; "packaging/build" uses it for a release.
            mvn package javadoc:aggregate-no-fork -DskipTests -Prelease
            writes the Javadoc of all modules, with links between them. To publish to a directory: mvn deploy -Prelease
            -DskipTests -Dmaven.install.skip -DaltDeploymentRepository=here::file:///srv/maven
@@ -480,6 +492,17 @@
               <failOnWarnings>true</failOnWarnings>
               <quiet>true</quiet>
               <notimestamp>true</notimestamp>
+              <!-- The default footer claims a copyright with "All rights reserved". -->
+              <bottom>mirrorctl ${project.version}</bottom>
+              <!-- The jars of ZooKeeper share packages, so they cannot be on the module path. -->
+              <legacyMode>true</legacyMode>
+              <!-- The modules have no website to link to. -->
+              <detectOfflineLinks>false</detectOfflineLinks>
+              <additionalOptions>--no-fonts</additionalOptions>
+              <additionalJOptions>
+                <option>-J-XX:TieredStopAtLevel=1</option>
+                <option>-J-XX:+UseSerialGC</option>
+              </additionalJOptions>
             </configuration>
             <executions>
               <execution>
@@ -560,6 +583,8 @@
                   <compilerArgs combine.children="append">
                     <!-- NullAway checks the packages whose package-info.java has @NullMarked. -->
                     <arg>-Xplugin:ErrorProne ${nullaway.options} -Xep:NullAway:ERROR</arg>
+                    <!-- These findings would make the Javadoc of a release fail. -->
+                    <arg>-Xdoclint:all/protected,-missing</arg>
                   </compilerArgs>
                 </configuration>
               </execution>

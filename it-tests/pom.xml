@@ -11,6 +11,7 @@
   <description>Tests that need real processes, real clients and real peers</description>
 
   <properties>
+    <module.name>io.mirrorctl.it</module.name>
     <maven.deploy.skip>true</maven.deploy.skip>
     <!-- These tests start processes from the jars of the other modules, so they run after packaging. -->
     <test.phase>integration-test</test.phase>

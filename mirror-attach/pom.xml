@@ -11,6 +11,7 @@
   <description>The daemon that presents an array as a block device of the host</description>
 
   <properties>
+    <module.name>io.mirrorctl.attach</module.name>
     <test.forks>3</test.forks>
   </properties>
 

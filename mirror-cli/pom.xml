@@ -11,6 +11,7 @@
   <description>The mirrorctl command-line tool</description>
 
   <properties>
+    <module.name>io.mirrorctl.cli</module.name>
     <test.forks>4</test.forks>
   </properties>
 
@@ -77,7 +78,8 @@
     <plugins>
       <plugin>
         <!-- An unchanged jar keeps its old timestamp unless it is deleted first. The launcher would treat it as
-             outdated and start another Maven build, which would replace the jar while tests are using it. -->
+             outdated and start another Maven build, which would replace the jar while tests are using it. The jars
+             of other versions are deleted too, because the launcher and the packages would include them. -->
         <groupId>org.apache.maven.plugins</groupId>
         <artifactId>maven-clean-plugin</artifactId>
         <executions>
@@ -93,10 +95,33 @@
                 <fileset>
                   <directory>${project.build.directory}</directory>
                   <includes>
-                    <include>${project.build.finalName}.jar</include>
+                    <include>${project.artifactId}-*.jar</include>
+                    <include>lib/*.jar</include>
                   </includes>
                 </fileset>
               </filesets>
+            </configuration>
+          </execution>
+        </executions>
+      </plugin>
+      <plugin>
+        <!-- BuildIdentity reads this resource. -->
+        <groupId>org.codehaus.mojo</groupId>
+        <artifactId>exec-maven-plugin</artifactId>
+        <executions>
+          <execution>
+            <id>build-identity</id>
+            <phase>prepare-package</phase>
+            <goals>
+              <goal>exec</goal>
+            </goals>
+            <configuration>
+              <!-- The plugin's own outputFile would also receive warnings from standard error. -->
+              <executable>bash</executable>
+              <arguments>
+                <argument>-c</argument>
+                <argument>bash ../packaging/build-identity >target/classes/META-INF/mirrorctl-build</argument>
+              </arguments>
             </configuration>
           </execution>
         </executions>
@@ -138,6 +163,32 @@
   </build>
 
   <profiles>
+    <profile>
+      <id>release</id>
+      <build>
+        <plugins>
+          <plugin>
+            <!-- The packages ship this module and its runtime dependencies. -->
+            <groupId>org.cyclonedx</groupId>
+            <artifactId>cyclonedx-maven-plugin</artifactId>
+            <version>2.9.3</version>
+            <executions>
+              <execution>
+                <goals>
+                  <goal>makeBom</goal>
+                </goals>
+                <configuration>
+                  <projectType>application</projectType>
+                  <outputFormat>json</outputFormat>
+                  <includeProvidedScope>false</includeProvidedScope>
+                  <includeSystemScope>false</includeSystemScope>
+                </configuration>
+              </execution>
+            </executions>
+          </plugin>
+        </plugins>
+      </build>
+    </profile>
     <profile>
       <!-- With -Dmaven.test.skip, the test jars are not built. -->
       <id>tests</id>

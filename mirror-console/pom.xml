@@ -11,6 +11,7 @@
   <description>Base classes, output formats and progress reporting for all commands</description>
 
   <properties>
+    <module.name>io.mirrorctl.console</module.name>
     <test.forks>1</test.forks>
   </properties>
 

@@ -11,6 +11,7 @@
   <description>The mirror engine: on-disk format, member I/O, write-intent bitmap, array, resync</description>
 
   <properties>
+    <module.name>io.mirrorctl.core</module.name>
     <!-- These tests are CPU-bound, whereas those of other modules wait for sessions, leases and processes. -->
     <test.forks>4</test.forks>
   </properties>

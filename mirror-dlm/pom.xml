@@ -11,6 +11,7 @@
   <description>The lock manager: DLM modes, membership and broadcasts</description>
 
   <properties>
+    <module.name>io.mirrorctl.dlm</module.name>
     <test.forks>6</test.forks>
     <test.order>reversealphabetical</test.order>
   </properties>

@@ -11,6 +11,7 @@
   <description>The commands demo, simulate, soak and bench</description>
 
   <properties>
+    <module.name>io.mirrorctl.lab</module.name>
     <test.forks>1</test.forks>
   </properties>
 

@@ -8,9 +8,10 @@
   </parent>
   <artifactId>mirror-manual</artifactId>
   <name>mirror-manual</name>
-  <description>Build tools that generate the manual pages and the reference pages</description>
+  <description>Build tools that generate the manual pages, the reference pages, and the notices and SBOM of a package</description>
 
   <properties>
+    <module.name>io.mirrorctl.manual</module.name>
     <maven.install.skip>true</maven.install.skip>
     <maven.deploy.skip>true</maven.deploy.skip>
     <test.forks>1</test.forks>

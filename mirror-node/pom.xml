@@ -10,6 +10,10 @@
   <name>mirror-node</name>
   <description>The node, which runs standalone or clustered arrays and the servers that export them</description>
 
+  <properties>
+    <module.name>io.mirrorctl.node</module.name>
+  </properties>
+
   <dependencies>
     <dependency>
       <groupId>io.mirrorctl</groupId>

@@ -10,6 +10,10 @@
   <name>mirror-protocols</name>
   <description>NBD, SCSI, iSCSI and the interlink between heads, for any block device</description>
 
+  <properties>
+    <module.name>io.mirrorctl.protocols</module.name>
+  </properties>
+
   <dependencies>
     <dependency>
       <groupId>io.mirrorctl</groupId>

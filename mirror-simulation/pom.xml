@@ -10,6 +10,10 @@
   <name>mirror-simulation</name>
   <description>Simulated disks and clusters, for tests and for mirrorctl simulate</description>
 
+  <properties>
+    <module.name>io.mirrorctl.simulation</module.name>
+  </properties>
+
   <!-- The tests of mirror-core and mirror-dlm need the simulators, but this module depends on both, and Maven allows no
        cycle. Those two modules therefore compile these sources with their tests, which include the simulators' own. -->
 

@@ -113,6 +113,32 @@ class LauncherIT {
   }
 
   @Test
+  void aNewCommitIsReportedWithoutABuild() throws IOException {
+    jdk(jvms.resolve("jdk-25"), "25.0.3");
+    maven();
+    Path identity = Files.createDirectory(checkout.resolve("packaging")).resolve("build-identity");
+
+    for (String build : List.of("0.5.0+20270101000000.gaa", "0.5.0+20270101000001.gbb")) {
+      program(identity, "echo " + build);
+      assertThat(mirrorctl("--version").run().out()).contains("-Dmirrorctl.build=" + build);
+    }
+    assertThat(builds()).isEqualTo(1);
+  }
+
+  @Test
+  void theJarsOfSourcesAndJavadocAreNotTheProgram() throws IOException {
+    jdk(jvms.resolve("jdk-25"), "25.0.3");
+    maven();
+    Path target = Files.createDirectories(checkout.resolve("mirror-cli/target/lib")).getParent();
+    Files.writeString(target.resolve("mirror-cli-1-sources.jar"), "sources");
+    Files.writeString(target.resolve("mirror-cli-1-javadoc.jar"), "Javadoc");
+
+    mirrorctl("status").run();
+
+    assertThat(target.resolve("run/current/mirror-cli.jar")).hasContent("jar");
+  }
+
+  @Test
   void shellCompletionDoesNotWaitForABuild() throws IOException {
     jdk(jvms.resolve("jdk-25"), "25.0.3");
     maven();

@@ -230,8 +230,8 @@ public final class MirrorNode implements Closeable {
    * All nodes of the cluster start it, now and after a restart. The call succeeds if the same
    * volume already exists, so it can be repeated after any failure.
    *
-   * <p>A standalone node needs a {@linkplain io.mirrorctl.node.daemon.ScanConfig#withLast state file}, next to which it
-   * records its volumes.
+   * <p>A standalone node needs a {@linkplain io.mirrorctl.node.daemon.ScanConfig#withLast state
+   * file}, next to which it records its volumes.
    */
   public VolumeChange.Created createVolume(VolumeChange.Create request) throws IOException {
     return node.execute(request);

@@ -1,6 +1,7 @@
 package io.mirrorctl.node.daemon.process;
 
 import com.google.common.collect.ImmutableList;
+import io.mirrorctl.core.env.BuildIdentity;
 import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.List;
@@ -9,7 +10,7 @@ import java.util.regex.Pattern;
 
 /**
  * Builds the command line for another {@code mirrorctl} process. That process uses the same Java
- * runtime and class path as this one.
+ * runtime and class path as this one, and reports the same build.
  */
 public final class JavaCommandLine {
   /** The garbage collector option for processes with a small heap. */
@@ -44,6 +45,7 @@ public final class JavaCommandLine {
     List<String> command = new ArrayList<>();
     command.add(Path.of(System.getProperty("java.home"), "bin", "java").toString());
     command.add("--enable-native-access=ALL-UNNAMED");
+    command.add("-D" + BuildIdentity.PROPERTY + "=" + BuildIdentity.current());
     command.addAll(options);
     String chosen =
         "%s %s %s"

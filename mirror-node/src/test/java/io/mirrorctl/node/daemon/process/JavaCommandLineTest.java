@@ -2,12 +2,19 @@ package io.mirrorctl.node.daemon.process;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
+import io.mirrorctl.core.env.BuildIdentity;
 import java.util.List;
 import java.util.Map;
 import org.junit.jupiter.api.Test;
 
 class JavaCommandLineTest {
   private static final List<String> NODE = List.of("node");
+
+  @Test
+  void aChildReportsTheBuildOfItsParent() {
+    assertThat(JavaCommandLine.command(List.of(), NODE, Map.of()))
+        .containsSubsequence("-Dmirrorctl.build=" + BuildIdentity.current(), "-cp");
+  }
 
   @Test
   void aUserSelectedCollectorReplacesTheDefault() {
