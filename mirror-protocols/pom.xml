@@ -19,6 +19,11 @@
       <groupId>io.mirrorctl</groupId>
       <artifactId>mirror-core</artifactId>
     </dependency>
+    <!-- Maven prefers a direct dependency to the older version that an application's Curator brings. -->
+    <dependency>
+      <groupId>com.google.guava</groupId>
+      <artifactId>guava</artifactId>
+    </dependency>
     <dependency>
       <groupId>io.mirrorctl</groupId>
       <artifactId>mirror-dlm</artifactId>

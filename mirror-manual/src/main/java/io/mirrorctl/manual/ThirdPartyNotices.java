@@ -42,17 +42,18 @@ public final class ThirdPartyNotices {
     var out =
         new StringBuilder(
             """
-      Third-party software in mirrorctl
+            Third-party software in mirrorctl
 
-      The packages contain the following software, which remains under its own licenses. The text of
-      Apache-2.0 is also the license of mirrorctl itself.
+            The packages contain the following software, which remains under its own licenses. The text of
+            Apache-2.0 is also the license of mirrorctl itself.
 
-      The Java runtime is OpenJDK %s from %s.
-      Its license is GPL-2.0 with the Classpath exception. The directory java/legal of the installed
-      program contains that license, and the notices of the software that the runtime includes.
+            The Java runtime is OpenJDK %s from %s.
+            Its license is GPL-2.0 with the Classpath exception. The directory java/legal of the installed
+            program contains that license, and the notices of the software that the runtime includes.
 
-      """.formatted(
-                contents.runtime("JAVA_RUNTIME_VERSION"), contents.runtime("IMPLEMENTOR")));
+            """
+                .formatted(
+                    contents.runtime("JAVA_RUNTIME_VERSION"), contents.runtime("IMPLEMENTOR")));
     notices.addRuntime(contents);
     for (Path jar : contents.jars()) {
       if (PackageContents.isThirdParty(jar)) {
