@@ -1,7 +1,7 @@
 # shellcheck shell=bash disable=SC2154  # try-cluster defines the variables.
 # address: two hosts of a cluster with TLS get new addresses under a verifying writer. A host with disks moves during a
 # reboot, and the host with the mount moves while it runs. The hosts have their own settings for HTTP and iSCSI, and the
-# cluster has a volume and an array of whole disks.
+# cluster has a volume and an array of whole disks. Finally, the hosts with the disks are removed.
 
 await_copies() {
   local host
@@ -68,4 +68,11 @@ address() {
   await_writes
   check_own_settings h3 192.0.2.13
   verify_data
+
+  step "a removal keeps the settings, and the last copy of a snapshot needs --force"
+  on h3 'mirrorctl snapshot vol@last; mirrorctl detach vol --forget; mirrorctl stop vol --forget; mirrorctl stop whole --forget'
+  on h1 'mirrorctl setup --remove --force'
+  await "the refusal" on h2 'mirrorctl setup --remove --dry-run 2>&1 | grep "last available copy of vol@last"'
+  refused h2 'add --force' 'mirrorctl setup --remove'
+  on h2 'mirrorctl setup --remove --force; grep ^http: /etc/mirrorctl/node.yaml; mount -o ro /dev/sdb /mnt; ls /mnt/vol@last.*.img; umount /mnt'
 }
