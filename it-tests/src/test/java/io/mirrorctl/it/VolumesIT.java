@@ -10,6 +10,7 @@ import io.mirrorctl.core.block.HostPrerequisites;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.MdUuid;
+import io.mirrorctl.core.pool.MountedImage;
 import io.mirrorctl.core.pool.PoolMarker;
 import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
 import io.mirrorctl.nbd.server.NbdServerConfig;
@@ -20,6 +21,7 @@ import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.PoolConfig;
 import io.mirrorctl.node.daemon.ScanConfig;
+import io.mirrorctl.node.daemon.SnapshotDetail;
 import io.mirrorctl.node.daemon.VolumeChange;
 import io.mirrorctl.node.daemon.VolumeConfig;
 import io.mirrorctl.node.daemon.process.PoolServer;
@@ -32,6 +34,7 @@ import java.util.List;
 import java.util.Optional;
 import java.util.OptionalDouble;
 import java.util.UUID;
+import java.util.concurrent.Callable;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import org.junit.jupiter.api.Tag;
@@ -146,8 +149,62 @@ class VolumesIT {
 
   @Test
   void anEarlierNodeRunsBesideVolumesAndPreventsNewOnes() throws Exception {
+    besideAPool(
+        Files.createDirectory(directory.resolve("a")),
+        (node, earlier) -> {
+          node.createVolume(DB.withPools("a"));
+          write(node, 7);
+          try (NodeProcess released = earlier.call()) {
+            assertThat(ClusterNodes.ask(released, new NodeRequest.Status())).isEmpty();
+            assertThatThrownBy(
+                    () -> node.createVolume(VolumeChange.Create.of("web", 4 << 20).withMembers(1)))
+                .hasMessageContaining("n2");
+            node.growVolume("db", 32 << 20);
+            assertThat(read(node)).isEqualTo(7);
+            assertThat(node.deleteVolume("db").pendingFiles()).isEmpty();
+            assertThat(released.terminate()).as(released.log()).isZero();
+          }
+        });
+  }
+
+  @Test
+  void anEarlierNodeRunsBesideSnapshotsAndPreventsThoseOfAVolumeThatItUses() throws Exception {
+    HostPrerequisites.requireRoot();
+    try (MountedImage xfs = MountedImage.create(directory, "xfs", 512)) {
+      besideAPool(
+          xfs.directory(),
+          (node, earlier) -> {
+            String member = node.createVolume(DB.withPools("a")).members().getFirst().disk();
+            SnapshotDetail before = node.createSnapshot("db@before");
+            try (NodeProcess released = earlier.call()) {
+              SnapshotDetail beside = node.createSnapshot("db@beside");
+
+              ClusterNodes.ask(released, NodeRequest.Assemble.of("old", List.of(member)));
+              assertThatThrownBy(() -> node.createSnapshot("db@refused"))
+                  .isInstanceOf(ArrayException.class)
+                  .hasMessageContaining("upgrade");
+              assertThat(node.snapshots())
+                  .extracting(SnapshotDetail::uuid)
+                  .containsExactly(before.uuid(), beside.uuid());
+              write(node, 7);
+              assertThat(read(node)).isEqualTo(7);
+              assertThat(ClusterNodes.detail(released, "old").slots()).hasSize(2);
+
+              ClusterNodes.ask(released, new NodeRequest.Stop("old"));
+              var _ = node.createSnapshot("db@refused");
+              assertThat(released.terminate()).as(released.log()).isZero();
+            }
+          });
+    }
+  }
+
+  private interface MixedCluster {
+    /** Runs a test with a current node, and a way to start a node of the fourth release. */
+    void run(MirrorNode node, Callable<NodeProcess> earlier) throws Exception;
+  }
+
+  private void besideAPool(Path files, MixedCluster test) throws Exception {
     ReleasedProgram old = ReleasedProgram.of(ReleasedProgram.FOURTH);
-    Path files = Files.createDirectory(directory.resolve("a"));
     UUID pool =
         PoolMarker.adopt(files, Optional.of("c"), OptionalDouble.empty(), Env.system()).uuid();
     Path socket = directory.resolve("pool.sock");
@@ -167,19 +224,9 @@ class VolumesIT {
                     .withVolumes(
                         VolumeConfig.of(
                             new PoolConfig("a", pool, "nbd+unix:///?socket=" + socket))))) {
-      node.createVolume(DB.withPools("a"));
-      write(node, 7);
-      try (NodeProcess released =
-          startReleased(old, "n2", "--cluster=c", "--zookeeper", zookeeper.connectString())) {
-        assertThat(ClusterNodes.ask(released, new NodeRequest.Status())).isEmpty();
-        assertThatThrownBy(
-                () -> node.createVolume(VolumeChange.Create.of("web", 4 << 20).withMembers(1)))
-            .hasMessageContaining("n2");
-        node.growVolume("db", 32 << 20);
-        assertThat(read(node)).isEqualTo(7);
-        assertThat(node.deleteVolume("db").pendingFiles()).isEmpty();
-        assertThat(released.terminate()).as(released.log()).isZero();
-      }
+      test.run(
+          node,
+          () -> startReleased(old, "n2", "--cluster=c", "--zookeeper", zookeeper.connectString()));
     }
   }
 }
