@@ -70,10 +70,8 @@ record FacadeLayer(SyncWork sync, Scrubbing scrubbing, Members disks, AutomaticR
             context.env(),
             membership.removedDisks(),
             control,
-            management.diskInitializer(),
-            management.reAddEligibility(),
-            new RemovalGuard(context.name(), damage),
-            management.resizer());
+            management,
+            new RemovalGuard(context.name(), damage));
     var reAdd =
         new AutomaticReAdd(
             context.name(),

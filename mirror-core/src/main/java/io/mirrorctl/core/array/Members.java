@@ -4,6 +4,7 @@ import com.google.common.collect.ImmutableList;
 import io.mirrorctl.core.array.internal.io.RangeLock;
 import io.mirrorctl.core.array.internal.management.ArrayResizer;
 import io.mirrorctl.core.array.internal.management.DiskBeingAdded;
+import io.mirrorctl.core.array.internal.management.ManagementLayer;
 import io.mirrorctl.core.array.internal.management.NewMemberDiskInitializer;
 import io.mirrorctl.core.array.internal.management.ReAddCommands;
 import io.mirrorctl.core.array.internal.management.ReAddEligibility;
@@ -91,10 +92,8 @@ public final class Members {
       Env env,
       RemovedDiskIoTracker removedDisks,
       ArrayControl control,
-      NewMemberDiskInitializer diskInitializer,
-      ReAddEligibility reAddEligibility,
-      RemovalGuard removalGuard,
-      ArrayResizer resizer) {
+      ManagementLayer management,
+      RemovalGuard removalGuard) {
     this.access = access;
     this.maxSectorSize = maxSectorSize;
     this.rangeLock = rangeLock;
@@ -106,10 +105,10 @@ public final class Members {
     this.cluster = cluster;
     this.removedDisks = removedDisks;
     this.control = control;
-    this.diskInitializer = diskInitializer;
-    this.reAddEligibility = reAddEligibility;
+    this.diskInitializer = management.diskInitializer();
+    this.reAddEligibility = management.reAddEligibility();
     this.removalGuard = removalGuard;
-    this.resizer = resizer;
+    this.resizer = management.resizer();
     this.env = env;
   }
 
