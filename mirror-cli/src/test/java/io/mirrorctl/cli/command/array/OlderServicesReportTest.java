@@ -5,6 +5,8 @@ import static io.mirrorctl.node.daemon.ServiceKind.DISK_SERVER;
 import static io.mirrorctl.node.daemon.ServiceKind.NODE;
 import static org.assertj.core.api.Assertions.assertThat;
 
+import io.mirrorctl.cli.output.CommandOutputReport;
+import io.mirrorctl.core.Manual;
 import io.mirrorctl.core.env.BuildIdentity;
 import io.mirrorctl.node.daemon.ClusterVersions;
 import io.mirrorctl.node.daemon.RunningVersion;
@@ -26,6 +28,21 @@ class OlderServicesReportTest {
   private static OlderServicesReport report(
       BuildIdentity installed, List<HostService> local, RunningVersion... reported) {
     return OlderServicesReport.of(installed, local, new ClusterVersions("h1", List.of(reported)));
+  }
+
+  @Test
+  void theManualShowsWhatIsPrinted() {
+    OlderServicesReport report =
+        report(
+            new BuildIdentity("0.5.0+20261230061456.g94472b2d5abc"),
+            List.of(),
+            new RunningVersion("h1", "attach-worker", "vol", 7, Optional.empty()),
+            RunningVersion.of("h2", NODE, Optional.empty()),
+            RunningVersion.of("h2", ServiceKind.ZOOKEEPER, Optional.empty()));
+    assertThat(report.text().parts())
+        .map(part -> ((CommandOutputReport.Line) part).text())
+        .containsExactlyElementsOf(
+            ("\n" + Manual.block("monitoring.md", "run an older version")).lines().toList());
   }
 
   @Test
