@@ -4,7 +4,7 @@
 # these hosts. The iSCSI initiator is this machine's QEMU (qemu-system-x86 and qemu-block-extra), in the network of h3.
 
 # shellcheck disable=SC2034  # test-hosts.sh reads these.
-extra_packages=(iproute2 keepalived netcat-openbsd) logged_units=(keepalived) disk_size=1G usr_copy_options=(--link)
+extra_packages=(iproute2 keepalived netcat-openbsd) logged_units=(keepalived) disk_size=2G usr_copy_options=(--link)
 readonly iqn=iqn.2026-01.com.example
 # The pages export vol, which is mounted here.
 readonly as_lun='s/ vol\b/ lun/'
