@@ -62,6 +62,18 @@ final class RestartVerdict {
           "the hosts cannot take turns, because no file in /etc/mirrorctl names the cluster's"
               + " ZooKeeper servers; move the cluster settings into the node's .yaml file");
     }
+    if (survey.servers().isEmpty()
+        && survey.nodes().isEmpty()
+        && survey.silent().isEmpty()
+        && survey.tooOld().isEmpty()
+        && (services.contains(Service.ZOOKEEPER) || services.contains(Service.DISK_SERVER))) {
+      add(
+          Effect.REFUSE,
+          "no-reservation",
+          "this host cannot check who uses its servers, because no node answers here and no file in"
+              + " /etc/mirrorctl names a cluster; copy the keys cluster and zookeeper* of a node to"
+              + " /etc/mirrorctl/shutdown.yaml, or start this host's node");
+    }
     if (!survey.tooOld().isEmpty()) {
       add(
           Effect.REFUSE,

@@ -151,6 +151,17 @@ class RestartVerdictTest {
   }
 
   @Test
+  void serversAreNotRestartedBlindlyOnAHostThatKnowsNeitherANodeNorACluster() {
+    servers.clear();
+    knownNodes = Set.of();
+    assertThat(verdict(DISK_SERVER)).containsExactly("REFUSE no-reservation");
+    assertThat(verdict(ZOOKEEPER)).containsExactly("REFUSE no-reservation");
+    assertThat(verdict(NODE)).isEmpty();
+    run(2, List.of(OWN, SECOND), List.of(OWN, SECOND));
+    assertThat(verdict(DISK_SERVER)).as("with a standalone node").isEmpty();
+  }
+
+  @Test
   void aTurnEndsWhenThisHostHasRecoveredInEveryView() {
     List<String> disks = List.of(OWN, SECOND, THIRD);
     run(3, disks, disks);
