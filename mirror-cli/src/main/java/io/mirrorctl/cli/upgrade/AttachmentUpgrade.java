@@ -7,6 +7,7 @@ import io.mirrorctl.node.daemon.ServiceKind;
 import io.mirrorctl.node.daemon.versions.HostService;
 import java.io.IOException;
 import java.time.Duration;
+import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
 
@@ -30,7 +31,15 @@ record AttachmentUpgrade(HostProcesses processes, Optional<Duration> timeout) {
   /** Returns the supervisors that are outdated themselves. */
   List<Supervisor> outdated() throws IOException {
     List<HostService> running = processes.scan();
-    return processes.supervisors().stream()
+    List<Supervisor> all = new ArrayList<>(processes.supervisors());
+    for (HostService one : running) {
+      // The attach service of a standby holds no array.
+      if (one.kind() == ServiceKind.ATTACH_SERVICE
+          && all.stream().noneMatch(supervisor -> supervisor.pid() == one.pid())) {
+        all.add(new Supervisor(one.pid(), true, List.of(), Optional.empty()));
+      }
+    }
+    return all.stream()
         .filter(supervisor ->
             running.stream().anyMatch(one -> one.pid() == supervisor.pid() && !one.runsInstalled()))
         .toList();

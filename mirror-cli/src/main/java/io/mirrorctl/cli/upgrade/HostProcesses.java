@@ -2,6 +2,7 @@ package io.mirrorctl.cli.upgrade;
 
 import io.mirrorctl.attach.AttachmentReloader;
 import io.mirrorctl.attach.AttachmentReloader.Supervisor;
+import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.control.NodeClient;
@@ -11,6 +12,7 @@ import io.mirrorctl.node.targets.TargetStatus;
 import java.io.IOException;
 import java.time.Duration;
 import java.util.List;
+import java.util.concurrent.FutureTask;
 
 /** The running processes of mirrorctl on this host. */
 interface HostProcesses {
@@ -32,8 +34,13 @@ interface HostProcesses {
   /** Waits before a check is repeated. */
   void pause() throws InterruptedException;
 
-  /** The real processes. */
-  record Live(Env env) implements HostProcesses {
+  /**
+   * The real processes.
+   *
+   * @param nodeTimeout the limit for a request, because a node that is waiting for ZooKeeper
+   *     accepts a connection, but never responds
+   */
+  record Live(Env env, Duration nodeTimeout) implements HostProcesses {
     @Override
     public List<HostService> scan() throws IOException {
       return HostServices.ofThisProgram().scan();
@@ -51,7 +58,13 @@ interface HostProcesses {
 
     @Override
     public List<TargetStatus> targets(NodeClient node) throws IOException, InterruptedException {
-      return node.call(new NodeRequest.Targets());
+      var query = new FutureTask<>(() -> node.call(new NodeRequest.Targets()));
+      env.io().execute(query);
+      try {
+        return Await.response(query, nodeTimeout, "listing the iSCSI targets");
+      } finally {
+        query.cancel(true);
+      }
     }
 
     @Override

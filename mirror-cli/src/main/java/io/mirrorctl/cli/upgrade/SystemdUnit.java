@@ -17,7 +17,7 @@ record SystemdUnit(ImmutableListMultimap<String, String> properties) {
   private static final String PROPERTIES =
       "--property=Id,LoadState,ActiveState,SubState,UnitFileState,Job,MainPID,NRestarts,"
           + "NeedDaemonReload,ExecStart,Environment,EnvironmentFiles,User,Group,WorkingDirectory,"
-          + "TriggeredBy";
+          + "TriggeredBy,ActiveEnterTimestampMonotonic";
 
   private static final Pattern COMMAND = Pattern.compile("argv\\[]=(.*?) ; ignore_errors=");
 
@@ -74,6 +74,11 @@ record SystemdUnit(ImmutableListMultimap<String, String> properties) {
   /** Returns whether a start, stop or restart is queued or in progress. */
   boolean hasJob() {
     return !List.of("", "0").contains(get("Job"));
+  }
+
+  /** Returns when the unit last became active, or 0 if systemd does not know. */
+  long activeSince() {
+    return number("ActiveEnterTimestampMonotonic");
   }
 
   /** Returns a number, such as {@code MainPID}, or 0 if the unit lacks the property. */

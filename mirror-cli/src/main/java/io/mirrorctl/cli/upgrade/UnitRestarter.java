@@ -1,6 +1,9 @@
 package io.mirrorctl.cli.upgrade;
 
+import static java.util.Objects.requireNonNullElse;
+
 import com.google.common.base.Splitter;
+import com.google.common.primitives.Longs;
 import io.mirrorctl.cli.host.HostSystem;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
@@ -28,18 +31,21 @@ record UnitRestarter(HostSystem host, HostProcesses processes, Optional<Duration
 
   /**
    * Returns the unit whose restart an earlier command has not completed, unless the operator has
-   * disabled or masked it since.
+   * disabled or masked it since, or has stopped it after it had come back.
    */
   Optional<SystemdUnit> unfinished() throws IOException {
     List<String> words = Splitter.on(' ').splitToList(host.read(RECORD).orElse(""));
-    if (words.size() != 2) {
+    if (words.size() != 3) {
       return Optional.empty();
     }
     SystemdUnit unit = SystemdUnit.named(host, words.getFirst());
     String enablement = unit.get("UnitFileState");
+    boolean cameBack = unit.activeSince() > requireNonNullElse(Longs.tryParse(words.getLast()), 0L);
+    boolean stopped = unit.isStopping() || unit.get("ActiveState").equals("inactive");
     return Optional.of(unit)
+        .filter(_ -> !(cameBack && stopped))
         .filter(_ -> unit.hasJob() || !unit.isActive())
-        .filter(_ -> enablement.equals(words.getLast()) || enablement.startsWith("enabled"));
+        .filter(_ -> enablement.equals(words.get(1)) || enablement.startsWith("enabled"));
   }
 
   /** Forgets the last restart. */
@@ -53,7 +59,7 @@ record UnitRestarter(HostSystem host, HostProcesses processes, Optional<Duration
    * @throws CommandException if the service does not come back
    */
   void restart(SystemdUnit unit) throws IOException, InterruptedException {
-    host.write(RECORD, unit.name() + " " + unit.get("UnitFileState"));
+    host.write(RECORD, "%s %s %s".formatted(unit.name(), unit.get("UnitFileState"), unit.activeSince()));
     // By default, systemd would also restart the units that require this one, such as a mount.
     host.run("systemctl", "restart", "--no-block", "--job-mode=ignore-requirements", unit.name());
     await(unit.name());

@@ -8,6 +8,7 @@ import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.cli.turn.HostUpgradeTurn;
 import io.mirrorctl.cli.turn.UpgradeTurn;
 import io.mirrorctl.core.block.LockFile;
+import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.BuildIdentity;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.answer.CommandException;
@@ -82,7 +83,7 @@ public final class UpgradeCommand extends Subcommand {
   UpgradeCommand() {
     this(
         HostSystem.local(),
-        new HostProcesses.Live(Env.system()),
+        new HostProcesses.Live(Env.system(), Await.DEFAULT_TIMEOUT),
         HostUpgradeTurn::open,
         Path.of(System.getProperty("java.class.path")).toAbsolutePath().resolveSibling(""));
   }

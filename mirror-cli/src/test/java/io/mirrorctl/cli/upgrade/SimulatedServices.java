@@ -27,6 +27,7 @@ final class SimulatedServices implements HostProcesses {
     String environmentFile = "";
     boolean installed;
     long jobEnd = -1;
+    long activeSince = 1;
 
     /** The state in which a restart ends: active, failed, auto-restart or start. */
     String afterRestart = "active";
@@ -118,6 +119,7 @@ final class SimulatedServices implements HostProcesses {
     UnitFileState=%s
     Job=%s
     NRestarts=%s
+    ActiveEnterTimestampMonotonic=%s
     ExecStart={ path=/usr/bin/mirrorctl ; argv[]=%s ; ignore_errors=no ; pid=7 ; status=0/0 }
     MainPID=7
     EnvironmentFiles=%s
@@ -129,6 +131,7 @@ final class SimulatedServices implements HostProcesses {
             unit.enablement,
             unit.jobEnd >= 0 || unit.state.equals("start") ? "17" : "",
             unit.state.equals("auto-restart") ? now / 2000 : 0,
+            unit.activeSince,
             unit.command,
             unit.environmentFile.isEmpty() ? "" : unit.environmentFile + " (ignore_errors=no)");
   }
@@ -183,6 +186,7 @@ final class SimulatedServices implements HostProcesses {
       if (unit.jobEnd >= 0 && now >= unit.jobEnd) {
         unit.jobEnd = -1;
         unit.state = unit.afterRestart;
+        unit.activeSince = unit.state.equals("active") ? now : unit.activeSince;
         unit.installed = !unit.restartsOldProgram;
       }
     }

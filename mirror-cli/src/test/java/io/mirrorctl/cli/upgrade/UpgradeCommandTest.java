@@ -6,6 +6,7 @@ import io.mirrorctl.cli.command.Mirrorctl;
 import io.mirrorctl.cli.turn.UpgradeTurn;
 import io.mirrorctl.cli.upgrade.SimulatedServices.Unit;
 import io.mirrorctl.core.block.LockFile;
+import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.ServiceKind;
@@ -14,8 +15,12 @@ import io.mirrorctl.node.targets.TargetStatus;
 import java.io.IOException;
 import java.io.PrintWriter;
 import java.io.StringWriter;
+import java.net.StandardProtocolFamily;
+import java.net.UnixDomainSocketAddress;
+import java.nio.channels.ServerSocketChannel;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.time.Duration;
 import java.util.Collections;
 import java.util.List;
 import java.util.Optional;
@@ -245,6 +250,38 @@ class UpgradeCommandTest {
         .startsWith("permit [DISK_SERVER, NODE]")
         .doesNotContain("restart mirrorctl-zookeeper");
     assertThat(zookeeper.installed).isTrue();
+  }
+
+  @Test
+  void aServiceThatWasStoppedAfterItsInterruptedRestartStaysStopped() {
+    services.kill = true;
+    assertThat(upgrade(1, "")).endsWith("restart mirrorctl-zookeeper");
+    while (!zookeeper.installed) {
+      services.pause();
+    }
+    zookeeper.state = "inactive";
+
+    assertThat(upgrade(0, "")).doesNotContain("restart mirrorctl-zookeeper");
+  }
+
+  @Test
+  void theAttachServiceOfAStandbyIsNamedButNotReloaded() {
+    services.units.clear();
+    services.addProcess(ServiceKind.ATTACH_SERVICE, 100, 1);
+
+    assertThat(upgrade(0, "")).containsExactly("finish");
+    assertThat(result("attachServiceOutdated").asBoolean()).isTrue();
+  }
+
+  @Test
+  void aNodeThatNeverRespondsDoesNotBlockItsRestart() throws Exception {
+    Path socket = root.resolve("node.sock");
+    try (var silent = ServerSocketChannel.open(StandardProtocolFamily.UNIX)) {
+      silent.bind(UnixDomainSocketAddress.of(socket));
+      var live = new HostProcesses.Live(Env.system(), Duration.ofMillis(100));
+
+      assertThat(InitiatorPaths.of(live, List.of(new NodeClient(socket))).sessions()).isEmpty();
+    }
   }
 
   @Test
