@@ -59,7 +59,8 @@ record UnitRestarter(HostSystem host, HostProcesses processes, Optional<Duration
    * @throws CommandException if the service does not come back
    */
   void restart(SystemdUnit unit) throws IOException, InterruptedException {
-    host.write(RECORD, "%s %s %s".formatted(unit.name(), unit.get("UnitFileState"), unit.activeSince()));
+    host.write(
+        RECORD, "%s %s %s".formatted(unit.name(), unit.get("UnitFileState"), unit.activeSince()));
     // By default, systemd would also restart the units that require this one, such as a mount.
     host.run("systemctl", "restart", "--no-block", "--job-mode=ignore-requirements", unit.name());
     await(unit.name());
