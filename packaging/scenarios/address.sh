@@ -11,9 +11,10 @@ await_copies() {
   done
 }
 
-# check_own_settings HOST ADDRESS: the operator's comment is still there, and the node listens for HTTP and iSCSI.
+# check_own_settings HOST ADDRESS: the operator's comment is still there, and the node runs with the settings.
 check_own_settings() {
-  on "$1" "grep -qx '# For Prometheus and the initiators' /etc/mirrorctl/node.yaml; : </dev/tcp/$2/3260"
+  on "$1" "grep -qx '# For Prometheus and the initiators' /etc/mirrorctl/node.yaml"
+  on "$1" "mirrorctl config | grep -A1 ^iscsi: | grep -Fw $2" # Only the active head listens for iSCSI.
   on "$1" "exec 3<>/dev/tcp/$2/9809; printf 'GET /metrics HTTP/1.0\r\n\r\n' >&3; grep -c ^mirrorctl_ <&3"
 }
 
