@@ -207,7 +207,7 @@ public enum ProblemCode {
       Scope.NODE,
       null,
       "One of several ZooKeeper servers is down, hangs or is not part of the majority.",
-      "Start the server. If its host has a new address, run `mirrorctl setup` there for instructions. Shared arrays stop if no majority of the servers is left."),
+      "Start the server. If its host has a new address, get instructions there with mirrorctl setup. Shared arrays stop if no majority of the servers is left."),
   ZOOKEEPER_SERVER_NOT_STORING(
       Severity.WARNING,
       Scope.NODE,
