@@ -181,7 +181,7 @@ check_reset() {
   for host in h1 h2 h3; do on $host 'systemctl start --no-block mirrorctl-zookeeper'; done
   for host in h1 h2 h3; do on $host 'systemctl start mirrorctl@node'; done
   type_inline h1 zookeeper.md 'mirrorctl assemble NAME --remember' s/NAME/vol/
-  type_inline h1 zookeeper.md 'mirrorctl assemble NAME --remember' s/NAME/lun/
+  type_inline h1 zookeeper.md 'mirrorctl assemble NAME --remember' 's/NAME/lun --coherent/'
   type_inline h1 zookeeper.md 'mirrorctl assemble NAME --remember' 's/NAME/whole h1:sdc h2:sdc/'
   type_manual h1 iscsi.md 'shared vol' "$as_lun; /target map/s/\$/ --moved/"
   await "the LUN" guest_io read 2 "$(through 10.0.0.8)"
