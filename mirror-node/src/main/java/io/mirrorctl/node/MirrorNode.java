@@ -395,7 +395,7 @@ public final class MirrorNode implements Closeable {
     var start = new NodeRequest.Replace(array, old, name, false, true);
     var _ = send(start, Option.FORCE, "MirrorNode.replaceWithForce");
     var finish = new NodeRequest.FinishReplace(array, old, name);
-    return DiskChange.removed(send(finish, Option.FORCE, "MirrorNode.removeWithForce"), old);
+    return DiskChange.removed(node.execute(finish), old);
   }
 
   private DiskChange replace(String array, String oldDisk, String newDisk, boolean force)
@@ -430,24 +430,12 @@ public final class MirrorNode implements Closeable {
   }
 
   /**
-   * Removes a faulty member or a spare, and closes it. The disk is not erased.
-   *
-   * @throws ArrayException with the reason {@code PROTECTED} if the disk is kept because it may
-   *     hold the only good copy of some data
+   * Removes a faulty member or a spare, and closes it. The disk is not erased. If it may hold the
+   * only good copy of some data, the {@linkplain ArrayDetail#notices notices} in the result say so.
    */
   public DiskChange remove(String array, String disk) throws IOException {
-    return remove(array, disk, false);
-  }
-
-  /** Works like {@link #remove}, even if the disk may hold the only good copy of some data. */
-  public DiskChange removeWithForce(String array, String disk) throws IOException {
-    return remove(array, disk, true);
-  }
-
-  private DiskChange remove(String array, String disk, boolean force) throws IOException {
     String name = DiskOpener.canonicalName(disk);
-    var request = new NodeRequest.Remove(array, name, force);
-    return DiskChange.removed(send(request, Option.FORCE, "MirrorNode.removeWithForce"), name);
+    return DiskChange.removed(node.execute(new NodeRequest.Remove(array, name)), name);
   }
 
   /**

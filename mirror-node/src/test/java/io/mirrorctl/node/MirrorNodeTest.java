@@ -209,10 +209,10 @@ class MirrorNodeTest {
     assertThatThrownBy(() -> node.replaceAndRemove("vol", b, c))
         .isInstanceOfSatisfying(
             ArrayException.class,
-            e -> assertThat(e.reason()).isEqualTo(ArrayException.Reason.PROTECTED))
-        .hasMessageContaining("MirrorNode.removeWithForce");
-    assertThatThrownBy(() -> node.remove("vol", b)).hasMessageContaining("removeWithForce");
-    assertThat(node.removeWithForce("vol", b).array().members()).hasSize(1);
+            e -> assertThat(e.reason()).isEqualTo(ArrayException.Reason.PROTECTED));
+    ArrayDetail after = node.remove("vol", b).array();
+    assertThat(after.members()).hasSize(1);
+    assertThat(after.notices()).anyMatch(notice -> notice.startsWith("keep " + b));
   }
 
   @Test

@@ -24,7 +24,7 @@ import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** Tests {@code replace --remove}, and the protection that it shares with {@code remove}. */
+/** Tests {@code replace --remove}, and the warning of {@code remove}. */
 class ReplaceAndRemoveTest {
   private static final long SECTOR = 1 << 20;
   private static final String DATA = "the only good copy";
@@ -103,15 +103,14 @@ class ReplaceAndRemoveTest {
     node.succeed("grow", "m", "--checksums=on", "--wait");
   }
 
-  /** Asserts that no command removes the old disk, and returns the refusal. */
+  /** Asserts that no form of the command removes the old disk, and returns the refusal. */
   private String assertKept() throws IOException {
     String refusal = expect(ExitCode.PROTECTED, replace()).err();
     byte[] before = Files.readAllBytes(oldFile);
     expect(ExitCode.PROTECTED, replace("--force"));
     expect(ExitCode.PROTECTED, replace("--dry-run"));
-    expect(ExitCode.PROTECTED, node.run("remove", "m", old));
-    expect(ExitCode.PROTECTED, node.run("remove", "m", "failed"));
-    expect(ExitCode.PROTECTED, node.run("remove", "m", old, "--dry-run"));
+    assertThat(expect(ExitCode.DONE, node.run("remove", "m", old, "--dry-run")).out())
+        .contains("keep " + old);
     assertThat(List.of(state(old), state(fresh))).containsExactly("faulty", "in-sync");
     assertThat(node.awaitProblem(ProblemCode.DISK_FAILED, old).command()).isEmpty();
     assertThat(Files.readAllBytes(oldFile)).isEqualTo(before);
@@ -175,7 +174,7 @@ class ReplaceAndRemoveTest {
   void anUnreadableSectorKeepsTheDiskUntilItIsRestored() throws IOException {
     old.failReadsAt(offsetIn(oldFile));
     other.failReadsAt(offsetIn(otherFile));
-    assertThat(assertKept()).contains("mirrorctl examine", "--force");
+    assertThat(assertKept()).contains("mirrorctl examine");
 
     // Reading the old disk, as the refusal advises, makes the array forget it.
     node.succeed("stop", "m");
@@ -208,16 +207,28 @@ class ReplaceAndRemoveTest {
   }
 
   @Test
-  void removeWithForceOverridesTheProtectionAndWritesNothing() throws IOException {
+  void removeOnlyWarnsAndWritesNothing() throws IOException {
     old.failReadsAt(offsetIn(oldFile));
     other.failReadsAt(offsetIn(otherFile));
     expect(ExitCode.PROTECTED, replace());
     byte[] before = Files.readAllBytes(oldFile);
 
-    node.succeed("remove", "m", old, "--force", "--dry-run");
-    node.succeed("remove", "m", old, "--force");
+    assertThat(expect(ExitCode.DONE, node.run("remove", "m", old)).out()).contains("keep " + old);
     assertThat(state(old)).isEqualTo("absent");
     assertThat(Files.readAllBytes(oldFile)).isEqualTo(before);
+  }
+
+  @Test
+  void removingAllFaultyDisksWarnsAboutEach() throws IOException {
+    old.failReadsAt(offsetIn(oldFile));
+    other.failReadsAt(offsetIn(otherFile));
+    expect(ExitCode.PROTECTED, replace());
+    expect(
+        ExitCode.PROTECTED,
+        node.run("replace", "m", other, "--with", node.emptyDisk(), "--remove"));
+
+    Cli.Run run = expect(ExitCode.DONE, node.run("remove", "m", "failed"));
+    assertThat(run.out() + run.err()).contains("keep " + old, "keep " + other);
   }
 
   @Test

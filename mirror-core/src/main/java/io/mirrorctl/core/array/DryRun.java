@@ -155,12 +155,6 @@ public final class DryRun {
     }
   }
 
-  /** Checks whether {@link Members#removeIfUnneeded} would be refused. */
-  public void removeIfUnneeded(String disk) throws IOException {
-    remove(disk);
-    removalGuard.checkNow(removalGuard.isUnneeded(disk), members.current());
-  }
-
   /** Checks whether {@link Members#removeReplaced} would be refused. */
   public void removeReplaced(String oldDisk, String newDisk) throws IOException {
     access.checkWritable();

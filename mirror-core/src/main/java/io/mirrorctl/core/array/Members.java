@@ -300,8 +300,7 @@ public final class Members {
 
   /**
    * Removes a faulty member or a spare on every node, and closes its device. The disk is not
-   * written to. Unlike {@link #removeIfUnneeded}, this method does not check whether its data may
-   * still be needed.
+   * written to. It is removed even if there is a {@link #reasonToKeep} it.
    */
   public void remove(String disk) throws IOException {
     commandLock.run(() -> {
@@ -313,18 +312,6 @@ public final class Members {
       if (leg.isPresent()) {
         detach(leg.get());
       }
-    });
-  }
-
-  /**
-   * Works like {@link #remove}, unless there is a {@link #reasonToKeep} the disk.
-   *
-   * @throws ArrayException with the reason {@code PROTECTED} if the disk is kept
-   */
-  public void removeIfUnneeded(String disk) throws IOException {
-    commandLock.run(() -> {
-      access.checkWritable();
-      removeIf(Optional.of(identify(disk)), removalGuard.isUnneeded(disk));
     });
   }
 

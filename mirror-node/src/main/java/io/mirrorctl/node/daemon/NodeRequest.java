@@ -269,24 +269,12 @@ public sealed interface NodeRequest<A> {
     }
   }
 
-  /**
-   * Removes a faulty member or a spare.
-   *
-   * @param force whether to remove the disk even if it may hold the only good copy of some data;
-   *     nodes of earlier releases reject this key
-   */
+  /** Removes a faulty member or a spare. */
   @JsonTypeName("remove")
-  record Remove(
-      String array, String disk, @JsonInclude(JsonInclude.Include.NON_DEFAULT) boolean force)
-      implements Previewable<ArrayDetail> {
+  record Remove(String array, String disk) implements Previewable<ArrayDetail> {
     public Remove {
       ArrayNameValidator.check(array);
       checkDisk(disk);
-    }
-
-    /** Creates a request that overrides no safety check. */
-    public Remove(String array, String disk) {
-      this(array, disk, false);
     }
   }
 

@@ -156,18 +156,13 @@ public final class MemberCommands {
             + " members."
       })
   public static final class Remove extends MemberSubcommand {
-    @Option(
-        names = "--force",
-        description = "Remove the disk even if it may hold the only good copy of some data.")
-    private boolean force;
-
     @Mixin private DryRunOption dryRun;
 
     @Override
     protected ExitCode run(Console console) throws IOException, InterruptedException {
       List<String> disks = diskOrFaulty(console);
       List<NodeRequest.Remove> requests =
-          disks.stream().map(disk -> new NodeRequest.Remove(array(), disk, force)).toList();
+          disks.stream().map(disk -> new NodeRequest.Remove(array(), disk)).toList();
       if (disks.isEmpty()) {
         return change(console, new NodeRequest.Detail(array()), false, _ -> "no member is faulty");
       }
@@ -175,7 +170,12 @@ public final class MemberCommands {
         return performDryRun(console, requests.toArray(NodeRequest<?>[]::new));
       }
       for (NodeRequest.Remove request : requests.subList(0, requests.size() - 1)) {
-        ArrayDetail _ = send(console, request);
+        // Only the last response is printed, but each one can warn about its own disk.
+        List<String> notices = send(console, request).notices();
+        List<String> lasting = send(console, new NodeRequest.Detail(array())).notices();
+        notices.stream()
+            .filter(notice -> !lasting.contains(notice))
+            .forEach(notice -> console.note("%s", notice));
       }
       return change(
           console,

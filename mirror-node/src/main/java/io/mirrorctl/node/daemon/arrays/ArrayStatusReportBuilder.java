@@ -32,8 +32,8 @@ public final class ArrayStatusReportBuilder {
   /**
    * Returns the current details of an array.
    *
-   * @param configNotice a warning that the node's configuration would not find the array's current
-   *     disks after a restart, if that is the case
+   * @param configNotice a warning from the caller, for example that the node's configuration would
+   *     not find the array's current disks after a restart
    */
   public static ArrayDetail detail(
       RunningArray array, SlotOwnerLookup slots, Optional<String> configNotice) {

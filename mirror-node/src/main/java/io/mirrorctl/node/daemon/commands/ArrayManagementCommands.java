@@ -185,9 +185,7 @@ final class ArrayManagementCommands {
 
   RunningArray remove(NodeRequest.Remove request) throws IOException, InterruptedException {
     RunningArray array = findWritable(request.array());
-    return request.force()
-        ? change(array, () -> array.members().remove(request.disk()))
-        : change(array, () -> array.members().removeIfUnneeded(request.disk()));
+    return change(array, () -> array.members().remove(request.disk()));
   }
 
   RunningArray grow(NodeRequest.Grow request) throws IOException, InterruptedException {

@@ -78,12 +78,17 @@ record DryRunDescriber(RunningArrayRegistry arrays) {
   }
 
   String remove(RunningArray array, NodeRequest.Remove request) throws IOException {
-    if (request.force()) {
-      dryRun(array).remove(request.disk());
-    } else {
-      dryRun(array).removeIfUnneeded(request.disk());
-    }
-    return "%s would be removed from the array and closed".formatted(request.disk());
+    dryRun(array).remove(request.disk());
+    return "%s would be removed from the array and closed".formatted(request.disk())
+        + removalWarning(array, request).map(warning -> "; " + warning).orElse("");
+  }
+
+  /** Returns a warning if the disk that is about to be removed must not be discarded. */
+  static Optional<String> removalWarning(RunningArray array, NodeRequest.Remove request) {
+    return array
+        .members()
+        .reasonToKeep(request.disk())
+        .map(reason -> "keep %s unchanged, because %s".formatted(request.disk(), reason));
   }
 
   String grow(RunningArray array, NodeRequest.Grow request) throws IOException {

@@ -172,7 +172,10 @@ public final class NodeRequestDispatcher {
       case NodeRequest.Add r -> detail(management.add(r, listener));
       case NodeRequest.Confirm r -> detail(management.confirm(r));
       case NodeRequest.Fail r -> detailWithoutConfigNotice(management.fail(r));
-      case NodeRequest.Remove r -> detailWithoutConfigNotice(management.remove(r));
+      case NodeRequest.Remove r -> {
+        Optional<String> warning = DryRunDescriber.removalWarning(arrays.find(r.array()), r);
+        yield ArrayStatusReportBuilder.detail(management.remove(r), slots, warning);
+      }
       case NodeRequest.ReAdd r -> detail(management.reAdd(r, listener));
       case NodeRequest.Replace r -> detail(management.replace(r, listener));
       case NodeRequest.FinishReplace r -> {

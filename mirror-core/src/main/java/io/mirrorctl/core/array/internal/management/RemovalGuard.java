@@ -14,8 +14,8 @@ import java.util.Optional;
 import java.util.concurrent.atomic.AtomicBoolean;
 
 /**
- * Refuses the removal of a former member that may hold the only good copy of some data. A removal
- * does not change the disk, but the operator takes its success as permission to discard the disk.
+ * Decides whether a former member may hold the only good copy of some data. A removal does not
+ * change the disk, but the operator takes the success of a replacement as permission to discard it.
  *
  * <p>Threading: any thread.
  *
@@ -67,22 +67,19 @@ public record RemovalGuard(String array, DamageCheck damage) {
     return found.filter(kind -> !set.hasVacantRole() && kind != Damage.UNCERTAIN);
   }
 
-  /** Returns the condition for removing any disk. */
-  public Condition isUnneeded(String disk) {
-    return set -> refuseIfPresent(disk, reasonToKeep(set, disk));
-  }
-
   /** Returns the condition for removing a disk whose place {@code newDisk} has taken. */
   public Condition isReplaced(String disk, String newDisk) {
     return set -> {
       Member successor = inSyncSuccessor(set, disk, newDisk);
       // A rebuild without gaps has copied every sector, whatever the other members lack.
       boolean isFlawless = successor.badBlocks().isEmpty() && successor.readErrors().get() == 0;
-      refuseIfPresent(
-          disk,
-          damage
-              .find(isFlawless ? List.of(successor) : DamageCheck.copies(set))
-              .map(this::explain));
+      Optional<Damage> found =
+          damage.find(isFlawless ? List.of(successor) : DamageCheck.copies(set));
+      if (found.isPresent()) {
+        throw ArrayException.refused(
+            "%s is kept, because %s. When you no longer need it, try again, or use remove, which does not refuse"
+                .formatted(disk, explain(found.get())));
+      }
     };
   }
 
@@ -112,15 +109,6 @@ public record RemovalGuard(String array, DamageCheck damage) {
         "%s was not removed, because %s %s; %s".formatted(disk, newDisk, state, advice));
   }
 
-  private static void refuseIfPresent(String disk, Optional<String> reason) throws ArrayException {
-    if (reason.isPresent()) {
-      throw ArrayException.refused(
-              "%s is kept, because %s. When you no longer need it, try again, or remove it with --force"
-                  .formatted(disk, reason.get()))
-          .offering(ArrayException.Option.FORCE);
-    }
-  }
-
   private String explain(Damage found) {
     String text =
         switch (found) {
@@ -135,6 +123,6 @@ public record RemovalGuard(String array, DamageCheck damage) {
         };
     return "it may hold the only good copy of some data: "
         + text.formatted(ShellQuoter.quote(array))
-        + ". To read the kept disk, stop the array and assemble that disk alone with --readonly --run";
+        + ". To read the old disk, stop the array and assemble that disk alone with --readonly --run";
   }
 }
