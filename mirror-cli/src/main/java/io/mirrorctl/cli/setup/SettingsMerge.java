@@ -52,6 +52,24 @@ final class SettingsMerge {
         mergeSingle(key, from, to);
       }
     }
+    if (!syntax.parse(edited).getOrDefault("allow", List.of()).isEmpty()
+        && values("allow").isEmpty()) {
+      checkNoOpenListener("nbd");
+      if (values("iscsi-allow").isEmpty()) {
+        checkNoOpenListener("iscsi");
+      }
+    }
+  }
+
+  /** The operator's listeners have relied on the list that a host loses with its cluster. */
+  private void checkNoOpenListener(String key) {
+    for (Value own : values(key)) {
+      if (!own.meaning().startsWith("unix:")) {
+        conflicts.add(
+            "without the cluster's hosts in allow, every address could connect to %s '%s', so delete that listener, or add its clients to allow"
+                .formatted(key, own.meaning()));
+      }
+    }
   }
 
   String text() {

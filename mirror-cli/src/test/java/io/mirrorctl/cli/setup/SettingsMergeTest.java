@@ -31,6 +31,24 @@ class SettingsMergeTest {
   @ParameterizedTest
   @CsvSource(
       delimiter = '|',
+      textBlock =
+          """
+          allow: [a, b]¶nbd: [a:1, a:2]                    | 1
+          allow: [a, b]¶nbd: a:1¶iscsi: a                  | 1
+          allow: [a, b]¶nbd: a:1¶iscsi: a¶iscsi-allow: x   | 0
+          allow: [a, b]¶nbd: [a:1, "unix:/s"]              | 0
+          allow: [a, b, x]¶nbd: [a:1, a:2]                 | 0
+          """)
+  void leavingAClusterOpensNoListenerToEveryone(String edited, int conflicts) {
+    SettingsMerge merge =
+        merge("node.yaml", "nbd: a:1\nallow: [a,b]", "name: n", edited.replace("¶", "\n"));
+
+    assertThat(merge.conflicts()).hasSize(conflicts);
+  }
+
+  @ParameterizedTest
+  @CsvSource(
+      delimiter = '|',
       quoteCharacter = '`',
       textBlock =
           """
