@@ -295,6 +295,17 @@ class ReplaceAndRemoveTest {
   }
 
   @Test
+  void anotherMemberDoesNotCountAsTheReplacement() throws IOException {
+    Object[] mistyped = {"replace", "m", old, "--with", other, "--remove"};
+    node.succeed("fail", "m", old);
+    expect(ExitCode.FAILED, node.run(mistyped));
+    assertThat(state(old)).isEqualTo("faulty");
+
+    node.succeed("remove", "m", old);
+    expect(ExitCode.FAILED, node.run(mistyped));
+  }
+
+  @Test
   void mdadmSyntaxSuggestsTheCommand() {
     assertThat(expect(ExitCode.USAGE, Cli.run("m", "--replace", "a", "--with", "b")).err())
         .contains("mirrorctl replace NAME OLD --with NEW");

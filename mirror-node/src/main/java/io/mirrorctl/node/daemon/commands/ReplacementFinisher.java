@@ -41,16 +41,16 @@ record ReplacementFinisher(PeerAddedDiskLocator disks, Env env) {
                     && !old.disk().equals(request.with())
                     && fresh.get().state() instanceof MemberState.Recovering recovering
                     && recovering.replacement()))
-        .orElseGet(() -> wasMember(array, request.disk()));
+        .orElseGet(() -> hadRole(array, request.disk(), fresh.get().role()));
   }
 
   /** Tells a repeated command from one with swapped or mistyped disks, which must not succeed. */
-  private boolean wasMember(RunningArray array, String disk) {
+  private boolean hadRole(RunningArray array, String disk, int role) {
     try (BlockDevice device = disks.openReadOnly(disk)) {
       return DiskOpener.readSuperblock(device)
           .filter(own ->
               own.setUuid().equals(array.uuid())
-                  && own.isActive()
+                  && own.role() == role
                   && array.status().members().stream()
                       .noneMatch(member -> member.deviceUuid().equals(own.deviceUuid())))
           .isPresent();

@@ -87,6 +87,15 @@ public record RemovalGuard(String array, DamageCheck damage) {
   public Member inSyncSuccessor(MemberSet set, String disk, String newDisk) throws ArrayException {
     Optional<MirrorLeg> successor = set.findFirst(member -> member.disk().equals(newDisk));
     if (successor.filter(MirrorLeg::isInSync).isPresent()) {
+      // Another member has not been rebuilt, so nothing shows that all its sectors are readable.
+      if (set.findFirst(member -> member.disk().equals(disk))
+          .map(old -> old.member().superblock())
+          .filter(own -> own.isActive() && own.role() != successor.get().role())
+          .isPresent()) {
+        throw ArrayException.failed(
+            "%s was not removed, because %s has not taken its role; name the disk that has replaced it, or use add for a new disk"
+                .formatted(disk, newDisk));
+      }
       return successor.get().member();
     }
     String state =
