@@ -171,7 +171,7 @@ check_whole_disks() {
 }
 
 check_reset() {
-  local host
+  local host advice
   step "the cluster's state is reset"
   for host in h1 h2 h3; do type_inline $host zookeeper.md 'systemctl stop mirrorctl@node'; done
   for host in h1 h2 h3; do
@@ -181,9 +181,12 @@ check_reset() {
   for host in h1 h2 h3; do on $host 'systemctl start --no-block mirrorctl-zookeeper'; done
   for host in h1 h2 h3; do on $host 'systemctl start mirrorctl@node'; done
   type_inline h1 zookeeper.md 'mirrorctl assemble NAME --remember' s/NAME/vol/
-  type_inline h1 zookeeper.md 'mirrorctl assemble NAME --remember' 's/NAME/lun --coherent/'
+  type_inline h1 zookeeper.md 'mirrorctl assemble NAME --remember' s/NAME/lun/
   type_inline h1 zookeeper.md 'mirrorctl assemble NAME --remember' 's/NAME/whole h1:sdc h2:sdc/'
-  type_manual h1 iscsi.md 'shared vol' "$as_lun; /target map/s/\$/ --moved/"
+  on h1 "mirrorctl target create $iqn:shared --mode active-active"
+  advice=$(refused h1 'coherent --remember' "mirrorctl target map $iqn:shared lun --moved")
+  type_script h1 "${advice##*run: }"
+  type_manual h1 iscsi.md 'shared vol' "$as_lun; /target create/d; /target map/s/\$/ --moved/"
   await "the LUN" guest_io read 2 "$(through 10.0.0.8)"
   await_writes
 }
