@@ -31,7 +31,7 @@ record ServerCheck(HostSystem host, Consumer<String> notes) {
     Optional<List<String>> command = unit.command(host);
     if (command.isEmpty()) {
       notes.accept(
-          "the settings of %s cannot be checked, because it does not run mirrorctl directly"
+          "the settings of %s cannot be checked, because a script starts the program"
               .formatted(unit.name()));
       return;
     }
@@ -74,7 +74,7 @@ record ServerCheck(HostSystem host, Consumer<String> notes) {
         "systemd-run",
         "--quiet",
         "--collect",
-        "--description=mirrorctl check of the settings of " + unit.name(),
+        "--description=Check of the settings of " + unit.name(),
         "--property=Type=oneshot",
         "--property=TimeoutStartSec=120",
         "--property=StandardOutput=file:" + OUTPUT,

@@ -176,7 +176,7 @@ public final class UpgradeCommand extends Subcommand {
     }
     if (!unmanaged.isEmpty()) {
       report.line(
-          "No systemd unit of mirrorctl runs these outdated processes. Restart them in this order"
+          "None of the supplied systemd units runs these outdated processes. Restart them in this order"
               + (left.hasServer()
                   ? ", on one host at a time, after mirrorctl ok-to-stop --wait:"
                   : ":"));

@@ -44,14 +44,12 @@ class ManualCoverageTest {
       README.md       | mvn verify           | it runs these tests; .ci/run types both commands
       README.md       | packaging/build      | a bare Debian: packaging/try does the same there
       README.md       | --failover           | three hosts: the scenario failover does the same
-      failover.md     | my-app.service       | the reader's service: the scenario failover-services has its own
       sharing.md      | o2cb add-cluster     | two kernels with OCFS2: packaging/try-sharing types it
       sharing.md      | mkfs.ocfs2           | two kernels with OCFS2: packaging/try-sharing types it
       sharing.md      | h1# qemu-system      | a guest: packaging/try-sharing types it
       sharing.md      | -incoming            | a guest: packaging/try-sharing types it
       sharing.md      | --host h1            | a guest: packaging/try-sharing types it
       install.md      | packaging/build      | it comes before setup: packaging/try does the same
-      install.md      | tar -C /opt          | it comes before setup, and needs the built archive
       install.md      | export PATH          | it installs nothing: ManualIT types it in the checkout
       reference.md    | ready name=          | it is output, which an integration test compares
       reference.md    | cluster: lab         | it configures a node without setup: ManualFilesTest checks it
