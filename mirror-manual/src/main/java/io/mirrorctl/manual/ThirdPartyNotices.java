@@ -45,7 +45,7 @@ public final class ThirdPartyNotices {
             Third-party software in mirrorctl
 
             The packages contain the following software, which remains under its own licenses. The text of
-            Apache-2.0 is also the license of mirrorctl itself.
+            Apache-2.0 is also the license of mirrorctl.
 
             The Java runtime is OpenJDK %s from %s.
             Its license is GPL-2.0 with the Classpath exception. The directory java/legal of the installed

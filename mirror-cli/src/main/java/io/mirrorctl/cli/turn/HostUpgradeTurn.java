@@ -67,7 +67,7 @@ public final class HostUpgradeTurn implements UpgradeTurn {
     if (clusters.size() > 1) {
       throw new CommandException(
           ExitCode.PROTECTED,
-          "the files in /etc/mirrorctl name several clusters, but a host can take turns in only one;"
+          "several clusters are configured in /etc/mirrorctl, but a host can take turns in only one;"
               + " run mirrorctl ok-to-stop for each node, and restart the services manually");
     }
     return new HostUpgradeTurn(
@@ -178,7 +178,7 @@ public final class HostUpgradeTurn implements UpgradeTurn {
     if (state.isRunning() || !state.release(store)) {
       throw new CommandException(
           ExitCode.PROTECTED,
-          "mirrorctl upgrade is still running on %s; interrupt it there, and repeat this command after a few seconds"
+          "the upgrade is still running on %s; interrupt it there, and repeat this command after a few seconds"
               .formatted(state.holderName()));
     }
     return "The turn of %s has ended.".formatted(state.holderName());

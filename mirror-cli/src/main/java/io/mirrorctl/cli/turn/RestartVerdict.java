@@ -59,8 +59,8 @@ final class RestartVerdict {
       add(
           Effect.REFUSE,
           "no-reservation",
-          "the hosts cannot take turns, because no file in /etc/mirrorctl names the cluster's"
-              + " ZooKeeper servers; move the cluster settings into the node's .yaml file");
+          "the hosts cannot take turns, because the cluster's ZooKeeper servers are not configured in"
+              + " /etc/mirrorctl; move the cluster settings into the node's .yaml file");
     }
     if (survey.servers().isEmpty()
         && survey.nodes().isEmpty()
@@ -70,8 +70,8 @@ final class RestartVerdict {
       add(
           Effect.REFUSE,
           "no-reservation",
-          "this host cannot check who uses its servers, because no node answers here and no file in"
-              + " /etc/mirrorctl names a cluster; copy the keys cluster and zookeeper* of a node to"
+          "this host cannot check who uses its servers, because no node answers here and no cluster"
+              + " is configured in /etc/mirrorctl; copy the keys cluster and zookeeper* of a node to"
               + " /etc/mirrorctl/shutdown.yaml, or start this host's node");
     }
     if (!survey.tooOld().isEmpty()) {

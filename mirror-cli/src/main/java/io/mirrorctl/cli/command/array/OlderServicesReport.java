@@ -163,7 +163,7 @@ record OlderServicesReport(
     }
     if (!hosts.isEmpty()) {
       advice.add(
-          "Install the newest version and run mirrorctl upgrade on %s."
+          "On %s, install the newest version and run mirrorctl upgrade."
               .formatted(String.join(", ", hosts)));
     }
     if (older.stream().anyMatch(service -> service.hasKind(ServiceKind.ATTACH_SERVICE))) {

@@ -25,7 +25,7 @@ final class UpgradeHealthCheck {
                 host,
                 "The upgrade of %s was interrupted".formatted(host))
             .planned(true)
-            .advice("Run mirrorctl upgrade on that host again. If it will not return, run:")
+            .advice("On that host, repeat mirrorctl upgrade. If the host will not return, run:")
             .command("mirrorctl upgrade --release %s", host));
   }
 }
