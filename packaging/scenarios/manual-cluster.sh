@@ -171,7 +171,7 @@ check_whole_disks() {
 }
 
 check_reset() {
-  local host advice
+  local host
   step "the cluster's state is reset"
   for host in h1 h2 h3; do type_inline $host zookeeper.md 'systemctl stop mirrorctl@node'; done
   for host in h1 h2 h3; do
@@ -183,10 +183,9 @@ check_reset() {
   type_inline h1 zookeeper.md 'mirrorctl assemble NAME --remember' s/NAME/vol/
   type_inline h1 zookeeper.md 'mirrorctl assemble NAME --remember' s/NAME/lun/
   type_inline h1 zookeeper.md 'mirrorctl assemble NAME --remember' 's/NAME/whole h1:sdc h2:sdc/'
-  on h1 "mirrorctl target create $iqn:shared --mode active-active"
-  advice=$(refused h1 'coherent --remember' "mirrorctl target map $iqn:shared lun --moved")
-  type_script h1 "${advice##*run: }"
-  type_manual h1 iscsi.md 'shared vol' "$as_lun; /target create/d; /target map/s/\$/ --moved/"
+  for host in h1 h2 h3; do type_inline $host iscsi.md 'mirrorctl stop vol' "$as_lun"; done
+  for host in h1 h2 h3; do type_inline $host iscsi.md 'mirrorctl assemble vol --coherent --remember' "$as_lun"; done
+  type_manual h1 iscsi.md 'shared vol' "$as_lun; /target map/s/\$/ --moved/"
   await "the LUN" guest_io read 2 "$(through 10.0.0.8)"
   await_writes
 }
