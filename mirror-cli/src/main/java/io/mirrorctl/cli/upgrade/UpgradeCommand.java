@@ -105,7 +105,6 @@ public final class UpgradeCommand extends Subcommand {
       throw new CommandException(
           ExitCode.FAILED, "only root can upgrade the services; run this as root");
     }
-    logErrorsOnly();
     Consumer<String> notes = note -> console.note("%s", note);
     List<NodeClient> nodes = NodeSockets.find(host, root());
     try (UpgradeTurn turn =
