@@ -12,6 +12,7 @@ import java.nio.file.attribute.PosixFilePermissions;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Random;
+import java.util.UUID;
 import java.util.stream.Stream;
 import org.awaitility.Awaitility;
 import org.junit.jupiter.api.AfterEach;
@@ -91,6 +92,33 @@ class HostShutdownIT {
       assertThat(array.node().terminate()).isZero();
     }
     assertFileSurvived();
+  }
+
+  @Test
+  void aNodeThatSearchesForMembersCanExitWhileAnAttachmentIsStalled() throws IOException {
+    Path config =
+        Files.writeString(
+            directory.resolve("n2.yaml"),
+            """
+            name: n2
+            socket: %1$s/n2.sock
+            nbd: ["unix:%1$s/n2.nbd"]
+            disks: ["/dev/loop*"]
+            arrays: [{name: missing, uuid: %2$s}]
+            """
+                .formatted(directory, UUID.randomUUID()));
+    try (var array = ServedArray.startWith(mirrorctl(), directory, disks);
+        var _ = attach(array)) {
+      array.node().kill();
+      // This node has another runtime directory, so it does not wait for a writeback.
+      try (var node =
+          NodeProcess.startIn(
+              directory.resolve("n2"), directory.resolve("n2.log"), "--config", config)) {
+        assertThat(node.terminate()).isZero();
+      } finally {
+        forceDetach();
+      }
+    }
   }
 
   @Test

@@ -249,7 +249,10 @@ public record DiskCatalog(
           DiskSearchPatterns.distinct(
               Stream.of(
                       configured.stream().flatMap(array -> array.disks().stream()).toList(),
-                      lastKnownDisks.allDisks(),
+                      // An attachment may have taken a recorded name since then.
+                      lastKnownDisks.allDisks().stream()
+                          .filter(disk -> !AttachedDeviceDetector.HOST.dependsOnAttachment(disk))
+                          .toList(),
                       scanner.disks())
                   .flatMap(List::stream)
                   .toList());

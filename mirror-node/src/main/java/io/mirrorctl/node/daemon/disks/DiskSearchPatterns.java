@@ -165,7 +165,7 @@ public final class DiskSearchPatterns {
 
   /**
    * Returns the matching directory entries. As in a shell, hidden files match only if the pattern
-   * begins with a dot.
+   * begins with a dot. Devices that depend on an attachment never match.
    */
   private static List<Path> matching(Path directory, String glob) {
     try (DirectoryStream<Path> entries = Files.newDirectoryStream(directory, glob)) {
@@ -175,6 +175,7 @@ public final class DiskSearchPatterns {
           names.add(entry);
         }
       }
+      names.removeIf(name -> AttachedDeviceDetector.HOST.dependsOnAttachment(name.toString()));
       names.sort(null);
       return names;
     } catch (IOException | DirectoryIteratorException e) {

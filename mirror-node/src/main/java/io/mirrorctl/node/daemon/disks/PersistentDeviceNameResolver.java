@@ -96,8 +96,8 @@ public record PersistentDeviceNameResolver(Path dev, Path sys) {
   }
 
   /**
-   * Returns the block devices of this host. The list omits empty devices, and devices that have
-   * another device stacked on them.
+   * Returns the block devices of this host. The list omits empty devices, devices that have
+   * another device stacked on them, and devices that depend on an attachment.
    */
   public List<String> blockDevices() {
     return list(sys).stream()
@@ -106,6 +106,7 @@ public record PersistentDeviceNameResolver(Path dev, Path sys) {
         .filter(Files::exists) // A container has only a few of the device files.
         .map(Path::toString)
         .filter(disk -> !hasHolders(disk))
+        .filter(disk -> !AttachedDeviceDetector.HOST.dependsOnAttachment(disk))
         .toList();
   }
 
@@ -117,7 +118,7 @@ public record PersistentDeviceNameResolver(Path dev, Path sys) {
     }
   }
 
-  private static List<Path> list(Path directory) {
+  static List<Path> list(Path directory) {
     try (DirectoryStream<Path> entries = Files.newDirectoryStream(directory)) {
       return ImmutableList.sortedCopyOf(entries);
     } catch (IOException | DirectoryIteratorException e) {
