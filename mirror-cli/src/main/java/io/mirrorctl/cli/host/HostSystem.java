@@ -83,6 +83,11 @@ public record HostSystem(Path root, ProgramRunner programs) {
    * is being written.
    */
   public void write(String file, String text) throws IOException {
+    write(file, text, "rw-------");
+  }
+
+  /** Replaces a file atomically and durably with one that has a mode such as {@code rw-r--r--}. */
+  public void write(String file, String text, String mode) throws IOException {
     Path target = path(file);
     Files.createDirectories(target.getParent());
     Path staged =
@@ -90,6 +95,7 @@ public record HostSystem(Path root, ProgramRunner programs) {
     Files.deleteIfExists(staged);
     Files.createFile(
         staged, PosixFilePermissions.asFileAttribute(PosixFilePermissions.fromString("rw-------")));
+    Files.setPosixFilePermissions(staged, PosixFilePermissions.fromString(mode));
     SizeLimitedFileIo.replace(target, text.getBytes(UTF_8));
   }
 

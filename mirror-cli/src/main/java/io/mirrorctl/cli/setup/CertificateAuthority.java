@@ -10,8 +10,11 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.security.GeneralSecurityException;
 import java.security.KeyStore;
+import java.security.cert.CertificateException;
 import java.security.cert.CertificateFactory;
+import java.security.cert.X509Certificate;
 import java.util.ArrayList;
+import java.util.Arrays;
 import java.util.Base64;
 import java.util.Collections;
 import java.util.HexFormat;
@@ -34,6 +37,9 @@ record CertificateAuthority(String keyStore) {
 
   private static final String CA = "ca";
   private static final String HOST = "host";
+
+  /** The OID of the extension that lists a certificate's host names and addresses. */
+  private static final String ALTERNATIVE_NAMES = "2.5.29.17";
 
   private static final Pattern IDENTITY =
       Pattern.compile("(?s)-----BEGIN PRIVATE KEY-----(.*?)-----END PRIVATE KEY-----\n(.*)");
@@ -97,6 +103,29 @@ record CertificateAuthority(String keyStore) {
         pem("PRIVATE KEY", entry.getPrivateKey().getEncoded()) + certificate(entry));
   }
 
+  /** Returns whether this CA has issued {@code identity} for the same names as {@code model}. */
+  boolean hasIssuedEquivalent(String identity, String model) throws IOException {
+    try {
+      X509Certificate certificate = certificateIn(identity);
+      certificate.verify(entry(keyStore, CA).getCertificate().getPublicKey());
+      return Arrays.equals(
+          certificate.getExtensionValue(ALTERNATIVE_NAMES),
+          certificateIn(model).getExtensionValue(ALTERNATIVE_NAMES));
+    } catch (GeneralSecurityException e) {
+      return false;
+    }
+  }
+
+  private static X509Certificate certificateIn(String identity) throws CertificateException {
+    Matcher parts = IDENTITY.matcher(identity);
+    if (!parts.matches()) {
+      throw new CertificateException("the text does not begin with a private key");
+    }
+    return (X509Certificate)
+        CertificateFactory.getInstance("X.509")
+            .generateCertificate(new ByteArrayInputStream(parts.group(2).getBytes(UTF_8)));
+  }
+
   /**
    * Copies the public key from a host's certificate into its private key. Java omits this optional
    * part, but GnuTLS, which QEMU and libnbd use, requires it. Any other key is returned unchanged.
@@ -115,11 +144,7 @@ record CertificateAuthority(String keyStore) {
     String certificate = parts.group(2);
     byte[] publicKey;
     try {
-      publicKey =
-          CertificateFactory.getInstance("X.509")
-              .generateCertificate(new ByteArrayInputStream(certificate.getBytes(UTF_8)))
-              .getPublicKey()
-              .getEncoded();
+      publicKey = certificateIn(identity).getPublicKey().getEncoded();
     } catch (GeneralSecurityException e) {
       throw new IOException("this host's certificate is damaged", e);
     }

@@ -16,7 +16,6 @@ import java.io.IOException;
 import java.nio.file.DirectoryStream;
 import java.nio.file.Files;
 import java.nio.file.Path;
-import java.nio.file.attribute.PosixFilePermissions;
 import java.util.HashMap;
 import java.util.LinkedHashMap;
 import java.util.List;
@@ -266,17 +265,15 @@ final class HostConfigInstaller {
       }
       for (Map.Entry<String, FileContents> file : files.entrySet()) {
         Optional<FileContents> old = FileContents.read(host, file.getKey());
-        if (OperatorEdits.syntaxOf(file.getKey()).isPresent()) {
+        if (old.isEmpty() && file.getKey().equals(MovedHosts.HOST_FILE)) {
+          // Clients that do not run as root need the addresses too.
+          host.write(file.getKey(), file.getValue().text(), "rw-r--r--");
+        } else if (OperatorEdits.syntaxOf(file.getKey()).isPresent()) {
           file.getValue().write(host, file.getKey());
         } else {
           host.write(file.getKey(), file.getValue().text()); // Keys must be private.
         }
         replaced.put(file.getKey(), old);
-        if (old.isEmpty() && file.getKey().equals(MovedHosts.HOST_FILE)) {
-          // Clients that do not run as root need the addresses too.
-          Files.setPosixFilePermissions(
-              host.path(file.getKey()), PosixFilePermissions.fromString("rw-r--r--"));
-        }
       }
       state.save(host);
     } catch (IOException e) {

@@ -97,6 +97,9 @@ final class OperatorEdits {
           "%s exists and was not written by setup; move it away, and repeat this command"
               .formatted(file));
     }
+    if (isIdentityOfInterruptedMove(file, before.get(), text, current.text())) {
+      return Optional.of(new FileContents(text));
+    }
     edited.add(file);
     Optional<SettingsSyntax> syntax = syntaxOf(file);
     if (syntax.isEmpty()) {
@@ -107,6 +110,14 @@ final class OperatorEdits {
     return merged.equals(current.text())
         ? Optional.empty()
         : Optional.of(new FileContents(merged, current.encoding()));
+  }
+
+  /** A run that was interrupted before it saved its state has issued a key that nothing records. */
+  private boolean isIdentityOfInterruptedMove(
+      String file, String before, String after, String current) throws IOException {
+    return file.equals(HostConfigFileGenerator.IDENTITY)
+        && !CertificateAuthority.withPublicKey(before).equals(after)
+        && settings.cluster().orElseThrow().authority().hasIssuedEquivalent(current, after);
   }
 
   /** The message does not show the difference, because the file may contain a key. */

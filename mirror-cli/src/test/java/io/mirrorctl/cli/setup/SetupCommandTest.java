@@ -427,6 +427,32 @@ class SetupCommandTest {
   }
 
   @Test
+  void aMoveThatCrashedBeforeItSavedItsStateCanBeRepeated() throws IOException {
+    Machine h1 = firstHost("--tls");
+    Files.writeString(h1.path(NODE), "http: 192.0.2.1:9809\n", StandardOpenOption.APPEND);
+    String state = Files.readString(h1.path(HostSystem.SETUP_STATE));
+    h1.addresses.clear();
+    h1.addresses.add("192.0.2.11");
+    String move = "--hosts h1=192.0.2.11,h2,h3";
+    h1.setup(0, move);
+    assertThat(Files.getPosixFilePermissions(h1.path(MovedHosts.HOST_FILE)))
+        .isEqualTo(PosixFilePermissions.fromString("rw-r--r--"));
+    Files.writeString(h1.path(HostSystem.SETUP_STATE), state);
+    String issued = Files.readString(h1.path(IDENTITY));
+
+    ClusterHost moved = ClusterDefinition.read(h1.path(CLUSTER)).host("h1").orElseThrow();
+    Files.writeString(h1.path(IDENTITY), CertificateAuthority.create().issue(moved));
+    h1.setupWithoutChanges(4, move);
+
+    Files.writeString(h1.path(IDENTITY), issued);
+    h1.setup(0, move);
+    assertThat(h1.system.commands).anyMatch(line -> line.matches("restart .*@node.service"));
+    assertThat(h1.path(IDENTITY))
+        .hasContent(SetupState.load(h1.system.host).orElseThrow().settings().identity());
+    assertThat(h1.path(NODE)).content().endsWith("http: \"192.0.2.11:9809\"\n");
+  }
+
+  @Test
   void aReplacementInheritsTheVoteOfADeadHost() throws IOException {
     Machine h1 = firstHost("");
     Path original = Files.copy(h1.path(CLUSTER), directory.resolve("original"));
