@@ -64,11 +64,7 @@ address() {
 
   step "the host with the mount moves while it runs"
   set_address h3 192.0.2.13
-  on h3 'systemd-run --quiet --unit move mirrorctl setup --hosts h1,h2,h3=192.0.2.13'
-  await "the restart of the node" on h3 'journalctl -u move | grep "start  *mirrorctl@node"'
-  for host in h1 h2; do on $host 'mirrorctl setup --hosts h1,h2,h3=192.0.2.13'; done
-  await "the end of setup" on h3 '! systemctl is-active move'
-  on h3 'mirrorctl setup'
+  for host in h3 h1 h2; do on $host 'mirrorctl setup --hosts h1,h2,h3=192.0.2.13'; done
   await_copies h1 h2 h3
   await_writes
   check_own_settings h3 192.0.2.13

@@ -96,8 +96,8 @@ public record PersistentDeviceNameResolver(Path dev, Path sys) {
   }
 
   /**
-   * Returns the block devices of this host. The list omits empty devices, devices that have
-   * another device stacked on them, and devices that depend on an attachment.
+   * Returns the block devices of this host. The list omits empty devices, devices that have another
+   * device stacked on them, and devices that depend on an attachment.
    */
   public List<String> blockDevices() {
     return list(sys).stream()
