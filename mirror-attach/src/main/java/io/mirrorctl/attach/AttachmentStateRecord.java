@@ -438,8 +438,8 @@ public record AttachmentStateRecord(
         String obstacle = stall.get().detail();
         if (stall.get().state() == AttachmentStatus.State.WAITING_FOR_NODE) {
           obstacle =
-              "its requests wait for a node (%s); start a node, or assemble the array on one (mirrorctl assemble %s DISK...)"
-                  .formatted(obstacle, name);
+              "its requests wait for a node (%s); %s, or assemble the array on one (mirrorctl assemble %s DISK...; for a volume, omit the disks)"
+                  .formatted(obstacle, stall.get().remedy(), name);
         }
         throw new CommandException(
             ExitCode.PROTECTED,

@@ -24,7 +24,7 @@ public record AttachmentStatus(String array, State state, Instant since, String 
      * not start.
      */
     RELOAD_FAILED,
-    /** Requests wait because no node serves the array. */
+    /** Requests wait because no node serves the array to this host. */
     WAITING_FOR_NODE,
     /** Writes wait because the file systems that store the array's members are full. */
     WAITING_FOR_SPACE,
@@ -70,7 +70,9 @@ public record AttachmentStatus(String array, State state, Instant since, String 
       case SERVING, DETACHING -> "";
       case RELOAD_FAILED ->
           "repair the installation, then run systemctl reload mirrorctl-attach@" + array;
-      case WAITING_FOR_NODE -> "start a node that serves " + array;
+      case WAITING_FOR_NODE ->
+          "if a node refuses the attachment, correct the cause that it names; otherwise, start a node that serves "
+              + array;
       case WAITING_FOR_SPACE -> "free space in the file systems that hold the members of " + array;
       case RESTARTING ->
           "if this persists, check the attachment's log; if no worker starts, repair the installation and run systemctl reload mirrorctl-attach@"

@@ -3,6 +3,7 @@ package io.mirrorctl.attach.worker;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
+import com.google.common.reflect.Reflection;
 import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
@@ -12,6 +13,7 @@ import io.mirrorctl.nbd.ExclusiveClientAttachLock;
 import io.mirrorctl.nbd.NbdClientTls;
 import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.nbd.client.NonBlockingNbdConnection;
+import io.mirrorctl.nbd.server.ExportWriteAccessLock;
 import io.mirrorctl.nbd.server.TestServer;
 import java.io.IOException;
 import java.nio.ByteBuffer;
@@ -72,6 +74,38 @@ class UsableNodeFinderTest {
                       throw new IllegalStateException(reason);
                     }))
         .hasMessageContaining("instead of " + 2 * BYTES);
+  }
+
+  /** This is the refusal after a reset of ZooKeeper, and it is longer than 200 characters. */
+  @Test
+  void aLongPermanentRefusalEndsTheSearchAndIsReportedWhole() {
+    String refusal =
+        ExclusiveClientAttachLock.Claim.NONE
+            .refusalReason(
+                new ExclusiveClientAttachLock.Client(new UUID(1, 1), "h1"),
+                true,
+                _ -> Optional.empty())
+            .orElseThrow();
+    ExclusiveClientAttachLock delegate = ExclusiveClientAttachLock.processLocal();
+    ExclusiveClientAttachLock lock =
+        Reflection.newProxy(
+            ExclusiveClientAttachLock.class,
+            (_, method, arguments) ->
+                method.getName().equals("acquire")
+                    ? Optional.of(refusal)
+                    : method.invoke(delegate, arguments));
+    server.exports.add("reset", disk, "", false, lock, ExportWriteAccessLock.ALLOW_ALL);
+
+    assertThatThrownBy(() ->
+            finder("reset")
+                .reattach(
+                    0,
+                    BYTES,
+                    reason -> {
+                      throw new IllegalStateException(reason);
+                    }))
+        .isInstanceOf(IOException.class)
+        .hasMessageContaining(refusal);
   }
 
   @Test

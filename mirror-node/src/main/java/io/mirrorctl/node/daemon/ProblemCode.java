@@ -123,7 +123,7 @@ public enum ProblemCode {
       Scope.NODE,
       null,
       "An attached device is not being served. A node that runs as root on the same host reports this.",
-      "Make sure that a node serves the array and is reachable from this host."),
+      "Make sure that a node serves the array and is reachable from this host. If the nodes refuse the attachment, follow the advice in the message."),
   FAILOVER_NO_HOLDER(
       Severity.CRITICAL,
       Scope.ARRAY,

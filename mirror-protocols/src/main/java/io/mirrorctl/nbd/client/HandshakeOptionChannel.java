@@ -250,11 +250,14 @@ final class HandshakeOptionChannel {
     return new DeviceException(IoFailure.NOT_SUPPORTED, reason);
   }
 
-  /** Returns text from a server in a form that is safe to display. */
+  /**
+   * Returns text from a server in a form that is safe to display. A text of legal length stays
+   * whole, because its end has the advice, and shows whether a refusal is permanent.
+   */
   static String printable(String text) {
     String clean =
         text.codePoints()
-            .limit(200)
+            .limit(NbdProtocolConstants.MAX_STRING)
             .map(c -> Character.isISOControl(c) ? ' ' : c)
             .collect(StringBuilder::new, StringBuilder::appendCodePoint, StringBuilder::append)
             .toString();
