@@ -1,5 +1,6 @@
 package io.mirrorctl.attach.failover;
 
+import com.google.common.collect.Streams;
 import io.mirrorctl.attach.BlockDeviceBackend;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.nbd.NbdClientTls;
@@ -10,6 +11,7 @@ import io.mirrorctl.nbd.failover.FailoverRequest.Enrollment;
 import java.io.IOException;
 import java.io.StringReader;
 import java.io.StringWriter;
+import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.List;
 import java.util.Map;
@@ -41,6 +43,9 @@ public record FailoverConfig(
     Optional<BlockDeviceBackend> via,
     Nodes nodes,
     Optional<Path> socket) {
+  /** The directory of the stored configurations. */
+  public static final String DIRECTORY = "/etc/mirrorctl";
+
 
   /** The nodes that serve an array, and the certificates for connecting to them. */
   public record Nodes(List<NbdUri> uris, NbdClientTls tls) {
@@ -92,7 +97,20 @@ public record FailoverConfig(
 
   /** Returns the path of an array's configuration file. */
   public static String file(String array) {
-    return "/etc/mirrorctl/failover-" + array + ".conf";
+    return DIRECTORY + "/failover-" + array + ".conf";
+  }
+
+  /** Returns the arrays that have a {@link #file} in a host's {@link #DIRECTORY}, by name. */
+  public static List<String> arraysIn(Path directory) throws IOException {
+    if (!Files.isDirectory(directory)) {
+      return List.of();
+    }
+    try (var files = Files.newDirectoryStream(directory, "failover-*.conf")) {
+      return Streams.stream(files)
+          .map(file -> file.getFileName().toString().replaceAll("^failover-|\\.conf$", ""))
+          .sorted()
+          .toList();
+    }
   }
 
   /** Returns the unit that is active while this host holds an array or stands by for it. */

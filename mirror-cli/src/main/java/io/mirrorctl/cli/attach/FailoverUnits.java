@@ -1,7 +1,5 @@
 package io.mirrorctl.cli.attach;
 
-import static java.util.Objects.requireNonNull;
-
 import io.mirrorctl.attach.failover.FailoverConfig;
 import io.mirrorctl.attach.failover.FailoverDirectory;
 import io.mirrorctl.attach.failover.ServiceAddress;
@@ -53,18 +51,11 @@ record FailoverUnits(HostSystem host, String array) {
 
   /** Returns another array of this host whose services have the given address. */
   Optional<String> otherArrayWith(InetAddress address) throws IOException {
-    Path directory = requireNonNull(host.path(FailoverConfig.file(array)).getParent());
-    if (!Files.isDirectory(directory)) {
-      return Optional.empty();
-    }
-    try (var files = Files.newDirectoryStream(directory, "failover-*.conf")) {
-      for (Path file : files) {
-        String other = file.getFileName().toString().replaceAll("^failover-|\\.conf$", "");
-        Optional<ServiceAddress> used =
-            new FailoverUnits(host, other).config().flatMap(FailoverConfig::address);
-        if (!other.equals(array) && used.filter(one -> one.address().equals(address)).isPresent()) {
-          return Optional.of("the array " + other);
-        }
+    for (String other : FailoverConfig.arraysIn(host.path(FailoverConfig.DIRECTORY))) {
+      Optional<ServiceAddress> used =
+          new FailoverUnits(host, other).config().flatMap(FailoverConfig::address);
+      if (!other.equals(array) && used.filter(one -> one.address().equals(address)).isPresent()) {
+        return Optional.of("the array " + other);
       }
     }
     return Optional.empty();

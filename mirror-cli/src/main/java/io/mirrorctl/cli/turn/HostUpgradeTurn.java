@@ -1,5 +1,6 @@
 package io.mirrorctl.cli.turn;
 
+import io.mirrorctl.attach.failover.FailoverConfig;
 import io.mirrorctl.cli.command.base.Subcommand;
 import io.mirrorctl.cli.host.HostSystem;
 import io.mirrorctl.cli.setup.SetupHostName;
@@ -37,6 +38,7 @@ public final class HostUpgradeTurn implements UpgradeTurn {
   private static final Duration POLL_INTERVAL = Duration.ofSeconds(1);
 
   private final LockFile lock;
+  private final List<String> failoverArrays;
   private final Optional<ClusterConnection> connection;
   private final Optional<TurnTaker> taker;
   private final HostSurveyor surveyor;
@@ -71,7 +73,7 @@ public final class HostUpgradeTurn implements UpgradeTurn {
               + " run mirrorctl ok-to-stop for each node, and restart the services manually");
     }
     return new HostUpgradeTurn(
-        lock(host),
+        host,
         SetupHostName.read(host),
         clusters.stream().findFirst(),
         nodes,
@@ -81,7 +83,7 @@ public final class HostUpgradeTurn implements UpgradeTurn {
         Env.system());
   }
 
-  static LockFile lock(HostSystem host) throws IOException {
+  private static LockFile lock(HostSystem host) throws IOException {
     Files.createDirectories(host.path("/run"));
     return LockFile.tryAcquire(
             host.path(LOCK),
@@ -93,15 +95,17 @@ public final class HostUpgradeTurn implements UpgradeTurn {
   }
 
   HostUpgradeTurn(
-      LockFile lock,
+      HostSystem host,
       String name,
       Optional<ZooKeeperOptions> cluster,
       List<NodeClient> nodes,
       Options options,
       Consumer<String> notes,
       HostStopRules rules,
-      Env env) {
-    this.lock = lock;
+      Env env)
+      throws IOException {
+    this.failoverArrays = FailoverConfig.arraysIn(host.path(FailoverConfig.DIRECTORY));
+    this.lock = lock(host);
     this.name = name;
     this.options = options;
     this.notes = notes;
@@ -208,6 +212,12 @@ public final class HostUpgradeTurn implements UpgradeTurn {
           ExitCode.PROTECTED,
           "the services of this host cannot be restarted without an outage: %s. To accept the outage, repeat the command with --allow-outage"
               .formatted(String.join(". Also, ", refusals)));
+    }
+    if (!pauses.isEmpty() && !failoverArrays.isEmpty()) {
+      pauses.add(
+          ("this host uses failover for %s. If the interruption lasts longer than the lease, the"
+                  + " services of a failover mount can stop until the cluster has recovered")
+              .formatted(String.join(", ", failoverArrays)));
     }
     if (obstacles.isEmpty()) {
       pauses.stream().filter(announcedPauses::add).forEachOrdered(notes);

@@ -7,6 +7,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import static org.awaitility.Awaitility.await;
 
+import io.mirrorctl.attach.failover.FailoverConfig;
 import io.mirrorctl.cli.command.CommandRig;
 import io.mirrorctl.cli.command.Mirrorctl;
 import io.mirrorctl.cli.host.HostSystem;
@@ -100,7 +101,7 @@ class HostUpgradeTurnTest {
   private UpgradeTurn command(String name, Options options) throws IOException {
     return keep(
         new HostUpgradeTurn(
-            HostUpgradeTurn.lock(host(name)),
+            host(name),
             name,
             CommandRig.cluster(zookeeper, name).servers(),
             List.of(client(name)),
@@ -253,6 +254,23 @@ class HostUpgradeTurnTest {
     one.succeed("re-add", "m", b);
     end.get(TestTimeout.SECONDS, TimeUnit.SECONDS);
     assertThat(stopped.preview(Set.of(DISK_SERVER))).isEmpty();
+  }
+
+  @Test
+  void onlyAnInterruptionWarnsAboutTheFailoverMountsOfTheHost() throws Exception {
+    host("n1").write(FailoverConfig.file("ledger"), "");
+    var _ = node("n1");
+    UpgradeTurn single = command("n1", IMPATIENT);
+    assertThat(single.preview(Set.of(NODE))).isEmpty();
+    assertThat(notes).isEmpty();
+    assertThat(single.preview(Set.of(ZOOKEEPER))).isEmpty();
+    assertThat(notes).filteredOn(note -> note.contains("ledger")).hasSize(1);
+    stop(single);
+
+    var _ = node("n2");
+    command("n1", new Options(Optional.of(TestTimeout.AFTER), true))
+        .awaitPermission(Set.of(ZOOKEEPER));
+    assertThat(notes).filteredOn(note -> note.contains("ledger")).hasSize(2);
   }
 
   @Test
