@@ -12,7 +12,7 @@ readonly as_lun='s/ vol\b/ lun/'
 # The scripts of the pages use ssh, for which the test hosts have no server. A container does not boot again by itself.
 ssh() {
   local host=${1#root@}
-  echo "$host# ${*:2}"
+  echo "$host# ${*:2}" >&2
   [[ ${*:2} == 'systemctl reboot' ]] || { on "$host" "${@:2}"; return; }
   on "$host" systemctl reboot || true
   await_shutdown "$host"
@@ -205,6 +205,7 @@ check_reboots() {
 
 check_tls() {
   step "TLS is turned on"
+  on h1 'mirrorctl ok-to-stop --wait' # The copy of lun on h3 may still be catching up.
   eval "$(manual_block security.md 'for pass in')"
   refused h3 'requires TLS' 'mirrorctl examine nbd://h1:10809/vol'
   await_writes
@@ -221,6 +222,7 @@ check_outsider_mount() {
   cp -p "$work"/h1/etc/mirrorctl/{cluster-ca,host}.pem "$work/h4/root/"
   type_manual h4 security.md '--nbd nbds://h2' '/^scp /{ s/^scp/cp/; s|h1:/etc/mirrorctl/||g }; s/attach vol/attach whole --mkfs ext4/'
   on h4 'touch /data/file; sync /data/file; mirrorctl detach whole'
+  await_redundancy h1 h2 h3
   await_writes
 }
 
