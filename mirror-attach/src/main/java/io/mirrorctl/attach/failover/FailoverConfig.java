@@ -46,7 +46,6 @@ public record FailoverConfig(
   /** The directory of the stored configurations. */
   public static final String DIRECTORY = "/etc/mirrorctl";
 
-
   /** The nodes that serve an array, and the certificates for connecting to them. */
   public record Nodes(List<NbdUri> uris, NbdClientTls tls) {
     /** Returns a client for each node. The caller closes them. */

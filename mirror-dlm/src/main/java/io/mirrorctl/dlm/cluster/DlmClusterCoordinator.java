@@ -181,7 +181,7 @@ final class DlmClusterCoordinator implements ClusterPort {
     long wanted = ClusterRangeLockManager.rangeBytes(sectors * SectorRange.SECTOR_BYTES);
     if (rangeBytes.isPresent() && rangeBytes.get() != wanted) {
       throw ArrayException.failed(
-          "the array uses --coherent with lock ranges of %d MiB, but the new size needs ranges of %d MiB; stop it on all nodes, assemble it on one node without --coherent, and resize it there"
+          "the array uses --coherent with lock ranges of %d MiB, but the new size needs ranges of %d MiB; stop it on all nodes, assemble it on one node without --coherent, and resize it there. A volume loses that mode only if you run mirrorctl stop NAME --forget, and then mirrorctl assemble NAME --remember"
               .formatted(rangeBytes.get() >> 20, wanted >> 20));
     }
   }

@@ -23,6 +23,7 @@ public interface BackingArrayProvider {
    * @param coherent whether the array serializes overlapping requests from different nodes
    * @param disks the names of the members and spares that have not failed
    * @param degraded whether a copy is missing
+   * @param volume whether the array runs from files in pools
    */
   record ArrayProperties(
       UUID uuid,
@@ -32,7 +33,8 @@ public interface BackingArrayProvider {
       boolean readOnly,
       boolean coherent,
       List<String> disks,
-      boolean degraded) {}
+      boolean degraded,
+      boolean volume) {}
 
   /**
    * Looks up an array by its name on this node.

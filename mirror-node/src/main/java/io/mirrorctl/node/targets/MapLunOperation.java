@@ -179,13 +179,23 @@ final class MapLunOperation {
                 .formatted(record.name()));
   }
 
-  private String coherentRestartCommands() {
-    return "mirrorctl stop %1$s --forget && mirrorctl assemble %1$s %2$s%3$s%4$s --coherent --remember"
+  private String coherentRestartAdvice() {
+    String name = ShellQuoter.quote(request.array());
+    String readOnly = array.readOnly() ? " --readonly" : "";
+    if (array.volume()) {
+      // The files of a forgotten volume are unclaimed, and cannot be assembled as disks.
+      return ("Run mirrorctl stop %1$s on every node, and then run"
+              + " mirrorctl assemble %1$s%2$s --coherent --remember on every node")
+          .formatted(name, readOnly);
+    }
+    return ("If the nodes' configuration lists the array, set coherent: true there, stop the array"
+            + " on all nodes, and restart them. Otherwise, run: mirrorctl stop %1$s --forget &&"
+            + " mirrorctl assemble %1$s %2$s%3$s%4$s --coherent --remember")
         .formatted(
-            ShellQuoter.quote(request.array()),
+            name,
             array.disks().stream().map(ShellQuoter::quote).collect(joining(" ")),
             array.degraded() ? " --run" : "",
-            array.readOnly() ? " --readonly" : "");
+            readOnly);
   }
 
   private TargetRecord.Lun createLun(int number, Optional<LunLabel.Blocks> recorded)
@@ -194,10 +204,8 @@ final class MapLunOperation {
     if (record.needsWriteOrdering() && !array.coherent()) {
       throw refused(
           ("%s does not order the writes of several nodes, so the heads of %s could"
-                  + " cause mismatches between its disks. If the nodes' configuration lists the"
-                  + " array, set coherent: true there, stop the array on all nodes, and restart them."
-                  + " Otherwise, run: %s")
-              .formatted(name, record.name(), coherentRestartCommands()));
+                  + " cause mismatches between its disks. %s")
+              .formatted(name, record.name(), coherentRestartAdvice()));
     }
     if (array.readOnly() && !request.readOnly()) {
       throw refused(

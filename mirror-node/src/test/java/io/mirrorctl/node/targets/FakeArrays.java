@@ -43,6 +43,7 @@ final class FakeArrays implements BackingArrayProvider {
         false,
         false,
         List.of(),
+        false,
         false);
   }
 

@@ -113,7 +113,7 @@ final class MultiHeadTestNode implements AutoCloseable {
     @Override
     public ArrayProperties find(String array) {
       return new ArrayProperties(
-          new UUID(1, array.hashCode()), 512, 4096, true, false, true, List.of(), false);
+          new UUID(1, array.hashCode()), 512, 4096, true, false, true, List.of(), false, false);
     }
 
     @Override

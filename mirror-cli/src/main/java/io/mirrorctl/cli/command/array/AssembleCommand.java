@@ -129,6 +129,11 @@ public final class AssembleCommand extends NodeSubcommand {
             ? requestWithoutDisks(array)
             : new NodeRequest.Assemble(array, distinctDisks(disks), run, readOnly, force, coherent);
     ArrayDetail detail = send(console, request);
+    if (request instanceof VolumeChange.Start && !readOnly && detail.readOnly()) {
+      console.note(
+          "%1$s is remembered with --readonly; to make it writable, run mirrorctl stop %1$s --forget, and then mirrorctl assemble %1$s --remember",
+          array);
+    }
     if (!remember) {
       return ArrayStatusFormatter.printOutcome(console, detail, null);
     }
@@ -169,6 +174,8 @@ public final class AssembleCommand extends NodeSubcommand {
       throw missingParameters();
     }
     if (hasOptions) {
+      // The options are valid for a volume, so a node that does not answer is reported first.
+      var _ = node().status();
       throw usage("--run, --readonly, --force and --coherent require DISK...");
     }
     boolean mayBeUnclaimed = !pools.overview().pools().isEmpty() && !isRunning(array);

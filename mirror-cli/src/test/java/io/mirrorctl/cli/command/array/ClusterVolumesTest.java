@@ -1,6 +1,7 @@
 package io.mirrorctl.cli.command.array;
 
 import static io.mirrorctl.cli.command.array.VolumeHosts.MIB;
+import static io.mirrorctl.cli.command.array.VolumeHosts.advisedCommands;
 import static io.mirrorctl.cli.command.array.VolumeHosts.eventually;
 import static org.assertj.core.api.Assertions.assertThat;
 
@@ -139,6 +140,36 @@ class ClusterVolumesTest {
       assertThat(hosts.files()).noneMatch(file -> file.contains(old.toString()));
       assertThat(hosts.entries()).noneMatch(path -> path.contains(old.toString()));
     });
+  }
+
+  @Test
+  @Tag("slow")
+  void theAdviceOfTargetMapMakesAVolumeCoherent() throws Exception {
+    String target = "iqn.2026-01.com.example:shared";
+    h1.run(0, "create", "db", "--size=4M");
+    h2.awaitCopiesIn("db", "h1:p", "h2:p");
+    h1.write("db", 7);
+    h1.run(0, "target", "create", target, "--mode", "active-active");
+
+    for (Object[] command : advisedCommands(h1.run(1, "target", "map", target, "db"))) {
+      h1.run(0, command);
+      h2.run(0, command);
+    }
+
+    h2.assertContents("db", 7);
+    h1.run(0, "target", "map", target, "db");
+  }
+
+  @Test
+  @Tag("nightly")
+  void theAdviceOfGrowLetsACoherentVolumeOutgrowItsLockRanges() throws Exception {
+    h2.stopNode();
+    h1.run(0, "create", "db", "--size=4M", "--coherent");
+    h1.write("db", 7);
+    for (Object[] command : advisedCommands(h1.run(1, "grow", "db", "--size=1025M"))) {
+      eventually(() -> h1.run(0, command));
+    }
+    eventually(() -> h1.run(0, "grow", "db", "--size=1025M"));
   }
 
   @Test

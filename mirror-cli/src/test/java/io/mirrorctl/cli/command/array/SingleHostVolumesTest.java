@@ -1,6 +1,7 @@
 package io.mirrorctl.cli.command.array;
 
 import static io.mirrorctl.cli.command.array.VolumeHosts.MIB;
+import static io.mirrorctl.cli.command.array.VolumeHosts.advisedCommands;
 import static io.mirrorctl.cli.command.array.VolumeHosts.eventually;
 import static org.assertj.core.api.Assertions.assertThat;
 
@@ -140,6 +141,22 @@ class SingleHostVolumesTest {
     assertThat(host.overview().volumes())
         .extracting(PoolOverview.Volume::name)
         .containsExactly("plain");
+  }
+
+  @Test
+  void theAdviceMakesAVolumeThatIsRememberedAsReadOnlyWritable() throws Exception {
+    create("db");
+    host.write("db", 7);
+    host.run(0, "stop", "db");
+    host.run(0, "assemble", "db", "--readonly", "--remember");
+    host.run(0, "stop", "db");
+
+    for (Object[] command : advisedCommands(host.run(0, "assemble", "db"))) {
+      eventually(() -> host.run(0, command));
+    }
+
+    assertThat(host.detail("db").readOnly()).isFalse();
+    host.assertContents("db", 7);
   }
 
   @Test

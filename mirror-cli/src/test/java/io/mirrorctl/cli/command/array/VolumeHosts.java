@@ -46,6 +46,7 @@ import java.util.List;
 import java.util.Optional;
 import java.util.OptionalDouble;
 import java.util.UUID;
+import java.util.regex.Pattern;
 import java.util.stream.Stream;
 import org.apache.zookeeper.ZKUtil;
 import org.apache.zookeeper.ZooKeeper;
@@ -166,6 +167,15 @@ final class VolumeHosts implements AutoCloseable {
         .pollInterval(Duration.ofMillis(50))
         .ignoreExceptions()
         .untilAsserted(check);
+  }
+
+  /** Returns the arguments of each stop and assemble command in a message about the volume db. */
+  static List<Object[]> advisedCommands(Cli.Run run) {
+    return Pattern.compile("mirrorctl ((stop|assemble) (db|NAME)( --[a-z]+)*)")
+        .matcher(run.err())
+        .results()
+        .<Object[]>map(command -> command.group(1).replace("NAME", "db").split(" "))
+        .toList();
   }
 
   static byte[] filled(int bytes, int value) {

@@ -93,7 +93,8 @@ final class NodeBackingArrayProvider implements BackingArrayProvider {
         features.contains(DeviceFeature.READ_ONLY),
         array.request().coherent(),
         array.nonFaultyDisks(),
-        array.status().degraded());
+        array.status().degraded(),
+        array.isVolume());
   }
 
   /**
