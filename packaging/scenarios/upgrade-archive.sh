@@ -30,7 +30,7 @@ upgrade_archive() {
   ! type_manual h1 upgrading.md 'ln -sfn' 2>"$work/errors" || fail "the upgrade has ignored the failure"
   grep 'mirrorctl@node.service has failed to start' "$work/errors" || fail "unexpected failure: $(cat "$work/errors")"
   on h1 "systemctl stop mirrorctl@node; rm -r $drop_in"
-  on h1 'mirrorctl upgrade; mirrorctl upgrade | grep "Nothing needed"; systemctl is-active mirrorctl-shutdown'
+  on h1 'mirrorctl upgrade; mirrorctl upgrade | grep "Nothing needed"; systemctl is-active mirrorctl-shutdown-announce'
   check_clock
   on h1 'systemctl stop clock'
   check_unsynced_file

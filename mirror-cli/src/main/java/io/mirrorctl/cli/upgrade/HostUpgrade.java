@@ -79,6 +79,9 @@ final class HostUpgrade {
   private final UnitRestarter restarter;
   private final AttachmentUpgrade attachments;
 
+  /** On a host without a cluster, that service exits immediately, so one start is enough. */
+  private boolean startedShutdownService;
+
   /**
    * Prepares an upgrade.
    *
@@ -271,6 +274,10 @@ final class HostUpgrade {
 
   /** Every server wants this unit, which 0.4 lacks, but the restarts ignore such dependencies. */
   private void startShutdownService() throws IOException {
+    if (startedShutdownService) {
+      return;
+    }
+    startedShutdownService = true;
     SystemdUnit unit = SystemdUnit.named(host, SHUTDOWN_UNIT);
     if (unit.isDown() && !unit.hasJob() && unit.get("LoadState").equals("loaded")) {
       steps.accept(new Step("start", SHUTDOWN_UNIT));

@@ -35,8 +35,9 @@ record SystemdUnit(ImmutableListMultimap<String, String> properties) {
 
   private static List<SystemdUnit> show(HostSystem host, String pattern) throws IOException {
     List<SystemdUnit> units = new ArrayList<>();
+    // Without --all, a pattern matches no inactive unit.
     for (String block :
-        Splitter.on("\n\n").split(host.output("systemctl", "show", PROPERTIES, pattern))) {
+        Splitter.on("\n\n").split(host.output("systemctl", "show", "--all", PROPERTIES, pattern))) {
       var properties = ImmutableListMultimap.<String, String>builder();
       block
           .lines()

@@ -97,7 +97,13 @@ final class SimulatedServices implements HostProcesses {
     String name = command.getLast();
     if (command.get(1).equals("show")) {
       return name.contains("*")
-          ? String.join("\n", units.keySet().stream().map(this::show).toList())
+          ? String.join(
+              "\n",
+              units.keySet().stream()
+                  .filter(
+                      one -> command.contains("--all") || !units.get(one).state.equals("inactive"))
+                  .map(this::show)
+                  .toList())
           : show(name);
     }
     events.add(command.get(1) + " " + name.replace(".service", ""));

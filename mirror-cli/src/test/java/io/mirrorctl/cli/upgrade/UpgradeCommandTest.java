@@ -170,6 +170,17 @@ class UpgradeCommandTest {
   }
 
   @Test
+  void theTurnCoversANodeThatIsDownUnlessItIsDisabled() {
+    node.state = "inactive";
+    var _ = upgrade(0, "");
+    assertThat(nodes).hasSize(1);
+
+    node.enablement = "disabled";
+    var _ = upgrade(0, "");
+    assertThat(nodes).isEmpty();
+  }
+
+  @Test
   void anAttachmentWithoutAWorkerIsOnlyNamed() {
     services.units.clear();
     services.attach("ancient", 100, ServiceKind.ATTACH_SUPERVISOR, false);
