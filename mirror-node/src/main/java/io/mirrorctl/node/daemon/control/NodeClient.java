@@ -196,7 +196,7 @@ public final class NodeClient {
         ExitCode.NO_NODE,
         ("no node answers at %s: %s; if a node has been started, see its log, because it may"
                 + " be waiting for ZooKeeper; otherwise start one with systemctl start"
-                + " mirrorctl@node or mirrorctl setup, or specify its socket with --socket")
+                + " mirrorctl@node, mirrorctl setup or mirrorctl node, or specify its socket with --socket")
             .formatted(socket, why),
         cause);
   }
