@@ -64,8 +64,8 @@ class ServeDiskHttpTest {
           .isEqualTo(512);
       assertThat(Http.names(metrics))
           .containsAll(Http.documented("mirrorctl_served_"))
-          .hasSize(Http.documented("mirrorctl_served_").size() + 2)
-          .contains("mirrorctl_ready", "mirrorctl_health_status");
+          .hasSize(Http.documented("mirrorctl_served_").size() + 3)
+          .contains("mirrorctl_ready", "mirrorctl_health_status", "mirrorctl_build_info");
     }
   }
 
