@@ -1,8 +1,8 @@
 package io.mirrorctl.core.array.internal.member;
 
+import io.mirrorctl.core.env.Await;
 import java.io.Closeable;
 import java.io.IOException;
-import java.io.InterruptedIOException;
 import java.lang.System.Logger.Level;
 import org.jspecify.annotations.Nullable;
 
@@ -16,25 +16,10 @@ public interface IoTask {
    * thread's interrupt status is restored afterwards.
    */
   static void uninterruptibly(IoTask task) throws IOException {
-    boolean interrupted = Thread.interrupted();
-    boolean done = false;
-    try {
-      while (!done) {
-        try {
-          task.run();
-          done = true;
-        } catch (InterruptedIOException e) {
-          if (!Thread.interrupted()) {
-            throw e;
-          }
-          interrupted = true;
-        }
-      }
-    } finally {
-      if (interrupted) {
-        Thread.currentThread().interrupt();
-      }
-    }
+    Await.despiteInterrupts(() -> {
+      task.run();
+      return null;
+    });
   }
 
   /**
