@@ -48,6 +48,10 @@ prepare_image() {
   rm "$work/image/root/mirrorctl.deb"
   : >"$work/image/etc/machine-id"
   : >"$work/image/etc/resolv.conf"
+  if [[ -n ${MIRRORCTL_JAVA_OPTS:-} ]]; then
+    printf '[Service]\nEnvironment="MIRRORCTL_JAVA_OPTS=%s"\n' "$MIRRORCTL_JAVA_OPTS" |
+      install -D -m 644 /dev/stdin "$work/image/etc/systemd/system/service.d/00-java.conf"
+  fi
   { echo '127.0.0.1 localhost' && printf '192.0.2.%d h%d\n' 1 1 2 2 3 3 4 4; } >"$work/image/etc/hosts"
   # The kernel hands out an existing loop device before it creates one, and the hosts have files only for the first 64.
   for number in {0..63}; do
