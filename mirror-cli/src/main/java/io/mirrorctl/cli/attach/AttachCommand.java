@@ -181,14 +181,14 @@ public final class AttachCommand extends DiskSubcommand {
       boot.install(plan.get(), notes);
       return printAttached(array, directory, console);
     }
-    attach(array, directory, fileSystem, atBoot, console);
-    if (foreground) {
-      return ExitCode.DONE;
-    }
     if (plan.isPresent()) {
+      runTrial(array, directory, fileSystem, console);
       boot.install(plan.get(), notes);
+    } else {
+      checkAvailable(array, directory);
+      attach(array, directory, fileSystem, false, console);
     }
-    return printAttached(array, directory, console);
+    return foreground ? ExitCode.DONE : printAttached(array, directory, console);
   }
 
   /** Returns the options of a shared attachment, after checking them against the other options. */
@@ -218,11 +218,43 @@ public final class AttachCommand extends DiskSubcommand {
     return Optional.of(new SharedAttachOptions(timeout, failover.isForced()));
   }
 
+  private void checkAvailable(String array, Optional<Path> directory) throws IOException {
+    BlockDeviceAttachment.checkNotAttached(array, directory, shared);
+    if (directory.isPresent()) {
+      checkMountPoint(directory.get());
+    }
+  }
+
+  /**
+   * Attaches and detaches the array, to report errors that a service would retry forever. The file
+   * system is mounted in a temporary directory, because systemd would start the services that the
+   * real mount point wants, and they would then lose their files.
+   */
+  private void runTrial(
+      String array,
+      Optional<Path> directory,
+      Optional<BlankDeviceFormatter> fileSystem,
+      Console console)
+      throws IOException, InterruptedException {
+    checkAvailable(array, directory);
+    if (directory.isEmpty()) {
+      attach(array, directory, fileSystem, true, console);
+      return;
+    }
+    Files.createDirectories(directory.get());
+    Path temporary = Files.createTempDirectory(Path.of("/run"), "mirrorctl-trial-");
+    try {
+      attach(array, Optional.of(temporary), fileSystem, true, console);
+    } finally {
+      // This fails, and deletes nothing, if the file system is still mounted.
+      boolean _ = temporary.toFile().delete();
+    }
+  }
+
   /**
    * Attaches the array, and formats and mounts it as requested.
    *
-   * @param trial whether to detach it again. A trial reports errors that a service would retry
-   *     forever
+   * @param trial whether to detach it again
    */
   private void attach(
       String array,
@@ -232,10 +264,6 @@ public final class AttachCommand extends DiskSubcommand {
       Console console)
       throws IOException, InterruptedException {
     Consumer<String> notes = text -> console.note("%s: %s", array, text);
-    BlockDeviceAttachment.checkNotAttached(array, directory, shared);
-    if (directory.isPresent()) {
-      checkMountPoint(directory.get());
-    }
     BlockDeviceBackend backend = BlockDeviceBackendSelector.select(via, notes);
     AttachNodeList found = nodes(array, console);
     if (directory.isPresent()) {
@@ -313,7 +341,7 @@ public final class AttachCommand extends DiskSubcommand {
     command.run(
         nodes(array, console),
         diskTls().equals(NbdClientTls.DEFAULT),
-        () -> attach(array, directory, fileSystem, true, console));
+        () -> runTrial(array, directory, fileSystem, console));
   }
 
   private static ExitCode printAttached(String array, Optional<Path> directory, Console console)
