@@ -73,11 +73,13 @@ final class FileAdopter {
     }
     VolumeRecord complete = finishRenames(claimUnlisted(record, survey));
     PoolListings listings = complete.equals(record) ? survey.pools() : pools.refresh();
+    List<VolumeFile> listed =
+        complete.memberFiles().stream().filter(file -> listings.listed(file).isPresent()).toList();
+    List<VolumeFile> members = listed.stream().filter(this::mayBeMember).toList();
+    // If no file is a member, the assembly reports what is wrong with them.
     List<String> disks =
-        complete.memberFiles().stream()
-            .filter(file -> listings.listed(file).isPresent())
-            .flatMap(file -> listings.location(file).stream())
-            .toList();
+        (members.isEmpty() ? listed : members)
+            .stream().flatMap(file -> listings.location(file).stream()).toList();
     if (disks.isEmpty()) {
       throw ArrayException.failed(
           "no file of %s is available: %s"
@@ -89,6 +91,22 @@ final class FileAdopter {
                       .collect(Collectors.joining(", and "))));
     }
     return disks;
+  }
+
+  /**
+   * Returns false for a file without an intact superblock, which would prevent every start. A new
+   * file has none until it has been added. Such a file counts as unavailable, so the rules for a
+   * degraded start apply if it was a member.
+   */
+  private boolean mayBeMember(VolumeFile file) {
+    try {
+      return switch (pools.readSuperblock(file)) {
+        case SuperblockReadResult.Absent _, SuperblockReadResult.Corrupt _ -> false;
+        default -> true;
+      };
+    } catch (IOException _) {
+      return true; // The assembly reports the error if it persists.
+    }
   }
 
   private static String whyMissing(VolumeFile file, PoolListings listings) {

@@ -91,6 +91,14 @@ class PlantedVolumeBugsTest {
             NEEDED_FILE),
         Arguments.of(
             PlantedBug.of(
+                "volume-blank-file: a start includes a new file that was never added",
+                VOLUME + "FileAdopter",
+                "members.isEmpty() ? listed : members",
+                "listed"),
+            REPLACEMENT + "aNewFileThatWasNeverAddedDoesNotPreventAStart",
+            "no md superblock"),
+        Arguments.of(
+            PlantedBug.of(
                 "volume-namesake: a restored record starts the old volume of a reused name",
                 VOLUME + "NamesakeRule",
                 "&& !parts.array().equals(array)",

@@ -51,6 +51,65 @@ class VolumeReplacementSimulationTest {
         .anyMatch(member -> member.state() instanceof MemberState.Recovering);
   }
 
+  private void damageSuperblock(String pool) {
+    long arrayName = 4096 + 32;
+    world.pool(pool).disk().files().values().forEach(file -> file.poke(arrayName, new byte[] {1}));
+  }
+
+  @Test
+  void aNewFileThatWasNeverAddedDoesNotPreventAStart() throws IOException {
+    UUID array = world.create("v", "h1:p", "h2:p");
+    world.setStepListener(step -> {
+      if (step.what().equals("after create")) {
+        world.zooKeeper().stop();
+      }
+    });
+    var _ =
+        world.submit(
+            world.anyNode(),
+            node -> {
+              node.volumes().setDrained("h1:p", true);
+              return true;
+            });
+    world.await("the new file exists", () -> world.poolsOf(array).contains("h3:p"));
+    world.run(Duration.ofSeconds(12));
+    world.setStepListener(_ -> {});
+    world.startNodes();
+
+    world.verify("v");
+    world.awaitTidy();
+    assertThat(world.poolsOf(array)).containsExactly("h2:p", "h3:p");
+  }
+
+  @Test
+  void aMemberWithADamagedSuperblockIsLeftOutAndReplaced() throws IOException {
+    UUID array = world.create("v", "h1:p", "h2:p");
+    world.stopNodes();
+    damageSuperblock("h1:p");
+    world.startNodes();
+
+    world.await(
+        "all nodes run the volume without a new copy",
+        () -> world.nodes().stream().allMatch(node -> node.arrays().running("v").isPresent()));
+    assertThat(world.poolsOf(array)).hasSize(2);
+    world.verify("v");
+    world.await("the new copy exists", () -> world.poolsOf(array).contains("h3:p"));
+    world.awaitInSync("v");
+    world.run(LONG_TIME);
+    assertThat(world.poolsOf(array)).containsExactly("h1:p", "h2:p", "h3:p");
+  }
+
+  @Test
+  void aStaleCopyDoesNotStartInPlaceOfOneWithADamagedSuperblock() throws IOException {
+    world.setReplaceAfter(Optional.empty());
+    var _ = createAndLoseFirstPool();
+    world.stopNodes();
+    damageSuperblock("h2:p");
+    world.heal();
+
+    assertThat(world.runUntil(LONG_TIME, () -> world.status("v").isPresent())).isFalse();
+  }
+
   @Test
   void aLostHostIsReplacedTwoVolumesAtATime() throws IOException {
     world.setSyncSpeed(SLOW);
@@ -277,6 +336,9 @@ class VolumeReplacementSimulationTest {
   void aKeptFileGetsANewNameBeforeItIsUsedAgain() throws IOException {
     UUID array = createAndLoseFirstPool();
     awaitReplacement(array);
+    world.await(
+        "the old copy has left the array",
+        () -> world.status("v").orElseThrow().members().size() == 2);
     world.setReplaceAfter(Optional.empty());
     world.pool("h3:p").setReachable(false);
     world.write("v");
