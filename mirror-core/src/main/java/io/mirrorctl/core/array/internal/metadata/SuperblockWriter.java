@@ -199,9 +199,7 @@ public final class SuperblockWriter {
         set.inSync().stream().collect(partitioningBy(leg -> isBehind(leg, newest)));
     List<MirrorLeg> behind = requireNonNull(byBehind.get(true));
     List<ParallelMemberIo.Failure> failures =
-        behind.size() < 2
-            ? List.of()
-            : updateLaggingMembers(before, behind, newest.events(), twoPhase);
+        behind.size() < 2 ? List.of() : updateLaggingMembers(before, set, behind, newest);
     if (failures.isEmpty()) {
       failures = ParallelMemberIo.run(behind, inSync, env.io());
     }
@@ -234,21 +232,45 @@ public final class SuperblockWriter {
   }
 
   /**
-   * Updates the superblocks of the members whose event count is behind, so that they record the
-   * same member set as the other superblocks.
+   * Gives the members whose event count is behind the event count, the roles and the size of the
+   * newest superblock, because one event count must stand for one set of members (invariant I5).
+   * The set {@code before} cannot supply them: it may predate that superblock, or lack a disk that
+   * the superblock lists. A member to which that superblock gives no role is skipped, so that its
+   * own superblock still shows that it has data.
    */
   private List<ParallelMemberIo.Failure> updateLaggingMembers(
-      MemberSet recorded, List<MirrorLeg> behind, long events, boolean twoPhase) {
-    ImmutableIntArray roles = roles(recorded, recorded);
+      MemberSet before, MemberSet set, List<MirrorLeg> behind, Superblock newest) {
+    MemberSet recorded =
+        new MemberSet(before.legs(), newest.raidDisks(), newest.size(), newest.events());
+    long leaving = stillLeaving(newest, set);
     return ParallelMemberIo.run(
-        behind,
+        behind.stream()
+            .filter(leg -> newest.roleOf(leg.member().devNumber()) < newest.raidDisks())
+            .toList(),
         leg -> {
           MirrorLeg now = recorded.find(leg.member()).orElse(leg);
-          Superblock next =
-              buildSuperblock(now, recorded, roles).toBuilder().events(events).build();
-          writeInSync(leg, next, twoPhase);
+          // A member that is being rebuilt has no room for the leaving flags.
+          writeOne(
+              leg,
+              now.isRecovering()
+                  ? buildSuperblock(now, recorded, newest.settled().devRoles())
+                  : buildSuperblock(now, recorded, newest.devRoles()).toBuilder()
+                      .recoveryOffset(leaving)
+                      .build());
         },
         env.io());
+  }
+
+  /** Returns the leaving flags of a superblock, except those of members that the set retains. */
+  private static long stillLeaving(Superblock newest, MemberSet set) {
+    long leaving = newest.isSettled() ? 0 : newest.recoveryOffset();
+    for (MirrorLeg leg : set.writable()) {
+      int number = leg.member().devNumber();
+      if (newest.isLeaving(number)) {
+        leaving &= ~(1L << number);
+      }
+    }
+    return leaving;
   }
 
   private static void writeInSync(MirrorLeg leg, Superblock next, boolean twoPhase)

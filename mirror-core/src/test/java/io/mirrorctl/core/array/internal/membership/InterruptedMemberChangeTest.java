@@ -4,6 +4,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import com.google.common.collect.ImmutableList;
+import com.google.common.primitives.ImmutableIntArray;
 import io.mirrorctl.core.array.ArrayInternals;
 import io.mirrorctl.core.array.ClusteredArrayRig;
 import io.mirrorctl.core.array.CrashBench;
@@ -28,7 +29,10 @@ import io.mirrorctl.core.simulation.SimFault;
 import io.mirrorctl.core.simulation.SimOperation;
 import java.io.IOException;
 import java.util.ArrayList;
+import java.util.HashMap;
 import java.util.List;
+import java.util.Map;
+import java.util.concurrent.atomic.AtomicInteger;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
@@ -195,6 +199,63 @@ class InterruptedMemberChangeTest {
         assertThat(superblock(disk).roleOf(0)).isZero();
       }
     }
+  }
+
+  /** The survivor drops the new disk, which the only updated superblock lists (invariant I5). */
+  @Test
+  void aTakeoverOfAnInterruptedReplacementReusesNoEventCountForOtherRoles() throws Exception {
+    List<SimDisk> disks = CrashBench.create(BitmapKind.CLUSTERED, 3);
+    InProcessTestCluster cluster = newCluster(disks);
+    TestNode sender = cluster.joinIdle();
+    TestNode survivor = cluster.joinIdle();
+    SimDisk added = cluster.makeDiscoverable(new SimDisk("added", CrashBench.DISK_BYTES));
+    var superblockWrites = new AtomicInteger();
+    for (SimDisk disk : disks) {
+      disk.setHook(operation -> {
+        if (operation.changes(SUPERBLOCK) && superblockWrites.incrementAndGet() > 1) {
+          sender.die("killed after it has updated one member");
+          throw new IOException("the sender is dead");
+        }
+      });
+    }
+    assertThatThrownBy(
+            () -> sender.array().members().replace("disk1", sender.openPath(added), false))
+        .isInstanceOf(IOException.class);
+    List<Integer> rolesOfAdded = new ArrayList<>();
+    for (SimDisk disk : disks) {
+      rolesOfAdded.add(superblock(disk).roleOf(3));
+    }
+    assertThat(rolesOfAdded)
+        .containsExactlyInAnyOrder(1, Superblock.ROLE_SPARE, Superblock.ROLE_SPARE);
+
+    assertOneSetOfRolesPerEventCount(captureCrashImages(disks, () -> cluster.recoverFrom(sender)));
+    assertInSync(survivor.array(), 0, 1, 2);
+  }
+
+  /** The start drops the missing disk, which the only updated superblock lists (invariant I5). */
+  @Test
+  void aDegradedStartAfterAnInterruptedChangeReusesNoEventCountForOtherRoles() throws Exception {
+    for (BitmapKind kind : List.of(BitmapKind.INTERNAL, BitmapKind.CLUSTERED)) {
+      List<SimDisk> disks = CrashBench.create(kind, 4).subList(0, 3);
+      raiseEvents(disks.getFirst());
+      assertOneSetOfRolesPerEventCount(
+          captureCrashImages(
+              disks, () -> assertInSync(CrashBench.assemble(disks, true, Runnable::run), 0, 1, 2)));
+    }
+  }
+
+  private static void assertOneSetOfRolesPerEventCount(List<List<DiskImage>> crashImages)
+      throws IOException {
+    Map<Long, ImmutableIntArray> roles = new HashMap<>();
+    for (List<DiskImage> afterCrash : crashImages) {
+      for (SimDisk disk : disks(afterCrash)) {
+        Superblock own = superblock(disk).settled();
+        assertThat(own.devRoles())
+            .as("the roles of %s at event count %d", disk.name(), own.events())
+            .isEqualTo(roles.computeIfAbsent(own.events(), _ -> own.devRoles()));
+      }
+    }
+    assertThat(roles).as("the event counts that were seen").hasSizeGreaterThan(2);
   }
 
   @Test
