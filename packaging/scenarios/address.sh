@@ -25,7 +25,7 @@ address() {
   local host
   for host in h1 h2 h3; do create_host $host; done
   type_block '--cluster lab' 's|--pool|--disk /dev/sdc &|'
-  on h1 'mirrorctl create whole h1:sdc h2:sdc --size 64M --start'
+  on h1 'mirrorctl create whole h1:sdc h2:sdc --size 448M --start'
   for host in h1 h2 h3; do
     await_copies $host
     printf '%s\n' '# For Prometheus and the initiators' "http: 192.0.2.${host#h}:9809" 'iscsi:' "  - 192.0.2.${host#h}" \
@@ -39,7 +39,7 @@ address() {
   on h2 'mirrorctl ok-to-stop --wait'
   shut_down h2
   # The array is idle, so only a full resync would overwrite this marker.
-  echo marker | dd of="$work/h2.sdc" bs=1M seek=40 conv=notrunc,fsync status=none
+  echo marker | dd of="$work/h2.sdc" bs=1M seek=400 conv=notrunc,fsync status=none
   set_address h2 192.0.2.12
   boot h2
   await_writes
@@ -54,7 +54,7 @@ address() {
   await_writes
   check_own_settings h1 192.0.2.1
   check_own_settings h2 192.0.2.12
-  on h2 'dd if=/dev/sdc bs=1M skip=40 count=1 iflag=direct status=none | grep -aq marker' || fail "the whole disk was copied again"
+  on h2 'dd if=/dev/sdc bs=1M skip=400 count=1 iflag=direct status=none | grep -aq marker' || fail "the whole disk was copied again"
 
   step "the node, the copy and the vote of h2 keep the mount working"
   shut_down h1
