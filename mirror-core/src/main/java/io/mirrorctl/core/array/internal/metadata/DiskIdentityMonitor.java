@@ -179,8 +179,8 @@ public final class DiskIdentityMonitor {
     var cause =
         new DeviceException(
                 IoFailure.GONE,
-                "a different disk has appeared at this address; the new disk has "
-                    + mismatch.description())
+                "a different disk has appeared at %s; the new disk has %s"
+                    .formatted(leg.member(), mismatch.description()))
             .selfExplanatory();
     String reason = "%s has %s".formatted(leg.member(), mismatch.description());
     if (mismatch.isUsedElsewhere()) {

@@ -207,7 +207,8 @@ class ReplacedMemberFileTest {
     }
     simulateIdlePeriod();
     copyOver(empty, first);
-    assertThatThrownBy(() -> write(mirror, 0, 2, LENGTH)).hasMessageContaining("a different disk");
+    assertThatThrownBy(() -> write(mirror, 0, 2, LENGTH))
+        .hasMessageContainingAll("a different disk", first.toString());
     assertThatThrownBy(() -> read(mirror, 0, LENGTH))
         .hasMessageContaining(first + " has no md superblock");
     mirror.close();
