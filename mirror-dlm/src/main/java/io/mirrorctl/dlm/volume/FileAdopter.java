@@ -75,7 +75,9 @@ final class FileAdopter {
     PoolListings listings = complete.equals(record) ? survey.pools() : pools.refresh();
     List<VolumeFile> listed =
         complete.memberFiles().stream().filter(file -> listings.listed(file).isPresent()).toList();
-    List<VolumeFile> members = listed.stream().filter(this::mayBeMember).toList();
+    // An automatic start probes the files itself, and does not wait for one that hangs.
+    List<VolumeFile> members =
+        automatic ? listed : listed.stream().filter(file -> mayBeMember(file, listings)).toList();
     // If no file is a member, the assembly reports what is wrong with them.
     List<String> disks =
         (members.isEmpty() ? listed : members)
@@ -94,16 +96,21 @@ final class FileAdopter {
   }
 
   /**
-   * Returns false for a file without an intact superblock, which would prevent every start. A new
+   * Returns false for a file without an intact superblock, which the assembly would refuse. A new
    * file has none until it has been added. Such a file counts as unavailable, so the rules for a
    * degraded start apply if it was a member.
    */
-  private boolean mayBeMember(VolumeFile file) {
+  private boolean mayBeMember(VolumeFile file, PoolListings listings) {
     try {
-      return switch (pools.readSuperblock(file)) {
-        case SuperblockReadResult.Absent _, SuperblockReadResult.Corrupt _ -> false;
-        default -> true;
-      };
+      if (pools.readSuperblock(file).examinable().isPresent()) {
+        return true;
+      }
+      LOG.log(
+          Level.WARNING,
+          "{0}: the file in {1} is not used, because it has no intact superblock",
+          file.fileName().volume(),
+          listings.label(file.pool()));
+      return false;
     } catch (IOException _) {
       return true; // The assembly reports the error if it persists.
     }

@@ -210,10 +210,10 @@ public final class Volumes implements AutoCloseable {
   }
 
   /**
-   * Returns the paths or URLs of a ready volume's available files, except for those without an
-   * intact superblock. Every start uses this method.
+   * Returns the paths or URLs of a ready volume's available files. Every start uses this method.
    *
-   * @param automatic false if an operator has requested the start
+   * @param automatic false if an operator has requested the start, in which case the files without
+   *     an intact superblock are omitted; otherwise, the caller must omit them
    * @throws ArrayException if no file is available, or if the volume must wait for an operator
    */
   public List<String> disksToStart(String name, UUID array, boolean automatic) throws IOException {

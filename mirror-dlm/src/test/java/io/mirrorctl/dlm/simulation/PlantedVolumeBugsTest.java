@@ -91,12 +91,12 @@ class PlantedVolumeBugsTest {
             NEEDED_FILE),
         Arguments.of(
             PlantedBug.of(
-                "volume-blank-file: a start includes a new file that was never added",
+                "volume-blank-file: a start includes a file without an intact superblock",
                 VOLUME + "FileAdopter",
                 "members.isEmpty() ? listed : members",
                 "listed"),
-            REPLACEMENT + "aNewFileThatWasNeverAddedDoesNotPreventAStart",
-            "no md superblock"),
+            REPLACEMENT + "anOperatorStartsAVolumeWithoutAFileWithADamagedSuperblock",
+            "intact files"),
         Arguments.of(
             PlantedBug.of(
                 "volume-namesake: a restored record starts the old volume of a reused name",

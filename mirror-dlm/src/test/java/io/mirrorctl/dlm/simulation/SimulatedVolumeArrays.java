@@ -170,11 +170,20 @@ final class SimulatedVolumeArrays implements ArrayHost<SimulatedVolumeArrays.Sta
 
   @Override
   public List<String> findDisks(DesiredArray array) throws IOException {
-    return node.volumes()
-        .disksToStart(
-            array.name(),
-            array.uuid().orElseThrow(),
-            array.source() != DesiredArray.Source.COMMAND);
+    boolean automatic = array.source() != DesiredArray.Source.COMMAND;
+    List<String> disks =
+        node.volumes().disksToStart(array.name(), array.uuid().orElseThrow(), automatic);
+    List<String> members = automatic ? disks.stream().filter(this::mayBeMember).toList() : disks;
+    return members.isEmpty() ? disks : members;
+  }
+
+  /** Probes a disk, as a real node does before an automatic start. */
+  private boolean mayBeMember(String disk) {
+    try (BlockDevice device = openDisk(disk, new DeviceAccess.ReadOnly())) {
+      return MemberMetadata.readSuperblock(device).examinable().isPresent();
+    } catch (IOException _) {
+      return true;
+    }
   }
 
   @Override

@@ -51,9 +51,9 @@ class VolumeReplacementSimulationTest {
         .anyMatch(member -> member.state() instanceof MemberState.Recovering);
   }
 
-  private void damageSuperblock(String pool) {
+  private static void damageSuperblock(SimulatedPool pool) {
     long arrayName = 4096 + 32;
-    world.pool(pool).disk().files().values().forEach(file -> file.poke(arrayName, new byte[] {1}));
+    pool.disk().files().values().forEach(file -> file.poke(arrayName, new byte[] {1}));
   }
 
   @Test
@@ -85,7 +85,7 @@ class VolumeReplacementSimulationTest {
   void aMemberWithADamagedSuperblockIsLeftOutAndReplaced() throws IOException {
     UUID array = world.create("v", "h1:p", "h2:p");
     world.stopNodes();
-    damageSuperblock("h1:p");
+    damageSuperblock(world.pool("h1:p"));
     world.startNodes();
 
     world.await(
@@ -104,10 +104,25 @@ class VolumeReplacementSimulationTest {
     world.setReplaceAfter(Optional.empty());
     var _ = createAndLoseFirstPool();
     world.stopNodes();
-    damageSuperblock("h2:p");
+    damageSuperblock(world.pool("h2:p"));
     world.heal();
 
     assertThat(world.runUntil(LONG_TIME, () -> world.status("v").isPresent())).isFalse();
+  }
+
+  @Test
+  void anOperatorStartsAVolumeWithoutAFileWithADamagedSuperblock() throws IOException {
+    SimulatedVolumes host = SimulatedVolumes.singleHost(Seeds.first(), 2);
+    UUID array = host.create("v", "h1:p1", "h1:p2");
+    host.execute(node -> node.arrays().stopByOperator("v"));
+    damageSuperblock(host.pool("h1:p1"));
+
+    host.execute(node -> {
+      assertThat(node.volumes().disksToStart("v", array, true)).as("unprobed files").hasSize(2);
+      assertThat(node.volumes().disksToStart("v", array, false)).as("intact files").hasSize(1);
+      node.arrays().startByOperator("v", false);
+    });
+    host.verify("v");
   }
 
   @Test

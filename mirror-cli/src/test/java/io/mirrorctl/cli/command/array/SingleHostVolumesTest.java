@@ -5,6 +5,7 @@ import static io.mirrorctl.cli.command.array.VolumeHosts.advisedCommands;
 import static io.mirrorctl.cli.command.array.VolumeHosts.eventually;
 import static org.assertj.core.api.Assertions.assertThat;
 
+import io.mirrorctl.cli.command.NodeRig;
 import io.mirrorctl.cli.command.array.VolumeHosts.Host;
 import io.mirrorctl.core.pool.PoolMarker;
 import io.mirrorctl.node.daemon.PoolOverview;
@@ -330,6 +331,25 @@ class SingleHostVolumesTest {
     host.run(0, "re-add", "db", file);
     host.awaitCopiesIn("db", "h:a", "h:b");
     host.assertContents("db", 2);
+  }
+
+  @Test
+  void aVolumeStartsWithoutAFileWhoseSuperblockIsDamaged() throws Exception {
+    create("db");
+    host.write("db", 1);
+    host.run(0, "stop", "db");
+    Path file = host.files("b").getFirst();
+    long arrayName = 4096 + 32;
+    NodeRig.overwrite(file, arrayName, "damaged");
+    byte[] damaged = Files.readAllBytes(file);
+
+    host.run(4, "assemble", "db");
+    host.run(0, "assemble", "db", "--run");
+    host.assertContents("db", 1);
+    host.write("db", 2);
+    restart();
+    eventually(() -> host.assertContents("db", 2));
+    assertThat(file).hasBinaryContent(damaged);
   }
 
   @Test
