@@ -172,7 +172,7 @@ class SnapshotSimulationTest {
   @Test
   void aSnapshotWaitsForTheTakeoverAndItsResync() throws IOException {
     world = SimulatedVolumes.cluster(Seeds.first(), 2);
-    world.setSyncSpeed(new SyncSpeed(256 << 10, 256 << 10));
+    world.setSyncSpeed(new SyncSpeed(128 << 10, 128 << 10));
     start(world);
     snapshots.writes().awaitBurst();
     world.node(2).process().kill();
@@ -180,6 +180,10 @@ class SnapshotSimulationTest {
     member(1).poke(DATA_OFFSET + VOLUME_BYTES - 4096, new byte[] {1});
     CompletableFuture<SnapshotInfo> result = snapshots.attempt("s");
     assertThat(result).as("a snapshot during a takeover").isCompleted();
+    // The resync can repair the difference early, so equal images alone would not show a wait.
+    assertThat(world.status("v").orElseThrow().neededChunks())
+        .as("the chunks that a snapshot during a takeover has not waited for")
+        .isZero();
     assertThat(result.join().presentCopies()).hasSize(2);
     snapshots.checkImages();
   }
