@@ -172,7 +172,7 @@ class SnapshotSimulationTest {
   @Test
   void aSnapshotWaitsForTheTakeoverAndItsResync() throws IOException {
     world = SimulatedVolumes.cluster(Seeds.first(), 2);
-    world.setSyncSpeed(new SyncSpeed(128 << 10, 128 << 10));
+    world.setSyncSpeed(new SyncSpeed(256 << 10, 256 << 10));
     start(world);
     snapshots.writes().awaitBurst();
     world.node(2).process().kill();
