@@ -544,8 +544,7 @@ public final class MirrorArray implements Closeable {
         finishChecksums();
       }
     } finally {
-      // A shared array needs no flush here, because it stores the causes of failures before each
-      // member change.
+      // Retries the reports that could not be stored. A shared array must not wait for ZooKeeper.
       if (!context.cluster().isShared()) {
         membership.members().failureLog().flush();
       }

@@ -99,6 +99,14 @@ class PlantedVolumeBugsTest {
             "intact files"),
         Arguments.of(
             PlantedBug.of(
+                "volume-late-cause: a single host stores the cause of a failure after the superblocks",
+                "core/array/internal/metadata/MemberSetChangeApplier",
+                "members.failureLog().flush(); if (cluster.isShared()) {",
+                "if (cluster.isShared()) { members.failureLog().flush();"),
+            REPLACEMENT + "aSingleHostThatIsKilledRightAfterAFailureHealsTheVolume",
+            "after a kill"),
+        Arguments.of(
+            PlantedBug.of(
                 "volume-namesake: a restored record starts the old volume of a reused name",
                 VOLUME + "NamesakeRule",
                 "&& !parts.array().equals(array)",

@@ -420,6 +420,22 @@ class VolumeReplacementSimulationTest {
   }
 
   @Test
+  void aSingleHostThatIsKilledRightAfterAFailureHealsTheVolume() throws IOException {
+    SimulatedVolumes host = SimulatedVolumes.singleHost(Seeds.first(), 3);
+    UUID array = host.create("v", "h1:p1", "h1:p2");
+    host.pool("h1:p1").setReachable(false);
+    host.write("v");
+    host.stopNodes();
+    host.heal();
+    host.run(LONG_TIME);
+
+    assertThat(host.waits("v")).as("after a kill").isEmpty();
+    assertThat(host.status("v").orElseThrow().degraded()).isFalse();
+    assertThat(host.poolsOf(array)).containsExactly("h1:p1", "h1:p2");
+    host.verify("v");
+  }
+
+  @Test
   void aMemberWithoutARecordedCauseIsNotReplaced() throws IOException {
     SimulatedVolumes host = SimulatedVolumes.singleHost(Seeds.first(), 3);
     UUID array = host.create("v", "h1:p1", "h1:p2");

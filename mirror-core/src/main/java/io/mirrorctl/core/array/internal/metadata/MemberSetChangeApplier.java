@@ -89,11 +89,11 @@ public final class MemberSetChangeApplier implements MemberSetCommitter.ChangeAp
     if (access.isReadOnly()) {
       return List.of();
     }
-    // Store the causes of failures first, because the other nodes need them if this node dies
-    // during the change.
+    // Store the causes of failures first, because the other nodes and the next start need them if
+    // this node dies.
+    members.failureLog().reportFailures(before, next);
+    members.failureLog().flush();
     if (cluster.isShared()) {
-      members.failureLog().reportFailures(before, next);
-      members.failureLog().flush();
       recordMissedSpares(before, next);
     }
     if (kind == BitmapKind.CLUSTERED) {
