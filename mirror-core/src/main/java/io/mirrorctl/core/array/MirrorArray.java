@@ -544,9 +544,9 @@ public final class MirrorArray implements Closeable {
         finishChecksums();
       }
     } finally {
-      // Retries the reports that could not be stored. A shared array must not wait for ZooKeeper.
+      // A shared array must not wait for ZooKeeper, and its store keeps no copy of the record.
       if (!context.cluster().isShared()) {
-        membership.members().failureLog().flush();
+        membership.members().failureLog().close();
       }
     }
   }

@@ -14,6 +14,7 @@ import java.time.InstantSource;
 import java.util.List;
 import java.util.Queue;
 import java.util.concurrent.ConcurrentLinkedQueue;
+import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.UnaryOperator;
 import org.jspecify.annotations.Nullable;
 
@@ -36,6 +37,7 @@ public final class DiskFailureRecorder {
   private final InstantSource clock;
   private final Queue<Report> pending = new ConcurrentLinkedQueue<>();
   private volatile @Nullable DiskFailureRecordStore store;
+  private volatile boolean closed;
 
   DiskFailureRecorder(InstantSource clock) {
     this.clock = clock;
@@ -89,6 +91,20 @@ public final class DiskFailureRecorder {
     }
   }
 
+  /**
+   * Stores the queued reports, and waits for an update that is in progress. Later changes fail,
+   * because they could overwrite the record of the next start, or restore an erased one.
+   */
+  public void close() {
+    flush();
+    closed = true;
+    try {
+      var _ = read(); // The store runs one update at a time.
+    } catch (IOException _) {
+      // The flush has already logged the reports that cannot be stored.
+    }
+  }
+
   /** Stores the queued reports and returns the {@link DiskFailureRecord}. */
   public DiskFailureRecord read() throws IOException {
     return update(record -> record);
@@ -105,14 +121,20 @@ public final class DiskFailureRecorder {
       return DiskFailureRecord.EMPTY;
     }
     List<Report> reports = List.copyOf(pending);
+    var refused = new AtomicBoolean();
     DiskFailureRecord result =
         target.update(stored -> {
           DiskFailureRecord record = stored;
           for (Report report : reports) {
             record = record.withFailure(report.disk(), report.failure(), report.time());
           }
-          return change.apply(record);
+          DiskFailureRecord next = change.apply(record);
+          refused.set(closed && !next.equals(stored));
+          return refused.get() ? stored : next;
         });
+    if (refused.get()) {
+      throw new IOException("the array has stopped");
+    }
     pending.removeAll(reports);
     return result;
   }
