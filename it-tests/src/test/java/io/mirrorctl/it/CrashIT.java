@@ -34,6 +34,7 @@ class CrashIT {
   }
 
   @Tag("slow")
+  @Tag("repetition")
   @Test
   void noDurableWriteIsLostOnThreeFiles() throws IOException, InterruptedException {
     onFiles(3, BitmapKind.CLUSTERED, 1048576, 2);

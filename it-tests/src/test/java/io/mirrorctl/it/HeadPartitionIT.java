@@ -11,6 +11,7 @@ import org.junit.jupiter.api.io.TempDir;
  * each other, or both.
  */
 @Tag("slow")
+@Tag("repetition")
 class HeadPartitionIT {
   @TempDir Path directory;
 

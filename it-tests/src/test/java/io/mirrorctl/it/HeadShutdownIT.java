@@ -11,6 +11,7 @@ import org.junit.jupiter.api.io.TempDir;
  * or lose their disks.
  */
 @Tag("slow")
+@Tag("repetition")
 class HeadShutdownIT {
   @TempDir Path directory;
 

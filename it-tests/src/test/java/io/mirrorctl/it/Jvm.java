@@ -42,7 +42,7 @@ final class Jvm {
     return ImmutableList.<String>builder()
         .add(Path.of(System.getProperty("java.home"), "bin", "java").toString())
         .add("--enable-native-access=ALL-UNNAMED", "-XX:+ExitOnOutOfMemoryError", "-Xmx512m")
-        .add("-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC")
+        .add("-XX:TieredStopAtLevel=1", "-XX:CompileThresholdScaling=4", "-XX:+UseSerialGC")
         .add("-Djdk.reflect.useNativeAccessorOnly=true")
         .add("-Xlog:disable") // Keeps messages about the archive out of the logs that tests read.
         .add("-Dmirrorctl.log=" + System.getProperty("mirrorctl.log", "warn"))
