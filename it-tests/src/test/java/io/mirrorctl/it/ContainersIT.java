@@ -51,7 +51,6 @@ class ContainersIT {
     run(EXAMPLE, List.of(Fault.CRASH, Fault.PAUSE, Fault.CUT_FROM_ZOOKEEPER), Duration.ZERO);
   }
 
-  @Tag("repetition")
   @Test
   void nodesSurviveTheLossOfTheirPathsToDiskServers() throws IOException, InterruptedException {
     run(SERVERS, ContainerFaultInjector.ON_SERVERS, Duration.ZERO);
@@ -71,7 +70,6 @@ class ContainersIT {
   }
 
   /** A host consists of a node, a ZooKeeper server and, on the first two hosts, a disk server. */
-  @Tag("repetition")
   @Test
   void threeHostsAreRebootedInTurnWithoutAnErrorOrACommand()
       throws IOException, InterruptedException {

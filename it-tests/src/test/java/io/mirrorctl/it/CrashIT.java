@@ -34,7 +34,6 @@ class CrashIT {
   }
 
   @Tag("slow")
-  @Tag("repetition")
   @Test
   void noDurableWriteIsLostOnThreeFiles() throws IOException, InterruptedException {
     onFiles(3, BitmapKind.CLUSTERED, 1048576, 2);

@@ -11,7 +11,6 @@ import org.junit.jupiter.api.io.TempDir;
  * each other, or both.
  */
 @Tag("slow")
-@Tag("repetition")
 class HeadPartitionIT {
   @TempDir Path directory;
 

@@ -11,7 +11,6 @@ import org.junit.jupiter.api.io.TempDir;
  * or lose their disks.
  */
 @Tag("slow")
-@Tag("repetition")
 class HeadShutdownIT {
   @TempDir Path directory;
 

@@ -54,16 +54,13 @@ public record PlantedBug(String name, List<Patch> patches) {
   }
 
   /**
-   * Asserts that a test fails when this bug is planted, unless {@code planted.part} defers it.
+   * Asserts that a test fails when this bug is planted.
    *
    * @param test {@code package.Class#method}, relative to io.mirrorctl
    * @param symptom text that the failure must contain
    */
   public void assertFoundBy(String test, String symptom)
       throws IOException, ReflectiveOperationException {
-    if (PlantedBugDetectionTable.defer(this)) {
-      return;
-    }
     assertThat(new PlantedClasses(this).failuresOf(test))
         .as("failures of %s with the planted bug \"%s\"", test, name)
         .anyMatch(failure -> failure.contains(symptom), "contains " + symptom);

@@ -4,11 +4,9 @@ import static java.nio.file.StandardOpenOption.APPEND;
 import static java.nio.file.StandardOpenOption.CREATE;
 
 import com.google.common.base.Splitter;
-import com.google.common.collect.Iterables;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
-import java.util.List;
 import java.util.Optional;
 
 /**
@@ -22,9 +20,6 @@ final class PlantedBugDetectionTable {
   private static final Path TABLE = Path.of("../mirror-core/src/test/resources/planted-bugs.tsv");
   private static final Path REPORT = Path.of("target/planted-bugs.tsv");
 
-  /** One in this many recorded bugs is planted. */
-  private static final int PART = Integer.getInteger("planted.part", 1);
-
   private PlantedBugDetectionTable() {}
 
   /** One run of a simulation. */
@@ -37,25 +32,6 @@ final class PlantedBugDetectionTable {
         .filter(row -> row.size() == 3 && row.getFirst().equals(bug.name()))
         .map(row -> new Run(row.get(1), Long.parseLong(row.get(2))))
         .findFirst();
-  }
-
-  /**
-   * Defers the bug unless it belongs to this build's sample, which changes as the table grows. A
-   * deferred bug must still match the source.
-   *
-   * @return whether the bug was deferred
-   */
-  static boolean defer(PlantedBug bug) throws IOException {
-    List<String> rows = Files.readAllLines(TABLE);
-    int index = Iterables.indexOf(rows, row -> row.startsWith(bug.name() + "\t"));
-    if (index < 0 || (index + rows.size()) % PART == 0) {
-      return false;
-    }
-    for (String file : bug.files()) {
-      String _ = bug.source(file);
-    }
-    report(bug, "deferred");
-    return true;
   }
 
   static void report(PlantedBug bug, Run run) throws IOException {

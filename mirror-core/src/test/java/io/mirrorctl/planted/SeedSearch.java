@@ -31,16 +31,12 @@ public record SeedSearch(
   }
 
   /**
-   * Asserts that some run fails with the bug and passes without it, unless {@code planted.part}
-   * defers the bug.
+   * Asserts that some run fails with the bug and passes without it.
    *
    * @param symptoms if any are given, the violation must contain one of them
    */
   public void assertFinds(PlantedBug bug, String... symptoms)
       throws IOException, ReflectiveOperationException {
-    if (PlantedBugDetectionTable.defer(bug)) {
-      return;
-    }
     BiFunction<String, Long, String> faulty = new PlantedClasses(bug).simulation(simulation);
     Predicate<Run> detects =
         run -> {
