@@ -42,6 +42,10 @@ prepare_image() {
       ((++attempts < 3)) || fail "cannot download Debian; see the messages above"
       rm -rf --one-file-system "$work/image"
     done
+    if [[ -n ${BASE_IMAGE:-} && ! -e $BASE_IMAGE && ${#extra_packages[@]} == 0 ]]; then
+      cp -a "$work/image" "$BASE_IMAGE.$$"
+      mv -T "$BASE_IMAGE.$$" "$BASE_IMAGE"
+    fi
   fi
   cp "$1" "$work/image/root/mirrorctl.deb"
   chroot "$work/image" dpkg -i /root/mirrorctl.deb >/dev/null
