@@ -12,7 +12,7 @@
 
   <properties>
     <module.name>io.mirrorctl.dlm</module.name>
-    <test.forks>6</test.forks>
+    <test.forks>4</test.forks>
     <test.order>reversealphabetical</test.order>
   </properties>
 

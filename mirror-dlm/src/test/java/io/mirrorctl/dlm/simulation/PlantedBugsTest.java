@@ -11,6 +11,7 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.Optional;
 import java.util.regex.Pattern;
+import java.util.stream.IntStream;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
@@ -20,7 +21,8 @@ import org.junit.jupiter.params.provider.MethodSource;
 
 /**
  * Plants bugs in shared arrays, and checks that {@link WholeClusterSimulation} or a test detects
- * each.
+ * each. Two thirds of them run in {@link PlantedBugsSecondThirdTest} and {@link
+ * PlantedBugsLastThirdTest}, because a single process would finish minutes after all others.
  */
 @ExtendWith(SuppressLogging.class)
 class PlantedBugsTest {
@@ -59,16 +61,29 @@ class PlantedBugsTest {
     }
   }
 
-  /** {@code -Dplanted.bugs=REGEX} selects bugs by name. */
-  static Stream<PlantedBug> bugs() {
+  /**
+   * Returns every third bug, starting at this index. {@code -Dplanted.bugs=REGEX} selects bugs by
+   * name.
+   */
+  static Stream<PlantedBug> third(int first) {
     Pattern wanted = Pattern.compile(System.getProperty("planted.bugs", ""));
-    return PlantedBugs.ALL.stream().filter(bug -> wanted.matcher(bug.name()).find());
+    return IntStream.iterate(first, i -> i < PlantedBugs.ALL.size(), i -> i + 3)
+        .mapToObj(PlantedBugs.ALL::get)
+        .filter(bug -> wanted.matcher(bug.name()).find());
+  }
+
+  static Stream<PlantedBug> bugs() {
+    return third(0);
   }
 
   @Tag("slow")
-  @ParameterizedTest
+  @ParameterizedTest(allowZeroInvocations = true)
   @MethodSource("bugs")
   void isFound(PlantedBug bug) throws Exception {
+    assertFound(bug);
+  }
+
+  static void assertFound(PlantedBug bug) throws Exception {
     Optional<DirectedCheck> check = DirectedCheck.of(bug);
     if (check.isPresent()) {
       bug.assertFoundBy(check.get().test(), check.get().symptom());

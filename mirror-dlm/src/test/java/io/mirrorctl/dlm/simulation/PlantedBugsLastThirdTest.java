@@ -1,0 +1,24 @@
+package io.mirrorctl.dlm.simulation;
+
+import io.mirrorctl.core.SuppressLogging;
+import io.mirrorctl.planted.PlantedBug;
+import java.util.stream.Stream;
+import org.junit.jupiter.api.Tag;
+import org.junit.jupiter.api.extension.ExtendWith;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.MethodSource;
+
+/** Plants the last third of the bugs of {@link PlantedBugsTest}. */
+@Tag("slow")
+@ExtendWith(SuppressLogging.class)
+class PlantedBugsLastThirdTest {
+  static Stream<PlantedBug> bugs() {
+    return PlantedBugsTest.third(2);
+  }
+
+  @ParameterizedTest(allowZeroInvocations = true)
+  @MethodSource("bugs")
+  void isFound(PlantedBug bug) throws Exception {
+    PlantedBugsTest.assertFound(bug);
+  }
+}
