@@ -384,7 +384,6 @@
               <googleJavaFormat>
                 <version>${googleJavaFormat.version}</version>
               </googleJavaFormat>
-              <removeUnusedImports />
             </java>
           </configuration>
         </plugin>

@@ -48,7 +48,9 @@ class CiScriptIT {
   void aFullRunStartsWithTheQuickChecksAndListsTheSlowestClasses() throws IOException {
     Tool.Output run = ci().run();
 
-    assertThat(calls().subList(1, 4)).isEqualTo(CHECKS.subList(0, 3));
+    // Lint runs in the background, so it may start before or after the demo.
+    assertThat(calls().stream().filter(call -> !call.equals(".ci/lint")))
+        .startsWith(".ci/setup", CHECKS.get(0), CHECKS.get(1), CHECKS.get(2));
     assertThat(calls()).containsAll(CHECKS);
     assertThat(summary(run)).containsSubsequence("120 s", "SlowTest", "9 s", "QuickTest");
   }
