@@ -6,7 +6,9 @@ import java.io.UncheckedIOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.ArrayList;
+import java.util.Arrays;
 import java.util.List;
+import java.util.stream.Collectors;
 
 /** A real ZooKeeper server in a separate process, with arbitrary settings. */
 final class StandaloneServer implements AutoCloseable {
@@ -46,13 +48,15 @@ final class StandaloneServer implements AutoCloseable {
 
   /** Starts a server of another version. */
   static StandaloneServer of(Path jars, Path directory) {
+    // Our logging libraries are incompatible with the older ones among the server's jars.
+    String ours =
+        Arrays.stream(System.getProperty("java.class.path").split(":"))
+            .filter(entry -> !entry.matches(".*/(slf4j|logback)-[^/]*\\.jar"))
+            .collect(Collectors.joining(":"));
     return open(
         directory,
         List.of(),
-        List.of(
-            "-Dlogback.configurationFile=server-log.xml",
-            "-cp",
-            jars + "/*:" + System.getProperty("java.class.path")));
+        List.of("-Dlogback.configurationFile=server-log.xml", "-cp", jars + "/*:" + ours));
   }
 
   private static StandaloneServer start(
