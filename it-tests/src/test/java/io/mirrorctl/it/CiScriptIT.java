@@ -48,6 +48,7 @@ class CiScriptIT {
   void aFullRunStartsWithTheQuickChecksAndListsTheSlowestClasses() throws IOException {
     Tool.Output run = ci().run();
 
+    assertThat(calls().subList(1, 3)).isEqualTo(CHECKS.subList(0, 2));
     // Lint runs in the background, so it may start before or after the demo.
     assertThat(calls().stream().filter(call -> !call.equals(".ci/lint")))
         .startsWith(".ci/setup", CHECKS.get(0), CHECKS.get(1), CHECKS.get(2));

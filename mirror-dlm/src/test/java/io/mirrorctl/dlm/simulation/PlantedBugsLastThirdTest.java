@@ -16,7 +16,7 @@ class PlantedBugsLastThirdTest {
     return PlantedBugsTest.third(2);
   }
 
-  @ParameterizedTest(allowZeroInvocations = true)
+  @ParameterizedTest
   @MethodSource("bugs")
   void isFound(PlantedBug bug) throws Exception {
     PlantedBugsTest.assertFound(bug);

@@ -16,7 +16,7 @@ class PlantedBugsSecondThirdTest {
     return PlantedBugsTest.third(1);
   }
 
-  @ParameterizedTest(allowZeroInvocations = true)
+  @ParameterizedTest
   @MethodSource("bugs")
   void isFound(PlantedBug bug) throws Exception {
     PlantedBugsTest.assertFound(bug);

@@ -61,23 +61,23 @@ class PlantedBugsTest {
     }
   }
 
-  /**
-   * Returns every third bug, starting at this index. {@code -Dplanted.bugs=REGEX} selects bugs by
-   * name.
-   */
+  /** Returns every third bug, starting at this index. */
   static Stream<PlantedBug> third(int first) {
-    Pattern wanted = Pattern.compile(System.getProperty("planted.bugs", ""));
     return IntStream.iterate(first, i -> i < PlantedBugs.ALL.size(), i -> i + 3)
-        .mapToObj(PlantedBugs.ALL::get)
-        .filter(bug -> wanted.matcher(bug.name()).find());
+        .mapToObj(PlantedBugs.ALL::get);
   }
 
+  /** {@code -Dplanted.bugs=REGEX} selects bugs by name, from all thirds. */
   static Stream<PlantedBug> bugs() {
-    return third(0);
+    String names = System.getProperty("planted.bugs", "");
+    Pattern wanted = Pattern.compile(names);
+    return names.isEmpty()
+        ? third(0)
+        : PlantedBugs.ALL.stream().filter(bug -> wanted.matcher(bug.name()).find());
   }
 
   @Tag("slow")
-  @ParameterizedTest(allowZeroInvocations = true)
+  @ParameterizedTest
   @MethodSource("bugs")
   void isFound(PlantedBug bug) throws Exception {
     assertFound(bug);
