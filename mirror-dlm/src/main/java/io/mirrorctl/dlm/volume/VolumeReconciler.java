@@ -271,11 +271,16 @@ final class VolumeReconciler {
         VolumeFile file = entry.file();
         boolean mayCollect = isCoordinator && pools.usable(file.pool()).isPresent();
         if (entry.reason() == Reason.REPLACED && pools.listed(file).isPresent()) {
+          boolean isKept =
+              ReplacedFileRule.obstacle(file, context.host().running(record.uuid())).isPresent();
           if (!context.isMaintainer(record.uuid())) {
             steps.request(file.name(), record.name(), () -> explain(entry));
-          } else if (ReplacedFileRule.obstacle(file, context.host().running(record.uuid()))
-              .isEmpty()) {
+          } else if (!isKept) {
             steps.request(file.name(), record.name(), () -> collector.collect(entry));
+          }
+          if (mayCollect && isKept) {
+            UUID pool = file.pool();
+            steps.request("fence " + pool, pools.label(pool), () -> fenceDeparted(pool));
           }
         } else if (isCoordinator && isRemoved(file.pool(), pools, unknown)) {
           steps.request(
@@ -312,6 +317,21 @@ final class VolumeReconciler {
   /** Finds out whether a replaced file is kept, so that this node's report can say so too. */
   private boolean explain(Trash entry) {
     boolean _ = collector.isDispensable(entry);
+    return false;
+  }
+
+  /**
+   * Protects a kept file from a paused node that decided to remove it while the array was complete.
+   * Returns false, because more nodes can depart.
+   */
+  private boolean fenceDeparted(UUID pool) throws IOException {
+    try {
+      context.pools().run(pool, _ -> {}); // Every operation starts with the fence.
+    } catch (PoolException e) {
+      if (e.reason() != PoolException.Reason.UNAVAILABLE) {
+        throw e;
+      }
+    }
     return false;
   }
 

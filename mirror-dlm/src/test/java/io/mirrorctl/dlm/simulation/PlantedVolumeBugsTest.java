@@ -51,6 +51,14 @@ class PlantedVolumeBugsTest {
             NEEDED_FILE),
         Arguments.of(
             PlantedBug.of(
+                "volume-replaced-late: an expelled node can still remove a kept file",
+                VOLUME + "VolumeReconciler",
+                "mayCollect && isKept",
+                "false"),
+            REPLACEMENT + "theLateRemovalOfAnExpelledNodeIsRefused",
+            NEEDED_FILE),
+        Arguments.of(
+            PlantedBug.of(
                 "volume-replaced-damaged: a replaced file is removed although the array has damaged sectors",
                 VOLUME + "ReplacedFileRule",
                 "!array.reAdd().holdsAllData()",

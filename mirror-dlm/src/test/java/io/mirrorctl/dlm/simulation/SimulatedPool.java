@@ -14,6 +14,7 @@ import io.mirrorctl.core.pool.PoolStatus;
 import io.mirrorctl.core.pool.SnapshotId;
 import io.mirrorctl.dlm.volume.KnownPool;
 import java.io.IOException;
+import java.time.Duration;
 import java.time.Instant;
 import java.util.ArrayList;
 import java.util.HashMap;
@@ -28,6 +29,9 @@ import java.util.function.Supplier;
 
 /** A pool in memory, which can become unreachable, hang, fill up, or show another disk. */
 final class SimulatedPool {
+  /** The time within which a paused node is expelled, and fenced at a pool with a kept file. */
+  private static final Duration FENCING_TIME = Duration.ofSeconds(30);
+
   /** The file system of a pool. */
   record Disk(
       UUID uuid,
@@ -286,6 +290,9 @@ final class SimulatedPool {
 
     @Override
     public void remove(MemberFileName file) throws PoolException {
+      long sentNanos = world.simulation().nanos();
+      List<SimulatedPool> availableWhenSent =
+          world.pools().stream().filter(SimulatedPool::wasJustAvailable).toList();
       change(
           "remove",
           () -> {
@@ -294,7 +301,8 @@ final class SimulatedPool {
                 throw failure(PoolException.Reason.IN_USE);
               }
               disk.files().remove(file);
-              world.onRemoved(file);
+              boolean isLate = world.simulation().nanos() - sentNanos > FENCING_TIME.toNanos();
+              world.onRemoved(file, isLate ? List.of() : availableWhenSent);
             }
           });
     }

@@ -481,14 +481,15 @@ final class SimulatedVolumes {
 
   // Checks.
 
-  void onRemoved(MemberFileName file) {
+  /** A pool that is lost while the request travels still counts, because no check can see that. */
+  void onRemoved(MemberFileName file, List<SimulatedPool> availableWhenSent) {
     UUID array = file.array();
     if (!contents.containsKey(array) || released.contains(array) || released.contains(file)) {
       return;
     }
     long copies =
         pools.stream()
-            .filter(SimulatedPool::wasJustAvailable)
+            .filter(pool -> pool.wasJustAvailable() || availableWhenSent.contains(pool))
             .flatMap(pool -> pool.disk().files().entrySet().stream())
             .filter(
                 entry -> entry.getKey().array().equals(array) && isCurrent(array, entry.getValue()))

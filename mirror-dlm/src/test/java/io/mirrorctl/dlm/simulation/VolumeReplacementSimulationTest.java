@@ -18,6 +18,7 @@ import java.util.Optional;
 import java.util.Set;
 import java.util.TreeSet;
 import java.util.UUID;
+import java.util.concurrent.CompletableFuture;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.ExtendWith;
 
@@ -267,6 +268,46 @@ class VolumeReplacementSimulationTest {
     assertThat(world.strays(StrayKind.KEPT)).extracting(StrayFile::pool).containsExactly("h1:p");
     world.heal();
     world.awaitTidy();
+    world.verify("v");
+  }
+
+  /** Returns the node that is paused after it has decided to remove the file in h1:p. */
+  private SimulatedVolumeNode pauseBeforeRemovalAndLoseACopy() throws IOException {
+    awaitReplacement(createAndLoseFirstPool());
+    world.setReplaceAfter(Optional.empty());
+    var remover = new CompletableFuture<SimulatedVolumeNode>();
+    world.setStepListener(step -> {
+      if (step.what().equals("before remove") && remover.complete(step.node())) {
+        step.node().process().pause();
+      }
+    });
+    world.pool("h1:p").setReachable(true);
+    world.await("the removal is decided", remover::isDone);
+    world.pool("h3:p").setReachable(false);
+    return remover.join();
+  }
+
+  @Test
+  void theLateRemovalOfAnExpelledNodeIsRefused() throws IOException {
+    SimulatedVolumeNode remover = pauseBeforeRemovalAndLoseACopy();
+    world.run(Duration.ofSeconds(40));
+    remover.process().resume();
+    world.run(Duration.ofSeconds(30));
+    assertThat(world.pool("h1:p").disk().files()).as("the replaced file").hasSize(1);
+    world.heal();
+    world.awaitTidy();
+    world.verify("v");
+  }
+
+  @Test
+  void aCopyThatIsLostDuringARemovalIsRecovered() throws IOException {
+    SimulatedVolumeNode remover = pauseBeforeRemovalAndLoseACopy();
+    world.run(Duration.ofSeconds(2));
+    remover.process().resume();
+    world.await("the file is removed", () -> world.pool("h1:p").disk().files().isEmpty());
+    world.write("v");
+    world.heal();
+    world.awaitInSync("v");
     world.verify("v");
   }
 
