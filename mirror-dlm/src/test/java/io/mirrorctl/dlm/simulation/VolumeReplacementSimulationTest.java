@@ -271,6 +271,33 @@ class VolumeReplacementSimulationTest {
     world.verify("v");
   }
 
+  @Test
+  void aLostCopyReturnsAfterANewFileHasTakenItsDeviceNumber() throws IOException {
+    world.setReplaceAfter(Optional.empty());
+    UUID array = world.create("v", "h1:p", "h2:p");
+    world.stopNodes();
+    world.pool("h1:p").setReachable(false);
+    world.startNodes();
+    world.run(Duration.ofSeconds(30));
+    // Node 2 restarts while the pool is briefly back, so only that node has the member as faulty.
+    world.node(2).process().kill();
+    world.run(Duration.ofSeconds(15));
+    world.pool("h1:p").setReachable(true);
+    world.restart(2);
+    world.await("node 2 runs the volume", () -> world.node(2).arrays().running("v").isPresent());
+    world.pool("h1:p").setReachable(false);
+    String old = world.fileOf(array, "h2:p");
+    var _ =
+        world.call(
+            world.node(1),
+            node -> node.volumes().replaceMember("v", old, Optional.of("h3:p"), false));
+    world.run(Duration.ofSeconds(15));
+
+    world.heal();
+    world.awaitInSync("v");
+    world.verify("v");
+  }
+
   /** Returns the node that is paused after it has decided to remove the file in h1:p. */
   private SimulatedVolumeNode pauseBeforeRemovalAndLoseACopy() throws IOException {
     awaitReplacement(createAndLoseFirstPool());

@@ -245,7 +245,10 @@ public final class MemberSetChangeApplier implements MemberSetCommitter.ChangeAp
     }
     for (MirrorLeg leg : before.legs()) {
       if (!after.has(leg.member().uuid())) {
-        if (cluster.isShared()) { // A node of an earlier release does not record its removals.
+        // A node that lacks a faulty member can give its number to a new disk. That is no removal.
+        boolean isNumberReused = after.findByNumber(leg.member().devNumber()).isPresent();
+        // A node of an earlier release does not record its removals.
+        if (cluster.isShared() && !isNumberReused) {
           members
               .failureLog()
               .report(
