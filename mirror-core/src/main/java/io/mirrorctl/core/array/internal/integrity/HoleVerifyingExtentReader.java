@@ -57,6 +57,29 @@ public record HoleVerifyingExtentReader(
     return verified;
   }
 
+  @Override
+  public long commonHoleBytes(long offset, long length) throws IOException {
+    List<MirrorLeg> legs = members.readable();
+    // Only the checksums can confirm the hole of a single member.
+    if (legs.size() < 2 || legs.stream().anyMatch(HoleVerifyingExtentReader::isSlow)) {
+      return 0;
+    }
+    long common = length;
+    for (MirrorLeg leg : legs) {
+      Extent first = query(leg, offset, length).getFirst();
+      common = Math.min(common, first.length());
+      if (!first.hole() || !first.zero() || !leg.member().canRead(offset, common)) {
+        return 0;
+      }
+    }
+    // A member that has failed in the meantime confirms nothing.
+    return members.readable().equals(legs) ? common : 0;
+  }
+
+  private static boolean isSlow(MirrorLeg leg) {
+    return leg.member().isWriteMostly() || leg.member().device().isLagging();
+  }
+
   private boolean isConfirmed(
       ChecksumSubsystem subsystem, MirrorLeg reporter, long offset, long length)
       throws IOException {

@@ -11,4 +11,10 @@ import java.util.List;
 public interface AllocationMapReader {
   /** Returns one or more extents, beginning at the start of the given range. */
   List<BlockDevice.Extent> readExtents(ReadMemberSelector.Part part) throws IOException;
+
+  /**
+   * Returns the length of the hole that all in-sync members have at the start of a range. The
+   * result may be zero even if there is such a hole.
+   */
+  long commonHoleBytes(long offset, long length) throws IOException;
 }

@@ -37,6 +37,9 @@ import java.util.concurrent.atomic.LongAdder;
 public final class ArrayIoPath {
   private static final int MAX_EXTENTS = 1024;
 
+  /** A hole of at least this size is worth a query to every member. */
+  private static final long LARGE_HOLE_BYTES = 16L * ReadBalancingStrategy.UNIT_BYTES;
+
   /** The maximum number of bytes that a large zeroing or discard request locks at a time. */
   private static final long PIECE_BYTES = 64L << 20;
 
@@ -371,11 +374,19 @@ public final class ArrayIoPath {
     }
   }
 
-  /**
-   * Returns the extents of a range. For each part of the range, this method queries the member that
-   * would serve a read of that part.
-   */
+  /** Returns the extents of a range. A large hole at its start takes one query for each member. */
   List<BlockDevice.Extent> extents(long offset, long length) throws IOException {
+    if (length >= LARGE_HOLE_BYTES) {
+      long hole = extents.commonHoleBytes(offset, length);
+      if (hole >= LARGE_HOLE_BYTES) {
+        return List.of(new BlockDevice.Extent(alignDown(hole), true, true));
+      }
+    }
+    return extentsByMember(offset, length);
+  }
+
+  /** For each part of the range, queries the member that would serve a read of that part. */
+  private List<BlockDevice.Extent> extentsByMember(long offset, long length) throws IOException {
     List<BlockDevice.Extent> all = new ArrayList<>();
     List<ReadMemberSelector.Part> parts;
     try {
@@ -386,9 +397,12 @@ public final class ArrayIoPath {
       }
       return List.of(new BlockDevice.Extent(length, false, false)); // A read will report the error.
     }
+    long covered = 0;
     for (ReadMemberSelector.Part part : parts) {
-      all.addAll(extents.readExtents(part));
-      long covered = all.stream().mapToLong(BlockDevice.Extent::length).sum();
+      for (BlockDevice.Extent extent : extents.readExtents(part)) {
+        all.add(extent);
+        covered += extent.length();
+      }
       if (covered < part.offset() + part.length() - offset || all.size() > MAX_EXTENTS) {
         break;
       }

@@ -139,6 +139,14 @@ class PlantedRecoveryBugsTest {
                 "isData || isConfirmed",
                 "true || isConfirmed"),
             "internal.integrity.RecoverySourceTest#onlyConfirmedHolesAreReported",
+            "a false hole"),
+        new BugCase(
+            PlantedBug.of(
+                "source16: a large hole is reported on the evidence of a single member",
+                "core/array/internal/integrity/HoleVerifyingExtentReader",
+                "legs.size() < 2",
+                "legs.isEmpty()"),
+            "internal.integrity.ReportedHolesTest#dataThatOneMemberHasLostIsNoHole",
             "a false hole"));
   }
 
