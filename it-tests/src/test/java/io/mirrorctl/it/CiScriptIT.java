@@ -100,6 +100,15 @@ class CiScriptIT {
   }
 
   @Test
+  void theSummaryExplainsAFailureWithoutAFailedTest() throws IOException {
+    script(".ci/planted", "echo unrecorded-bug; exit 1");
+    Path maven = checkout.resolve("programs/mvn");
+    Files.writeString(maven, Files.readString(maven) + "exit 37\n");
+
+    assertThat(summary(ci("slow").runUnchecked())).contains("unrecorded-bug", "37");
+  }
+
+  @Test
   void theReadmeMustGiveBothCommands() throws IOException {
     Files.writeString(checkout.resolve("README.md"), "mirrorctl demo\n");
 
@@ -122,6 +131,7 @@ class CiScriptIT {
   private Tool ci(String... stages) {
     return Tool.of("bash", "-c", "exec .ci/run " + String.join(" ", stages))
         .directory(checkout)
+        .environment("XDG_CACHE_HOME", checkout.resolve("cache"))
         .environment("PATH", checkout.resolve("programs") + ":" + System.getenv("PATH"));
   }
 

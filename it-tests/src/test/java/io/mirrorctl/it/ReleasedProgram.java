@@ -2,6 +2,7 @@ package io.mirrorctl.it;
 
 import static java.nio.file.StandardOpenOption.CREATE;
 import static java.nio.file.StandardOpenOption.WRITE;
+import static java.util.Objects.requireNonNullElse;
 
 import io.mirrorctl.core.block.HostPrerequisites;
 import java.io.File;
@@ -32,11 +33,15 @@ final class ReleasedProgram {
 
   /**
    * Compiles the release, unless an earlier test has done so. Skips the test if the checkout has no
-   * history.
+   * history. The environment variable {@code RELEASED_PROGRAMS} can name a directory that keeps the
+   * results between builds.
    */
   static ReleasedProgram of(String commit) throws IOException {
     HostPrerequisites.requirePrograms("git", "tar");
-    Path directory = Path.of("target", "released", commit).toAbsolutePath();
+    // The result depends on the libraries, whose paths contain their versions.
+    String name = "%s-%08x".formatted(commit, (Runtime.version() + libraries()).hashCode());
+    String parent = requireNonNullElse(System.getenv("RELEASED_PROGRAMS"), "target/released");
+    Path directory = Path.of(parent, name).toAbsolutePath();
     var program = new ReleasedProgram(directory);
     Tool.Output known = Tool.of("git", "-C", CHECKOUT, "cat-file", "-e", commit).runUnchecked();
     if (known.status() != 0) {
