@@ -62,7 +62,7 @@ class CiScriptIT {
     "packaging/prometheus/check, alerts",
     "mirror-cli/bin/mirrorctl, demo",
     ".ci/lint, lint",
-    ".ci/planted, slow",
+    ".ci/planted, tests",
     "packaging/try-cluster, package"
   })
   void aFailedStageFailsTheRunWithoutStoppingIt(String check, String stage) throws IOException {
@@ -88,7 +88,7 @@ class CiScriptIT {
     ci("tests").run();
     script("programs/mvn", maven);
 
-    assertThat(failedStages(ci())).containsExactly("tests", "slow");
+    assertThat(failedStages(ci())).containsExactly("tests");
   }
 
   @Test
@@ -96,7 +96,7 @@ class CiScriptIT {
     Path maven = checkout.resolve("programs/mvn");
     Files.writeString(maven, Files.readString(maven) + "exit 1\n");
 
-    assertThat(failedStages(ci())).containsExactly("tests", "slow");
+    assertThat(failedStages(ci())).containsExactly("tests");
   }
 
   @Test
@@ -105,7 +105,7 @@ class CiScriptIT {
     Path maven = checkout.resolve("programs/mvn");
     Files.writeString(maven, Files.readString(maven) + "exit 37\n");
 
-    assertThat(summary(ci("slow").runUnchecked())).contains("unrecorded-bug", "37");
+    assertThat(summary(ci("tests").runUnchecked())).contains("unrecorded-bug", "37");
   }
 
   @Test
