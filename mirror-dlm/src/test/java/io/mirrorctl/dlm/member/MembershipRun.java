@@ -1,9 +1,6 @@
 package io.mirrorctl.dlm.member;
 
-import ch.qos.logback.classic.Level;
-import ch.qos.logback.classic.Logger;
 import java.util.function.BiFunction;
-import org.slf4j.LoggerFactory;
 
 /**
  * Runs a {@link MembershipSimulation} with the classes of its own class loader, and returns the
@@ -19,7 +16,6 @@ public final class MembershipRun implements BiFunction<String, Long, String> {
 
   @Override
   public String apply(String profile, Long seed) {
-    ((Logger) LoggerFactory.getLogger("io.mirrorctl.dlm.member")).setLevel(Level.OFF);
     try {
       if (profile.equals(OUTAGE)) {
         new OutageSimulation(seed).run();
