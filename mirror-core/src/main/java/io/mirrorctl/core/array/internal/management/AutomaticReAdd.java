@@ -1,8 +1,11 @@
 package io.mirrorctl.core.array.internal.management;
 
 import static com.google.common.collect.ImmutableList.toImmutableList;
+import static com.google.common.collect.ImmutableSet.toImmutableSet;
 
 import com.google.common.collect.ImmutableList;
+import com.google.common.collect.ImmutableSet;
+import com.google.common.collect.Sets;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.SearchTime;
@@ -32,6 +35,7 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
+import java.util.Set;
 import java.util.UUID;
 import java.util.concurrent.Future;
 import java.util.function.BooleanSupplier;
@@ -80,6 +84,7 @@ public final class AutomaticReAdd {
   private final Env env;
   private final Map<FailureKey, FailedDiskMonitor> monitors = new HashMap<>();
   private volatile ImmutableList<UnusedDisk> status = ImmutableList.of();
+  private volatile ImmutableSet<String> membersInLastPass = ImmutableSet.of();
   private volatile boolean enabled;
   private long reconciledEvents = -1;
   private boolean lackedData;
@@ -144,12 +149,18 @@ public final class AutomaticReAdd {
 
   /** Works like {@link #status}, but returns the remedies as values. */
   public ImmutableList<UnusedDisk> unusedDisks() {
-    List<String> inUse =
-        members.current().notFaulty().stream().map(leg -> leg.member().disk()).toList();
+    MemberSet set = members.current();
+    ImmutableSet<String> inUse = disksOf(set.notFaulty());
+    Set<String> removed = Sets.difference(membersInLastPass, disksOf(set.legs()));
     return status.stream()
         .filter(disk -> !inUse.contains(disk.disk()))
+        .filter(disk -> disk.remedy() != DiskRemedy.REMOVE || !removed.contains(disk.disk()))
         .map(this::withCurrentRemedy)
         .collect(toImmutableList());
+  }
+
+  private static ImmutableSet<String> disksOf(List<MirrorLeg> legs) {
+    return legs.stream().map(leg -> leg.member().disk()).collect(toImmutableSet());
   }
 
   /** Withdraws the advice to re-add a disk if read errors have occurred since the last pass. */
@@ -294,6 +305,7 @@ public final class AutomaticReAdd {
               outcome.remedy().command(array, disk.isIdentified() ? disk.name() : "DISK")));
     }
     publish(next.build());
+    membersInLastPass = disksOf(set.legs());
     removeSuperseded(set);
     reconciledEvents = set.events();
     lackedData = mayLackData;

@@ -14,6 +14,7 @@ import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.readd.DiskFailureCause;
 import io.mirrorctl.core.readd.DiskFailureHistory;
+import io.mirrorctl.core.readd.DiskRemedy;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.core.simulation.SimFault;
 import java.io.IOException;
@@ -59,6 +60,24 @@ class ReturningSpareTest {
       assertThat(isRecorded(replaced, DiskFailureHistory::mayBecomeSpare)).isFalse();
       assertThat(mirror.array().reAdd().unusedDisks())
           .allMatch(disk -> disk.cause() == DiskFailureCause.EXCLUDED);
+    }
+  }
+
+  @Test
+  void theAdviceToRemoveADiskEndsWithItsRemoval() throws IOException {
+    List<SimDisk> disks = ArrayRig.newDisks(2);
+    String old = disks.getFirst().name();
+    try (LocalMirror mirror = ArrayRig.assemble(disks)) {
+      AutomaticReAdd reAdd = mirror.array().reAdd();
+      record.start(mirror.array());
+      mirror.array().members().replace(old, new SimDisk("new", ArrayRig.DISK_BYTES), false);
+      await()
+          .until(() ->
+              reAdd.unusedDisks().stream().anyMatch(disk -> disk.remedy() == DiskRemedy.REMOVE));
+
+      mirror.array().members().remove(old);
+
+      assertThat(reAdd.unusedDisks()).isEmpty();
     }
   }
 
