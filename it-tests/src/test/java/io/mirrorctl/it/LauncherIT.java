@@ -394,6 +394,35 @@ class LauncherIT {
   }
 
   @Test
+  void theDemoAndShellCompletionLeaveTheClassDataArchiveToTheNextCommand() throws IOException {
+    jdk(jvms.resolve("jdk-25"), "25.0.3");
+    maven();
+
+    assertThat(mirrorctl("demo").run().out()).doesNotContain("SharedArchiveFile");
+    assertThat(mirrorctl("completion-words").environment("MIRRORCTL_NO_BUILD", 1).run().out())
+        .doesNotContain("SharedArchiveFile");
+
+    assertThat(mirrorctl("status").run().out()).contains("SharedArchiveFile");
+    assertThat(mirrorctl("demo").run().out()).contains("SharedArchiveFile");
+    assertThat(builds()).isEqualTo(1);
+  }
+
+  @Test
+  void aFailedClassDataArchiveIsNotAttemptedAgain() throws IOException {
+    jdk(jvms.resolve("jdk-25"), "25.0.3");
+    maven();
+    Path attempts = directory.resolve("attempts");
+    program(
+        jvms.resolve("jdk-25/bin/java"),
+        "[[ $* != *TrainingRun* ]] || { echo failed >>%s; exit 1; }".formatted(attempts));
+
+    mirrorctl("status").run();
+    mirrorctl("status").run();
+
+    assertThat(attempts).hasContent("failed");
+  }
+
+  @Test
   void theClassDataArchiveOfAnInstallationIsOptionalAndCreatedOnRequest() throws IOException {
     jdk(jvms.resolve("jdk-25"), "25.0.3");
     Path installed = directory.resolve("opt");

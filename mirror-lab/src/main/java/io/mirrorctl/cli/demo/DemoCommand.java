@@ -55,7 +55,7 @@ public final class DemoCommand extends Subcommand {
   @Option(
       names = "--size",
       paramLabel = "SIZE",
-      description = "The maximum amount of input to copy (default: 128M, or 32M with --checksums).")
+      description = "The maximum amount of input to copy (default: 32M).")
   private Optional<ByteSize> maxSize;
 
   @Option(
@@ -68,7 +68,7 @@ public final class DemoCommand extends Subcommand {
 
   @Override
   protected ExitCode run(Console console) throws IOException, InterruptedException {
-    ByteSize size = maxSize.orElseGet(() -> new ByteSize(checksums ? 32 << 20 : 128 << 20));
+    ByteSize size = maxSize.orElseGet(() -> new ByteSize(32 << 20));
     if (size.bytes() < 1) {
       throw usage("--size %s: the size must be greater than 0", size);
     }

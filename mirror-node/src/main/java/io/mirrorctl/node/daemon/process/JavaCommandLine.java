@@ -2,6 +2,7 @@ package io.mirrorctl.node.daemon.process;
 
 import com.google.common.collect.ImmutableList;
 import io.mirrorctl.core.env.BuildIdentity;
+import java.lang.management.ManagementFactory;
 import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.List;
@@ -10,7 +11,7 @@ import java.util.regex.Pattern;
 
 /**
  * Builds the command line for another {@code mirrorctl} process. That process uses the same Java
- * runtime and class path as this one, and reports the same build.
+ * runtime, class path and class data archive as this one, and reports the same build.
  */
 public final class JavaCommandLine {
   /** The garbage collector option for processes with a small heap. */
@@ -27,6 +28,11 @@ public final class JavaCommandLine {
 
   private static final Pattern COLLECTOR = Pattern.compile("-XX:\\+Use\\w*GC\\b");
 
+  /** Matches the options with which the launcher selects the class data archive. */
+  private static final Pattern ARCHIVE =
+      Pattern.compile(
+          "-XX:(SharedArchiveFile=.+|\\+UnlockDiagnosticVMOptions|ArchiveRelocationMode=\\d)");
+
   private JavaCommandLine() {}
 
   /**
@@ -37,7 +43,15 @@ public final class JavaCommandLine {
    * @param arguments the arguments of {@code mirrorctl}
    */
   public static List<String> command(List<String> options, List<String> arguments) {
-    return command(options, arguments, System.getenv());
+    List<String> own = ManagementFactory.getRuntimeMXBean().getInputArguments();
+    List<String> all = new ArrayList<>(archiveOptions(own));
+    all.addAll(options);
+    return command(all, arguments, System.getenv());
+  }
+
+  /** Returns those of a JVM's options that select its class data archive. */
+  static List<String> archiveOptions(List<String> options) {
+    return options.stream().filter(ARCHIVE.asMatchPredicate()).toList();
   }
 
   static List<String> command(

@@ -17,6 +17,18 @@ class JavaCommandLineTest {
   }
 
   @Test
+  void aChildInheritsOnlyTheOptionsOfTheClassDataArchive() {
+    String archive = "-XX:SharedArchiveFile=/opt/a b/mirrorctl.jsa";
+    String unlock = "-XX:+UnlockDiagnosticVMOptions";
+    String relocation = "-XX:ArchiveRelocationMode=0";
+
+    assertThat(
+            JavaCommandLine.archiveOptions(
+                List.of("-Xmx1g", archive, unlock, relocation, "-XX:TieredStopAtLevel=1")))
+        .containsExactly(archive, unlock, relocation);
+  }
+
+  @Test
   void aUserSelectedCollectorReplacesTheDefault() {
     List<String> serial = List.of(JavaCommandLine.SERIAL_GC, "-Xlog:disable");
     String other = "-XX:+UseParallelGC";
