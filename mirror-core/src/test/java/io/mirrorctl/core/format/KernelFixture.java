@@ -1,11 +1,16 @@
 package io.mirrorctl.core.format;
 
 import com.google.common.base.Splitter;
+import com.google.common.cache.CacheBuilder;
+import com.google.common.primitives.Bytes;
 import io.mirrorctl.core.Seeds;
 import java.io.IOException;
 import java.io.InputStream;
+import java.nio.ByteBuffer;
 import java.nio.charset.StandardCharsets;
+import java.util.ArrayList;
 import java.util.List;
+import java.util.Map;
 import org.tukaani.xz.XZInputStream;
 import tools.jackson.databind.JsonNode;
 import tools.jackson.databind.json.JsonMapper;
@@ -14,6 +19,10 @@ import tools.jackson.databind.json.JsonMapper;
 public record KernelFixture(String name) {
   private static final String ROOT = "/kernel/fixtures/";
   private static final Splitter LINES = Splitter.on('\n').trimResults().omitEmptyStrings();
+
+  /** The blocks of the images that have been decompressed, which takes longer than most tests. */
+  private static final Map<String, List<ByteBuffer>> IMAGES =
+      CacheBuilder.newBuilder().softValues().<String, List<ByteBuffer>>build().asMap();
 
   /** The fixture whose bitmap has a different format from all others. */
   public static final KernelFixture LOCKLESS = new KernelFixture("N5-lockless");
@@ -30,10 +39,7 @@ public record KernelFixture(String name) {
     }
   }
 
-  /**
-   * Returns the subset of {@link #all} that this build reads. A test that uses it has the tag
-   * {@code seeds}.
-   */
+  /** Returns the subset of {@link #all} that this build reads. */
   public static List<KernelFixture> some() {
     List<KernelFixture> all = all();
     return all.subList(0, Math.clamp(Seeds.count(8 * all.size()), 2, all.size()));
@@ -51,8 +57,24 @@ public record KernelFixture(String name) {
 
   /** Returns the complete image of a member. */
   public byte[] image(int member) {
+    return Bytes.concat(
+        IMAGES.computeIfAbsent(name + "/" + member, _ -> decompress(member)).stream()
+            .map(ByteBuffer::array)
+            .toArray(byte[][]::new));
+  }
+
+  private List<ByteBuffer> decompress(int member) {
     try (var in = new XZInputStream(open("m" + member + ".img.xz"))) {
-      return in.readAllBytes();
+      List<ByteBuffer> blocks = new ArrayList<>();
+      ByteBuffer previous = ByteBuffer.allocate(0);
+      while (true) {
+        ByteBuffer block = ByteBuffer.wrap(in.readNBytes(64 << 10));
+        if (!block.hasRemaining()) {
+          return blocks;
+        }
+        previous = block.equals(previous) ? previous : block; // Most blocks contain only zeroes.
+        blocks.add(previous);
+      }
     } catch (IOException e) {
       throw new AssertionError(e);
     }

@@ -28,6 +28,17 @@ class SectorOracleTest {
   }
 
   @Test
+  void aChangeOfAnySingleByteMakesASectorTorn() {
+    byte[] data = write();
+    for (int at = 0; at < data.length; at++) {
+      byte[] torn = data.clone();
+      torn[at] ^= 1;
+      assertThatThrownBy(() -> oracle.checkAfterCrash(torn))
+          .hasMessageEndingWith(" " + Math.max(16, at / 16 * 16));
+    }
+  }
+
+  @Test
   void onlyDataThatNoOtherMemberHadMayBeLostWithAMember() {
     byte[] first = write();
     byte[] second = oracle.issue(0, 1, false).array();

@@ -260,13 +260,9 @@ public final class SectorOracle {
     ByteBuffer found = ByteBuffer.wrap(data, at, SECTOR).order(ByteOrder.LITTLE_ENDIAN);
     long magic = found.getLong(at);
     long version = found.getLong(at + 8);
-    for (int i = at; i < at + SECTOR; i += 16) {
-      Invariant.check(
-          found.getLong(i) == magic && found.getLong(i + 8) == version,
-          "sector %d is torn at byte %d",
-          sector,
-          i - at);
-    }
+    // The sector repeats its first 16 bytes exactly if a shift by 16 bytes leaves it unchanged.
+    int mismatch = Arrays.mismatch(data, at, at + SECTOR - 16, data, at + 16, at + SECTOR);
+    Invariant.check(mismatch < 0, "sector %d is torn at byte %d", sector, (mismatch / 16 + 1) * 16);
     int newest = issued.get(sector);
     if (magic == 0) {
       int zero = minVersion;
