@@ -21,6 +21,9 @@ import java.util.stream.Collectors;
 public record PlantedBug(String name, List<Patch> patches) {
   private static final Pattern TOKEN = Pattern.compile("\\w+|\\S");
 
+  /** Whether bugs are only checked and reported for {@code .ci/planted check}, and not planted. */
+  static final boolean DRY_RUN = Boolean.getBoolean("planted.dryRun");
+
   /**
    * A change to one class.
    *
@@ -61,10 +64,22 @@ public record PlantedBug(String name, List<Patch> patches) {
    */
   public void assertFoundBy(String test, String symptom)
       throws IOException, ReflectiveOperationException {
-    assertThat(new PlantedClasses(this).failuresOf(test))
-        .as("failures of %s with the planted bug \"%s\"", test, name)
-        .anyMatch(failure -> failure.contains(symptom), "contains " + symptom);
+    if (DRY_RUN) {
+      checkPatches();
+      var _ = PlantedClasses.select(PlantedBug.class.getClassLoader(), test);
+    } else {
+      assertThat(new PlantedClasses(this).failuresOf(test))
+          .as("failures of %s with the planted bug \"%s\"", test, name)
+          .anyMatch(failure -> failure.contains(symptom), "contains " + symptom);
+    }
     PlantedBugDetectionTable.report(this, test);
+  }
+
+  /** Throws if a patch no longer matches its file. */
+  void checkPatches() throws IOException {
+    for (String file : files()) {
+      String _ = source(file);
+    }
   }
 
   /** Returns the files that the bug modifies. */

@@ -1,9 +1,9 @@
 package io.mirrorctl.planted;
 
 import static com.google.common.base.Preconditions.checkState;
-import static com.google.common.collect.Iterables.getOnlyElement;
 
 import com.google.common.base.Suppliers;
+import io.mirrorctl.tiers.Shard;
 import java.io.ByteArrayOutputStream;
 import java.io.IOException;
 import java.io.InputStream;
@@ -16,6 +16,7 @@ import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.function.BiFunction;
 import java.util.function.Supplier;
 import javax.tools.FileObject;
@@ -28,6 +29,8 @@ import javax.tools.ToolProvider;
 import org.junit.platform.commons.support.HierarchyTraversalMode;
 import org.junit.platform.commons.support.ReflectionSupport;
 import org.junit.platform.engine.discovery.DiscoverySelectors;
+import org.junit.platform.engine.discovery.MethodSelector;
+import org.junit.platform.launcher.core.LauncherConfig;
 import org.junit.platform.launcher.core.LauncherDiscoveryRequestBuilder;
 import org.junit.platform.launcher.core.LauncherFactory;
 import org.junit.platform.launcher.listeners.SummaryGeneratingListener;
@@ -55,6 +58,14 @@ public final class PlantedClasses extends ClassLoader {
           throw new UncheckedIOException(e);
         }
       });
+
+  private static final JavaCompiler COMPILER = ToolProvider.getSystemJavaCompiler();
+
+  /** All compilations share this, because a new one would index every jar again. */
+  private static final JavaFileManager FILES = COMPILER.getStandardFileManager(null, null, null);
+
+  /** The unchanged class files that earlier copies have read. */
+  private static final Map<String, byte[]> CLASS_FILES = new ConcurrentHashMap<>();
 
   private final Map<String, byte[]> planted;
 
@@ -88,35 +99,41 @@ public final class PlantedClasses extends ClassLoader {
     return simulation;
   }
 
+  /** Selects {@code package.Class#method} among the classes of this loader. */
+  static MethodSelector select(ClassLoader loader, String test) throws ClassNotFoundException {
+    int hash = test.indexOf('#');
+    Class<?> type = loader.loadClass(PRODUCT + test.substring(0, hash));
+    List<Method> methods =
+        ReflectionSupport.findMethods(
+            type,
+            candidate -> candidate.getName().equals(test.substring(hash + 1)),
+            HierarchyTraversalMode.TOP_DOWN);
+    checkState(methods.size() == 1, "%s matches %s methods", test, methods.size());
+    return DiscoverySelectors.selectMethod(type, methods.getFirst());
+  }
+
   /** Runs {@code package.Class#method} with the bug, and returns what it throws. */
   List<String> failuresOf(String test) throws ClassNotFoundException {
-    int hash = test.indexOf('#');
-    Class<?> type = loadClass(PRODUCT + test.substring(0, hash));
-    Method method =
-        getOnlyElement(
-            ReflectionSupport.findMethods(
-                type,
-                candidate -> candidate.getName().equals(test.substring(hash + 1)),
-                HierarchyTraversalMode.TOP_DOWN));
     var request =
         LauncherDiscoveryRequestBuilder.request()
-            .selectors(DiscoverySelectors.selectMethod(type, method))
+            .selectors(select(this, test))
+            .configurationParameter(Shard.REPETITIONS, Shard.EVERYTHING) // It may be a repetition.
             .build();
     var results = new SummaryGeneratingListener();
-    LauncherFactory.create().execute(request, results);
+    // The CPU time belongs to the test that plants the bug, so no listener may record it again.
+    LauncherFactory.create(
+            LauncherConfig.builder().enableTestExecutionListenerAutoRegistration(false).build())
+        .execute(request, results);
     checkState(results.getSummary().getTestsStartedCount() > 0, "%s did not run", test);
     return results.getSummary().getFailures().stream()
         .map(failure -> failure.getException().toString())
         .toList();
   }
 
-  private static Map<String, byte[]> compile(PlantedBug bug) throws IOException {
-    JavaCompiler compiler = ToolProvider.getSystemJavaCompiler();
+  private static synchronized Map<String, byte[]> compile(PlantedBug bug) throws IOException {
     Map<String, ByteArrayOutputStream> classes = new HashMap<>();
-    var messages = new StringWriter();
-    try (var files =
-        new ForwardingJavaFileManager<JavaFileManager>(
-            compiler.getStandardFileManager(null, null, null)) {
+    var files =
+        new ForwardingJavaFileManager<JavaFileManager>(FILES) {
           @Override
           public JavaFileObject getJavaFileForOutput(
               Location location, String name, JavaFileObject.Kind kind, FileObject sibling) {
@@ -127,17 +144,17 @@ public final class PlantedClasses extends ClassLoader {
               }
             };
           }
-        }) {
-      List<JavaFileObject> sources = new ArrayList<>();
-      for (String file : bug.files()) {
-        sources.add(new Source(file, bug.source(file)));
-      }
-      boolean compiled =
-          compiler
-              .getTask(messages, files, null, List.of("-nowarn", "-proc:none"), null, sources)
-              .call();
-      checkState(compiled, "%s: %s", bug.name(), messages);
+        };
+    List<JavaFileObject> sources = new ArrayList<>();
+    for (String file : bug.files()) {
+      sources.add(new Source(file, bug.source(file)));
     }
+    var messages = new StringWriter();
+    boolean compiled =
+        COMPILER
+            .getTask(messages, files, null, List.of("-nowarn", "-proc:none"), null, sources)
+            .call();
+    checkState(compiled, "%s: %s", bug.name(), messages);
     Map<String, byte[]> result = new HashMap<>();
     classes.forEach((name, bytes) -> result.put(name, bytes.toByteArray()));
     return result;
@@ -155,13 +172,14 @@ public final class PlantedClasses extends ClassLoader {
   }
 
   private Class<?> define(String name) throws ClassNotFoundException {
-    byte[] bytes = planted.get(name);
+    byte[] bytes = planted.getOrDefault(name, CLASS_FILES.get(name));
     if (bytes == null) {
       try (InputStream from = getResourceAsStream(name.replace('.', '/') + ".class")) {
         if (from == null) {
           throw new ClassNotFoundException(name);
         }
         bytes = from.readAllBytes();
+        CLASS_FILES.put(name, bytes);
       } catch (IOException e) {
         throw new ClassNotFoundException(name, e);
       }

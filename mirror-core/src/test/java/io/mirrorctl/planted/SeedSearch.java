@@ -37,6 +37,13 @@ public record SeedSearch(
    */
   public void assertFinds(PlantedBug bug, String... symptoms)
       throws IOException, ReflectiveOperationException {
+    Optional<Run> recorded =
+        PlantedBugDetectionTable.recordedRun(bug).filter(run -> profiles.contains(run.profile()));
+    if (PlantedBug.DRY_RUN) {
+      bug.checkPatches();
+      PlantedBugDetectionTable.report(bug, recorded.orElse(new Run(profiles.getFirst(), 0)));
+      return;
+    }
     BiFunction<String, Long, String> faulty = new PlantedClasses(bug).simulation(simulation);
     Predicate<Run> detects =
         run -> {
@@ -44,8 +51,6 @@ public record SeedSearch(
           return violation != null
               && (symptoms.length == 0 || Arrays.stream(symptoms).anyMatch(violation::contains));
         };
-    Optional<Run> recorded =
-        PlantedBugDetectionTable.recordedRun(bug).filter(run -> profiles.contains(run.profile()));
     List<String> searched = recorded.map(run -> List.of(run.profile())).orElse(profiles);
     Run found =
         recorded
