@@ -77,7 +77,9 @@
     <test.compiler>-XX:TieredStopAtLevel=1 -XX:ReservedCodeCacheSize=128m</test.compiler>
     <!-- This many test classes run in parallel. More forks overlap more waiting, but each takes about ten seconds to
          warm up. -->
-    <test.forks>5</test.forks>
+    <test.forks>3</test.forks>
+    <!-- The slow tests wait more, so they run in more forks. -->
+    <test.slowForks>5</test.slowForks>
     <!-- The order is chosen so that no slow test class starts last. -->
     <test.order>alphabetical</test.order>
     <test.phase>test</test.phase>
@@ -519,6 +521,7 @@
       <id>slow</id>
       <properties>
         <test.groups>slow &amp; !nightly</test.groups>
+        <test.forks>${test.slowForks}</test.forks>
       </properties>
     </profile>
     <profile>

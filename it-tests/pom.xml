@@ -15,8 +15,8 @@
     <maven.deploy.skip>true</maven.deploy.skip>
     <!-- These tests start processes from the jars of the other modules, so they run after packaging. -->
     <test.phase>integration-test</test.phase>
-    <!-- Each fork starts additional processes. -->
-    <test.forks>5</test.forks>
+    <!-- Each fork starts additional processes, which use CPU time even while their test waits for a core. -->
+    <test.slowForks>4</test.slowForks>
   </properties>
 
   <dependencies>

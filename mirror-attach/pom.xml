@@ -12,7 +12,7 @@
 
   <properties>
     <module.name>io.mirrorctl.attach</module.name>
-    <test.forks>3</test.forks>
+    <test.slowForks>3</test.slowForks>
   </properties>
 
   <dependencies>

@@ -12,7 +12,6 @@
 
   <properties>
     <module.name>io.mirrorctl.cli</module.name>
-    <test.forks>4</test.forks>
   </properties>
 
   <dependencies>

@@ -13,7 +13,7 @@
   <properties>
     <module.name>io.mirrorctl.core</module.name>
     <!-- These tests are CPU-bound, whereas those of other modules wait for sessions, leases and processes. -->
-    <test.forks>4</test.forks>
+    <test.slowForks>4</test.slowForks>
   </properties>
 
   <dependencies>

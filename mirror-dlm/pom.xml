@@ -12,7 +12,7 @@
 
   <properties>
     <module.name>io.mirrorctl.dlm</module.name>
-    <test.forks>4</test.forks>
+    <test.slowForks>4</test.slowForks>
     <test.order>reversealphabetical</test.order>
   </properties>
 

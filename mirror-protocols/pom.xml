@@ -12,6 +12,8 @@
 
   <properties>
     <module.name>io.mirrorctl.protocols</module.name>
+    <!-- Most of the slow tests wait for timeouts and leases. -->
+    <test.slowForks>7</test.slowForks>
   </properties>
 
   <dependencies>

@@ -1,12 +1,12 @@
 package io.mirrorctl.it;
 
-import static java.nio.file.StandardCopyOption.COPY_ATTRIBUTES;
+import static io.mirrorctl.it.ScriptCheckout.reports;
 import static org.assertj.core.api.Assertions.assertThat;
 
+import io.mirrorctl.core.block.HostPrerequisites;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
-import java.nio.file.attribute.PosixFilePermissions;
 import java.util.List;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
@@ -16,60 +16,85 @@ import org.junit.jupiter.params.provider.CsvSource;
 
 /** Runs {@code .ci/run} in a checkout whose checks are scripts that record their own calls. */
 class CiScriptIT {
-  private static final List<String> CHECKS =
+  private static final List<String> QUICK_CHECKS =
       List.of(
           "programs/shellcheck",
+          ".ci/tiers",
           "packaging/prometheus/check",
           "mirror-cli/bin/mirrorctl",
-          ".ci/lint",
-          "programs/mvn",
-          ".ci/planted",
-          "packaging/build",
-          "packaging/try",
-          "packaging/try-cluster");
+          ".ci/planted");
+  private static final List<String> OTHER_CHECKS =
+      List.of(
+          ".ci/lint", "programs/mvn", "packaging/build", "packaging/try", "packaging/try-cluster");
 
-  @TempDir Path checkout;
+  private ScriptCheckout checkout;
 
   @BeforeEach
-  void createCheckout() throws IOException {
-    for (String check : CHECKS) {
-      script(check, "");
+  void createCheckout(@TempDir Path directory) throws IOException {
+    HostPrerequisites.requirePrograms("git", "pgrep");
+    checkout = new ScriptCheckout(directory);
+    for (List<String> checks : List.of(QUICK_CHECKS, OTHER_CHECKS)) {
+      for (String check : checks) {
+        checkout.stub(check, "");
+      }
     }
-    script(".ci/setup", "");
-    script(".ci/docker", "exec \"$@\"");
-    script("programs/unshare", "shift; exec \"$@\"");
+    checkout.stub(".ci/setup", "");
+    checkout.stub(".ci/docker", "exec \"$@\"");
+    checkout.stub("programs/unshare", "shift; exec \"$@\"");
     mavenReports("<system-out><![CDATA[<error message=\"only printed\">]]></system-out>", "");
-    for (String file : List.of(".ci/run", ".ci/reports", "README.md")) {
-      Files.copy(Path.of("..", file), checkout.resolve(file), COPY_ATTRIBUTES);
-    }
+    checkout.copy(".ci/run", ".ci/limit", ".ci/reports", "README.md");
   }
 
   @Test
-  void aFullRunStartsWithTheQuickChecksAndListsTheSlowestClasses() throws IOException {
+  void aFullRunStartsWithTheQuickChecksAndListsTheMostExpensiveClasses() throws IOException {
     Tool.Output run = ci().run();
 
-    assertThat(calls().subList(1, 3)).isEqualTo(CHECKS.subList(0, 2));
-    // Lint runs in the background, so it may start before or after the demo.
-    assertThat(calls().stream().filter(call -> !call.equals(".ci/lint")))
-        .startsWith(".ci/setup", CHECKS.get(0), CHECKS.get(1), CHECKS.get(2));
-    assertThat(calls()).containsAll(CHECKS);
-    assertThat(summary(run)).containsSubsequence("120 s", "SlowTest", "9 s", "QuickTest");
+    assertThat(calls()).startsWith(".ci/setup");
+    // Lint runs in the background, so it may start at any time.
+    assertThat(calls().stream().filter(call -> !call.equals(".ci/lint")).skip(1).limit(5))
+        .isEqualTo(QUICK_CHECKS);
+    assertThat(calls()).containsAll(OTHER_CHECKS);
+    assertThat(summary(run)).containsSubsequence("120.0 s", "SlowTest", "9.0 s", "QuickTest");
+  }
+
+  @Test
+  void theCpuTimeOfAStageIncludesItsChildrenButNotItsWaiting() throws IOException {
+    // The kernel kills the loop when it has used one second.
+    checkout.stub(".ci/tiers", "(ulimit -t 1; while :; do :; done); true");
+    checkout.stub(".ci/lint", "sleep 1");
+
+    assertThat(summary(ci("tiers", "lint").run()))
+        .containsPattern("tiers +\\d+ s elapsed +[1-9] s CPU")
+        .containsPattern("lint +[1-9]\\d* s elapsed +0 s CPU");
   }
 
   @ParameterizedTest
   @CsvSource({
     "programs/shellcheck, scripts",
+    ".ci/tiers, tiers",
     "packaging/prometheus/check, alerts",
     "mirror-cli/bin/mirrorctl, demo",
-    ".ci/lint, lint",
-    ".ci/planted, tests",
-    "packaging/try-cluster, package"
+    ".ci/planted, planted"
   })
-  void aFailedStageFailsTheRunWithoutStoppingIt(String check, String stage) throws IOException {
-    script(check, "exit 3");
+  void aFailedQuickStageEndsTheRunBeforeTheTests(String check, String stage) throws IOException {
+    checkout.stub(check, "exit 3");
 
     assertThat(failedStages(ci())).containsExactly(stage);
-    assertThat(calls()).containsAll(CHECKS);
+    assertThat(calls()).containsAll(QUICK_CHECKS).doesNotContain("programs/mvn", "packaging/build");
+  }
+
+  @ParameterizedTest
+  @CsvSource({
+    ".ci/lint, exit 3, lint",
+    ".ci/planted, test $1 = check, slow",
+    "packaging/try-cluster, exit 3, package"
+  })
+  void aLaterFailedStageFailsTheRunWithoutStoppingIt(String check, String body, String stage)
+      throws IOException {
+    checkout.stub(check, body);
+
+    assertThat(failedStages(ci())).containsExactly(stage);
+    assertThat(calls()).containsAll(QUICK_CHECKS).containsAll(OTHER_CHECKS);
   }
 
   @Test
@@ -86,33 +111,58 @@ class CiScriptIT {
   @CsvSource({"exit 0", "exit 1"})
   void aBuildThatRunsNoTestFailsDespiteOldReports(String maven) throws IOException {
     ci("tests").run();
-    script("programs/mvn", maven);
+    checkout.stub("programs/mvn", maven);
 
-    assertThat(failedStages(ci())).containsExactly("tests");
+    assertThat(failedStages(ci())).containsExactly("tests", "slow");
   }
 
   @Test
   void aBuildThatFailsAfterPassedTestsFailsTheRun() throws IOException {
-    Path maven = checkout.resolve("programs/mvn");
-    Files.writeString(maven, Files.readString(maven) + "exit 1\n");
+    appendToMaven("exit 1");
 
-    assertThat(failedStages(ci())).containsExactly("tests");
+    assertThat(failedStages(ci())).containsExactly("tests", "slow");
   }
 
   @Test
   void theSummaryExplainsAFailureWithoutAFailedTest() throws IOException {
-    script(".ci/planted", "echo unrecorded-bug; exit 1");
-    Path maven = checkout.resolve("programs/mvn");
-    Files.writeString(maven, Files.readString(maven) + "exit 37\n");
+    checkout.stub(".ci/planted", "echo unrecorded-bug; exit 1");
+    appendToMaven("exit 37");
 
-    assertThat(summary(ci("tests").runUnchecked())).contains("unrecorded-bug", "37");
+    assertThat(summary(ci("slow").runUnchecked())).contains("unrecorded-bug", "37");
   }
 
   @Test
   void theReadmeMustGiveBothCommands() throws IOException {
-    Files.writeString(checkout.resolve("README.md"), "mirrorctl demo\n");
+    checkout.write("README.md", "mirrorctl demo\n");
 
-    assertThat(failedStages(ci())).containsExactly("demo", "tests");
+    assertThat(failedStages(ci("demo", "tests"))).containsExactly("demo", "tests");
+  }
+
+  @Test
+  void theTestsOfTheReadmeRunWithoutAnySelection() throws IOException {
+    ci("tests").run();
+
+    assertThat(mavenCall()).endsWith(" verify").doesNotContain("-Dtest", "-P");
+  }
+
+  @Test
+  void theContentsOfTheCommitChooseTheRepetitions() throws IOException {
+    checkout.write(".gitignore", "target\n");
+    String first = slowTestsOfANewCommit();
+    String sameContents = slowTestsOfANewCommit();
+    checkout.write("new", "");
+
+    assertThat(slowTestsOfANewCommit()).isNotEqualTo(first);
+    assertThat(first).contains("-Pslow", "-Dtest.repetitions=1/10").isEqualTo(sameContents);
+  }
+
+  @Test
+  void theSummaryListsTheRepetitionsThatDidNotRun() throws IOException {
+    mavenReports("<skipped message=\"left to .ci/long\"/>", "<skipped message=\"needs root\"/>");
+
+    assertThat(summary(ci("slow").run()))
+        .contains("first QuickTest#one (1)")
+        .doesNotContain("SlowTest#one");
   }
 
   @Test
@@ -123,16 +173,27 @@ class CiScriptIT {
   }
 
   @Test
-  void anUnknownStageIsAUsageError() {
+  void anUnknownStageIsAUsageError() throws IOException {
     assertThat(ci("lnt").runUnchecked().status()).isEqualTo(2);
-    assertThat(checkout.resolve("calls")).doesNotExist();
+    assertThat(calls()).isEmpty();
   }
 
   private Tool ci(String... stages) {
-    return Tool.of("bash", "-c", "exec .ci/run " + String.join(" ", stages))
-        .directory(checkout)
-        .environment("XDG_CACHE_HOME", checkout.resolve("cache"))
-        .environment("PATH", checkout.resolve("programs") + ":" + System.getenv("PATH"));
+    return checkout.shell("exec .ci/run " + String.join(" ", stages));
+  }
+
+  private String slowTestsOfANewCommit() throws IOException {
+    String _ = checkout.commit();
+    checkout.forgetCalls();
+    ci("slow").run();
+    return mavenCall();
+  }
+
+  private String mavenCall() throws IOException {
+    return checkout.calls().stream()
+        .filter(call -> call.startsWith("programs/mvn "))
+        .findFirst()
+        .orElseThrow();
   }
 
   private static String summary(Tool.Output run) {
@@ -149,31 +210,20 @@ class CiScriptIT {
         .toList();
   }
 
+  /** Returns the stubs that were called, without their arguments. */
   private List<String> calls() throws IOException {
-    return Files.readAllLines(checkout.resolve("calls"));
+    return checkout.calls().stream().map(call -> call.replaceFirst(" .*", "")).toList();
   }
 
   /** Lets Maven write the reports of two modules, with these elements inside their test cases. */
   private void mavenReports(String first, String second) throws IOException {
-    script(
+    checkout.stub(
         "programs/mvn",
-        report("first", "QuickTest", 9, first) + report("second", "SlowTest", 120, second));
+        reports("first", "QuickTest", 9, first) + reports("second", "SlowTest", 120, second));
   }
 
-  private static String report(String module, String test, int seconds, String result) {
-    return """
-    mkdir -p %1$s/target/surefire-reports
-    echo '<testsuite name="%2$s" time="%3$d.25">
-      <testcase name="one" classname="%2$s" time="1">%4$s</testcase>
-    </testsuite>' >%1$s/target/surefire-reports/TEST-%2$s.xml
-    """
-        .formatted(module, test, seconds, result);
-  }
-
-  private void script(String name, String body) throws IOException {
-    Path file = checkout.resolve(name);
-    Files.createDirectories(file.getParent());
-    Files.writeString(file, "#!/bin/sh\necho %s >>calls\n%s\n".formatted(name, body));
-    Files.setPosixFilePermissions(file, PosixFilePermissions.fromString("rwxr-xr-x"));
+  private void appendToMaven(String command) throws IOException {
+    Path maven = checkout.file("programs/mvn");
+    Files.writeString(maven, Files.readString(maven) + command + "\n");
   }
 }
