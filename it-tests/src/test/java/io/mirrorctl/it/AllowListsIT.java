@@ -11,10 +11,12 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.List;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /** Connects to the NBD and iSCSI ports of a node from different loopback addresses. */
+@Tag("slow")
 class AllowListsIT {
   private static final String HOST = "127.0.0.2";
   private static final String INITIATOR = "127.0.0.3";

@@ -76,6 +76,7 @@ class ApiCompatibilityIT {
 
   @TempDir Path directory;
 
+  @Tag("slow")
   @Test
   void theApiOfTheLatestReleaseIsSourceAndBinaryCompatible() throws IOException {
     ReleasedProgram release = ReleasedProgram.of(FOURTH);
@@ -156,6 +157,7 @@ class ApiCompatibilityIT {
     assertThat(breaks(visible, hidden)).hasSize(1);
   }
 
+  @Tag("slow")
   @ParameterizedTest
   @ValueSource(
       strings = {

@@ -5,6 +5,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.HostPrerequisites;
 import io.mirrorctl.core.format.BitmapKind;
+import io.mirrorctl.tiers.RepetitionsAfter;
 import java.io.IOException;
 import java.io.RandomAccessFile;
 import java.nio.file.Files;
@@ -225,6 +226,7 @@ class AttachFaultsIT {
   }
 
   /** At shutdown, systemd unmounts the file system and then sends SIGTERM. */
+  @RepetitionsAfter(1)
   @ParameterizedTest
   @ValueSource(strings = {"detach", "force", "shutdown"})
   void aFrozenFileSystemDoesNotOutliveItsAttachment(String end) throws IOException {

@@ -5,6 +5,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.HostPrerequisites;
 import io.mirrorctl.core.format.BitmapKind;
+import io.mirrorctl.tiers.Repetition;
 import java.io.IOException;
 import java.io.UncheckedIOException;
 import java.nio.ByteBuffer;
@@ -27,6 +28,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /** Tests file systems on attached arrays while the nodes that serve the arrays are killed. */
+@Tag("slow")
 class AttachIT {
   @TempDir Path directory;
   private Path mountPoint;
@@ -87,7 +89,6 @@ class AttachIT {
     }
   }
 
-  @Tag("slow")
   @Test
   void xfsSurvivesARestartOfTheOnlyNode() throws Exception {
     HostPrerequisites.require(
@@ -119,7 +120,7 @@ class AttachIT {
     }
   }
 
-  @Tag("slow")
+  @Repetition(of = "writesFailOverToAnotherNodeWhenTheirNodeIsKilled")
   @Test
   void theNewSpaceIsReadableAfterTheArrayGrowsUnderContinuousWrites() throws Exception {
     HostPrerequisites.requirePrograms("fio");

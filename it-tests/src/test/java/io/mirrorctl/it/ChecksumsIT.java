@@ -4,6 +4,7 @@ import static io.mirrorctl.it.ChecksumArrays.MIB;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.node.daemon.ArrayDetail;
+import io.mirrorctl.tiers.Repetition;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.List;
@@ -12,6 +13,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /** Tests node processes whose disks are silently corrupted. */
+@Tag("slow")
 class ChecksumsIT {
   @TempDir Path directory;
 
@@ -42,7 +44,7 @@ class ChecksumsIT {
    * This test takes a minute, because nodes compute the checksums of written data only after an
    * idle period.
    */
-  @Tag("slow")
+  @Repetition(of = "aClientReadsWhatItWroteAndTheDiskIsRepaired")
   @Test
   void dataFromTwoNodesGetsChecksumsThatACheckUsesForRepair() throws Exception {
     List<Path> disks = ChecksumArrays.create(directory, "--cluster", "c");

@@ -23,6 +23,7 @@ import org.junit.jupiter.api.io.TempDir;
 /**
  * Tests node processes that share an array while one of them dies or is suspended during writes.
  */
+@Tag("slow")
 class ClusterIT {
   private static final long DISK_BYTES = 32 << 20;
   private static final long REGION_BYTES = 4 << 20;
@@ -82,7 +83,6 @@ class ClusterIT {
     stopAndCompareMembers();
   }
 
-  @Tag("slow")
   @Test
   void aNodeSuspendedBeyondItsSessionTimeoutWritesNoStaleDataAndRejoins()
       throws IOException, InterruptedException {

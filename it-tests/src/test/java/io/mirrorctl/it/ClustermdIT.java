@@ -4,6 +4,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.Seeds;
 import io.mirrorctl.it.NodePair.Loss;
+import io.mirrorctl.tiers.Shard;
 import java.io.IOException;
 import java.nio.file.Path;
 import java.util.ArrayList;
@@ -83,7 +84,7 @@ class ClustermdIT {
         }
       }
     }
-    run(batches);
+    run(Shard.current().of(batches));
   }
 
   private void run(List<Batch> batches) {

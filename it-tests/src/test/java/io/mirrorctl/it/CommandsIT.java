@@ -36,6 +36,7 @@ class CommandsIT {
     assertThat(created.out()).contains(first.toString());
   }
 
+  @Tag("slow")
   @Test
   void anArrayIsCreatedExaminedComparedAndDestroyed() throws IOException {
     Path first = disk("a");

@@ -5,6 +5,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.node.daemon.ArraySummary;
 import io.mirrorctl.node.daemon.control.NodeClient;
+import io.mirrorctl.tiers.Repetition;
 import java.io.IOException;
 import java.io.RandomAccessFile;
 import java.nio.file.Files;
@@ -52,7 +53,7 @@ class ConfigIT {
     }
   }
 
-  @Tag("slow")
+  @Repetition(of = "aNodeRestartsWithItsArraysAfterAKillAndFindsADiskThatMoved")
   @Test
   void theConfigurationThatANodePrintsRestoresItsCurrentState() throws Exception {
     // Without quoting, part of this name would be parsed as a comment.

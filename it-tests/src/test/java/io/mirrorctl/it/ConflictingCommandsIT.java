@@ -10,6 +10,7 @@ import io.mirrorctl.nbd.client.NbdDevice;
 import io.mirrorctl.node.daemon.ArrayDetail;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.control.NodeClient;
+import io.mirrorctl.tiers.Repetition;
 import java.io.IOException;
 import java.io.RandomAccessFile;
 import java.nio.ByteBuffer;
@@ -98,6 +99,12 @@ class ConflictingCommandsIT {
 
   @Test
   void oneWinsAndTheOtherGetsAClearResponse() throws Exception {
+    rounds(10);
+  }
+
+  @Repetition(of = "oneWinsAndTheOtherGetsAClearResponse")
+  @Test
+  void oneWinsAndTheOtherGetsAClearResponseThirtyTimes() throws Exception {
     rounds(30);
   }
 

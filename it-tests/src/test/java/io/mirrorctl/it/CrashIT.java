@@ -6,6 +6,9 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import io.mirrorctl.core.array.FlushDroppingDisk;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.simulation.SimDisk;
+import io.mirrorctl.tiers.Repetition;
+import io.mirrorctl.tiers.RepetitionsAfter;
+import io.mirrorctl.tiers.Shard;
 import java.io.IOException;
 import java.nio.file.Path;
 import java.util.List;
@@ -22,6 +25,7 @@ import org.junit.jupiter.params.provider.CsvSource;
  * cover all differences, and a bitmap-based resync must make the members identical. {@code
  * -Dcrash.seed=N} repeats the random choices of a run, but not the machine's timing.
  */
+@Tag("slow")
 class CrashIT {
   private static final long MEMBER_BYTES = 32 << 20;
   private static final long SUPERBLOCK_OFFSET = 4096;
@@ -33,13 +37,13 @@ class CrashIT {
     onFiles(2, BitmapKind.INTERNAL, 65536, 3);
   }
 
-  @Tag("slow")
+  @Repetition(of = "noDurableWriteIsLostOnFiles")
   @Test
   void noDurableWriteIsLostOnThreeFiles() throws IOException, InterruptedException {
     onFiles(3, BitmapKind.CLUSTERED, 1048576, 2);
   }
 
-  @Tag("slow")
+  @RepetitionsAfter(1)
   @ParameterizedTest
   @CsvSource({"2, CLUSTERED, 65536, 3", "3, INTERNAL, 262144, 2"})
   void noDurableWriteIsLostOnDisksThatLoseTheirCaches(
@@ -53,7 +57,6 @@ class CrashIT {
    * performing them. They keep their superblocks, or the array could refuse to start before its
    * data is checked.
    */
-  @Tag("slow")
   @Test
   void disksThatDoNotFlushAreDetected() throws IOException {
     List<SimDisk> disks = disks(2);
@@ -84,7 +87,7 @@ class CrashIT {
   void noDurableWriteIsLostOnFilesInManyRounds(
       int members, BitmapKind kind, long chunkBytes, int rounds)
       throws IOException, InterruptedException {
-    onFiles(members, kind, chunkBytes, rounds);
+    onFiles(members, kind, chunkBytes, Shard.current().share(rounds));
   }
 
   @Tag("nightly")
@@ -99,7 +102,7 @@ class CrashIT {
   void noDurableWriteIsLostOnDisksThatLoseTheirCachesInManyRounds(
       int members, BitmapKind kind, long chunkBytes, int rounds)
       throws IOException, InterruptedException {
-    onDisksWithCaches(members, kind, chunkBytes, rounds);
+    onDisksWithCaches(members, kind, chunkBytes, Shard.current().share(rounds));
   }
 
   private void onFiles(int members, BitmapKind kind, long chunkBytes, int rounds)

@@ -14,6 +14,7 @@ import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.format.KernelFixture;
 import io.mirrorctl.core.format.MemberMetadata;
 import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.tiers.Repetition;
 import java.io.IOException;
 import java.io.RandomAccessFile;
 import java.nio.ByteBuffer;
@@ -106,6 +107,7 @@ class DeadNodeRecoveryIT {
     }
   }
 
+  @Repetition(of = "anArrayThatLinuxLeftInMidWriteIsAdoptedByTwoNodes")
   @Test
   void bothSlotsAreDirtyAndOneNodeAssembles() throws IOException, InterruptedException {
     List<Path> files =
@@ -119,6 +121,7 @@ class DeadNodeRecoveryIT {
     assertEqualAndClean(files);
   }
 
+  @Repetition(of = "anArrayThatLinuxLeftInMidWriteIsAdoptedByTwoNodes")
   @Test
   void onlyChunkZeroIsDirtyInTheSlotOfADeadNode() throws IOException, InterruptedException {
     List<Path> files =
@@ -143,6 +146,7 @@ class DeadNodeRecoveryIT {
     assertEqualAndClean(files);
   }
 
+  @Repetition(of = "anArrayThatLinuxLeftInMidWriteIsAdoptedByTwoNodes")
   @Test
   void aMemberIsReAddedWithBitsInSeveralSlots() throws IOException, InterruptedException {
     List<Path> files =
@@ -165,6 +169,7 @@ class DeadNodeRecoveryIT {
     assertEqualAndClean(files);
   }
 
+  @Repetition(of = "anArrayThatLinuxLeftInMidWriteIsAdoptedByTwoNodes")
   @Test
   void bothNodesAreKilledInMidWriteAndNothingIsLost() throws IOException, InterruptedException {
     killBoth();

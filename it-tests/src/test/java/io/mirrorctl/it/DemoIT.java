@@ -3,6 +3,7 @@ package io.mirrorctl.it;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.TestTimeout;
+import io.mirrorctl.tiers.Repetition;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -79,7 +80,7 @@ class DemoIT {
     assertThat(usersState()).doesNotExist();
   }
 
-  @Tag("slow")
+  @Repetition(of = "theDemoSucceedsAndLeavesNothingBehind")
   @Test
   void aCorruptedDiskIsRepairedAndTheClientReadsTheCorrectData() {
     var run = demo("--checksums", "--json").run();
@@ -97,7 +98,7 @@ class DemoIT {
     assertThat(usersState()).doesNotExist();
   }
 
-  @Tag("slow")
+  @Repetition(of = "theDemoSucceedsAndLeavesNothingBehind")
   @Test
   void aDiskWithTwoPathsSurvivesTheLossOfANode() throws IOException {
     var run = demo("--ha", "--size", "16M", "--json").run();
@@ -120,7 +121,7 @@ class DemoIT {
     assertThat(usersState()).doesNotExist();
   }
 
-  @Tag("slow")
+  @Repetition(of = "theDemoSucceedsAndLeavesNothingBehind")
   @Test
   void anyFileIsAcceptedAndTheDisksAreKeptOnRequest() throws IOException {
     Path input = Files.write(directory.resolve("small"), new byte[1000]);

@@ -19,6 +19,7 @@ import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.targets.IscsiTargetMultipathMode;
 import io.mirrorctl.node.targets.TargetChangeRequest;
+import io.mirrorctl.tiers.RepetitionsAfter;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -137,6 +138,7 @@ class EarlierReleasesIT {
     }
   }
 
+  @RepetitionsAfter(2)
   @ParameterizedTest
   @ValueSource(strings = {FIRST, SECOND, FOURTH})
   void anArrayMovesToANewNodeAndBack(String release) throws Exception {
@@ -170,8 +172,9 @@ class EarlierReleasesIT {
     MemberFiles.assertEqualAndClean(disks);
   }
 
+  @RepetitionsAfter(1)
   @ParameterizedTest
-  @ValueSource(strings = {FIRST, SECOND, FOURTH})
+  @ValueSource(strings = {FOURTH, FIRST, SECOND})
   void nodesOfBothReleasesShareAnArrayAndTakeOverFromEachOther(String release) throws Exception {
     ReleasedProgram old = ReleasedProgram.of(release);
     Files.createDirectory(directory.resolve("state"));
@@ -207,6 +210,7 @@ class EarlierReleasesIT {
     MemberFiles.assertEqualAndClean(disks);
   }
 
+  @RepetitionsAfter(1)
   @ParameterizedTest
   @ValueSource(booleans = {false, true})
   void headsOfBothReleasesKeepEachOthersReservations(boolean multiHead) throws Exception {

@@ -2,6 +2,7 @@ package io.mirrorctl.it;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
+import io.mirrorctl.tiers.Repetition;
 import java.io.IOException;
 import java.net.StandardProtocolFamily;
 import java.net.UnixDomainSocketAddress;
@@ -81,6 +82,7 @@ class EarlySigtermIT {
     assertUsable("m", disks);
   }
 
+  @Repetition(of = "aNodeThatWaitsForADiskStopsWithoutChangingAnything")
   @Test
   void aNodeStopsCleanlyAtAnyMoment() throws Exception {
     long seed = System.nanoTime();

@@ -23,6 +23,7 @@ import tools.jackson.databind.JsonNode;
 import tools.jackson.databind.json.JsonMapper;
 
 /** Tests a real node with a member that fails some requests or disappears. */
+@Tag("slow")
 class FaultIT {
   private static final long MEMBER_BYTES = 16 << 20;
   private static final int PIECE = 1 << 20;
@@ -113,7 +114,6 @@ class FaultIT {
 
   // ---- reads
 
-  @Tag("slow")
   @Test
   void aReadErrorIsRepairedFromTheOtherMemberAndCounted() throws Exception {
     DiskFault[] bad =
@@ -134,7 +134,6 @@ class FaultIT {
   }
 
   /** A check reads every member, including the ranges that clients read from another member. */
-  @Tag("slow")
   @Test
   void aCheckTriesToRepairEveryReadErrorItFinds() throws Exception {
     Path disk = faulty(0, DiskFault.onRead(onMember(100)));
@@ -145,7 +144,6 @@ class FaultIT {
     assertThat(array.member(disk).state()).isEqualTo("faulty"); // The sector stays bad.
   }
 
-  @Tag("slow")
   @Test
   void aMemberWhoseSectorsStayBadIsFailedAndItsDataComeFromTheOther() throws Exception {
     Path disk = faulty(0, oneInEachReadUnit());
@@ -160,7 +158,6 @@ class FaultIT {
     assertDataIntact(client);
   }
 
-  @Tag("slow")
   @Test
   void aReadErrorOfTheLastMemberReachesTheClientAndTheMemberStays() throws Exception {
     Path disk = faulty(0, DiskFault.onRead(onMember(800)));
@@ -193,7 +190,6 @@ class FaultIT {
     assertDataIntact(client);
   }
 
-  @Tag("slow")
   @Test
   void aFailedMemberIsStaleAtTheNextAssemblyAndCanBeReAdded() throws Exception {
     try (var faulty =
@@ -220,7 +216,6 @@ class FaultIT {
     assertDataIntact(client);
   }
 
-  @Tag("slow")
   @Test
   void aFlushErrorFailsTheMemberAndTheFlushSucceeds() throws Exception {
     Path disk = faulty(0, DiskFault.onFlush());
@@ -235,7 +230,6 @@ class FaultIT {
     assertDataIntact(client);
   }
 
-  @Tag("slow")
   @Test
   void theLastMemberIsNeverFailedAndItsErrorsReachTheClient() throws Exception {
     Path disk = faulty(0, DiskFault.onWrite(onMember(2048)));
@@ -254,7 +248,6 @@ class FaultIT {
     assertThat(found).isEqualTo(piece(6 << 20));
   }
 
-  @Tag("slow")
   @Test
   void simultaneousErrorsOfAllMembersReachTheClientAndTheArrayKeepsRunning() throws Exception {
     Path first = faulty(0, DiskFault.onWrite(onMember(2048)));
@@ -292,7 +285,6 @@ class FaultIT {
     assertDataIntact(client);
   }
 
-  @Tag("slow")
   @Test
   void aComparisonOfStoppedMembersContinuesAfterABadSector() throws IOException {
     Path faulty = faulty(1, DiskFault.onRead(onMember(5000)));

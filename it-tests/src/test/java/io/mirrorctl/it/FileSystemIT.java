@@ -21,6 +21,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /** Tests an ext4 file system on an array whose node is killed while files are being written. */
+@Tag("slow")
 class FileSystemIT {
   @TempDir Path directory;
 
@@ -61,7 +62,6 @@ class FileSystemIT {
     assertThat(MemberFiles.sameData(members.get(0), members.get(1))).isTrue();
   }
 
-  @Tag("slow")
   @Test
   void fstrimFreesSpaceOnABlockDeviceAndOnAnNbdServer() throws Exception {
     List<Path> images =

@@ -1,7 +1,9 @@
 package io.mirrorctl.it;
 
+import io.mirrorctl.tiers.Repetition;
 import java.io.IOException;
 import java.nio.file.Path;
+import java.util.List;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
@@ -9,10 +11,18 @@ import org.junit.jupiter.api.io.TempDir;
 /** Runs {@link HeadFaultRounds} in which the heads of LUNs are killed or stopped. */
 @Tag("slow")
 class HeadCrashIT {
+  private static final List<HeadFault> FAULTS = List.of(HeadFault.KILLED, HeadFault.STOPPED);
+
   @TempDir Path directory;
 
   @Test
   void noAcknowledgedWriteIsLost() throws IOException, InterruptedException {
-    HeadFaultRounds.run(directory, HeadFault.KILLED, HeadFault.STOPPED);
+    HeadFaultRounds.run(directory, HeadFaultRounds.MAIN_MODES, FAULTS);
+  }
+
+  @Repetition(of = "noAcknowledgedWriteIsLost")
+  @Test
+  void noAcknowledgedWriteIsLostInAnyMode() throws IOException, InterruptedException {
+    HeadFaultRounds.run(directory, HeadFaultRounds.ALL_MODES, FAULTS);
   }
 }

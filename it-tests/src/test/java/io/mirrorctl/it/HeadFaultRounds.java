@@ -2,6 +2,7 @@ package io.mirrorctl.it;
 
 import io.mirrorctl.core.Seeds;
 import io.mirrorctl.node.targets.IscsiTargetMultipathMode;
+import io.mirrorctl.tiers.Shard;
 import java.io.IOException;
 import java.nio.file.Path;
 import java.time.Duration;
@@ -16,6 +17,13 @@ import java.util.SplittableRandom;
  * {@code -Dcrash.seed=N} selects different random choices.
  */
 final class HeadFaultRounds {
+  /** One mode in which both heads use the array, and the one in which only the master does. */
+  static final List<IscsiTargetMultipathMode> MAIN_MODES =
+      List.of(IscsiTargetMultipathMode.ACTIVE_ACTIVE, IscsiTargetMultipathMode.PROXY);
+
+  static final List<IscsiTargetMultipathMode> ALL_MODES =
+      List.of(IscsiTargetMultipathMode.values());
+
   private static final long SEED = Long.getLong("crash.seed", 1);
 
   /** The size in bytes of a disk that is read completely after each fault. */
@@ -37,25 +45,31 @@ final class HeadFaultRounds {
    * Injects these faults into the heads in turn. When all {@link Seeds} are run, each head gets
    * each fault.
    */
-  static void run(Path directory, HeadFault... faults) throws IOException, InterruptedException {
-    run(directory, (Seeds.isFullRun() ? 2 : 1) * faults.length, List.of(faults));
+  static void run(Path directory, List<IscsiTargetMultipathMode> modes, List<HeadFault> faults)
+      throws IOException, InterruptedException {
+    runRounds(directory, modes, choose((Seeds.isFullRun() ? 2 : 1) * faults.size(), faults));
   }
 
   /**
    * Injects each of these faults into each head, if there are enough rounds, and then further
-   * faults.
+   * faults. Only the rounds of the current {@link Shard} run.
    *
    * @param directory the directory for all files; its path must be short enough for a socket
    */
   static void run(Path directory, int rounds, List<HeadFault> faults)
       throws IOException, InterruptedException {
+    runRounds(directory, ALL_MODES, Shard.current().of(choose(rounds, faults)));
+  }
+
+  private static void runRounds(
+      Path directory, List<IscsiTargetMultipathMode> modes, List<Round> rounds)
+      throws IOException, InterruptedException {
     var luns = new ArrayList<SharedLun>();
-    try (MultiHeadFixture heads =
-        MultiHeadFixture.start(directory, List.of(IscsiTargetMultipathMode.values()), DISK_BYTES)) {
+    try (MultiHeadFixture heads = MultiHeadFixture.start(directory, modes, DISK_BYTES)) {
       for (MultiHeadFixture.Lun lun : heads.luns()) {
         luns.add(SharedLun.connect(heads, lun));
       }
-      new HeadFaultRounds(heads, luns).run(choose(rounds, faults));
+      new HeadFaultRounds(heads, luns).run(rounds);
       heads.stopAndVerify();
     } finally {
       luns.forEach(SharedLun::close);

@@ -19,6 +19,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /** Tests arrays with a hung disk, which neither responds nor fails. */
+@Tag("slow")
 class HungDiskIT {
   private static final long MEMBER_BYTES = 32 << 20;
   private static final int MIB = 1 << 20;
@@ -94,7 +95,6 @@ class HungDiskIT {
     assertThat(MemberFiles.sameData(files.get(0), files.get(1))).isTrue();
   }
 
-  @Tag("slow")
   @Test
   void theArrayKeepsRunningWithoutADiskOnAFrozenFileSystem() throws Exception {
     Path image = directory.resolve("image");

@@ -4,6 +4,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.simulation.SimDisk;
+import io.mirrorctl.tiers.Repetition;
 import java.io.IOException;
 import java.nio.file.Path;
 import java.util.List;
@@ -24,6 +25,7 @@ class IscsiCrashIT {
 
   @TempDir Path directory;
 
+  @Repetition(of = "initiatorsLoseNoDurableWriteOnDisksThatLoseTheirCaches")
   @Test
   void initiatorsLoseNoDurableWriteOnFiles() throws IOException, InterruptedException {
     onFiles(2);

@@ -14,10 +14,12 @@ import io.mirrorctl.node.targets.TargetChangeRequest;
 import java.io.IOException;
 import java.nio.file.Path;
 import java.util.List;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /** Tests killing the node that serves a cluster's iSCSI targets while an initiator writes. */
+@Tag("slow")
 class IscsiHeadFailoverIT {
   private static final String ARRAY = "m";
   private static final String TARGET = PlainInitiator.TARGET;

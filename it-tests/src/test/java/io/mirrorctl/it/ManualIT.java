@@ -6,6 +6,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import io.mirrorctl.core.Manual;
 import io.mirrorctl.core.block.HostPrerequisites;
 import io.mirrorctl.core.block.ShellQuoter;
+import io.mirrorctl.tiers.Repetition;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -90,6 +91,7 @@ class ManualIT {
     Files.setPosixFilePermissions(file, PosixFilePermissions.fromString("rwxr-xr-x"));
   }
 
+  @Repetition(of = "theDeviceOfACheckoutOutlivesItsNode")
   @Test
   void theFirstCommandsOfACheckoutRunTheDemo() {
     Tool.Output demo =
@@ -187,6 +189,7 @@ class ManualIT {
     assertThat(directory.resolve("etc/mirrorctl/on-event")).isExecutable();
   }
 
+  @Repetition(of = "theDeviceOfACheckoutOutlivesItsNode")
   @Test
   void aNodeUsesADiskServerWithTlsAndOneWithout() throws IOException {
     HostPrerequisites.requirePrograms("openssl");
@@ -217,6 +220,7 @@ class ManualIT {
     assertThat(printed).contains("2 of 2 members in sync");
   }
 
+  @Repetition(of = "theDeviceOfACheckoutOutlivesItsNode")
   @Test
   void aGuestGetsTheDiskOfATarget() throws IOException {
     HostPrerequisites.requirePrograms("qemu-system-x86_64", "iscsi-inq");
@@ -260,6 +264,7 @@ class ManualIT {
         + " -S -nodefaults -display none -monitor stdio";
   }
 
+  @Repetition(of = "theDeviceOfACheckoutOutlivesItsNode")
   @Test
   void confirmLocatesAnAddedDiskThatHasADifferentPathOnAnotherNode() throws IOException {
     HostPrerequisites.requireRoot();

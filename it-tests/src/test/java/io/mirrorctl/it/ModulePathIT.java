@@ -12,6 +12,7 @@ import java.nio.file.Path;
 import java.util.List;
 import java.util.function.Predicate;
 import java.util.stream.Stream;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
@@ -88,6 +89,7 @@ class ModulePathIT {
   }
 
   /** The dependencies stay on the class path, because the two jars of ZooKeeper share packages. */
+  @Tag("slow")
   @Test
   void aModularProgramRunsAClusterNode() throws IOException {
     Files.writeString(directory.resolve("module-info.java"), DESCRIPTOR);

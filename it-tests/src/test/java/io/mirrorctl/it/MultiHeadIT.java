@@ -5,6 +5,7 @@ import static org.awaitility.Awaitility.await;
 
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.targets.IscsiTargetMultipathMode;
+import io.mirrorctl.tiers.Repetition;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.nio.file.Files;
@@ -56,6 +57,7 @@ class MultiHeadIT {
     }
   }
 
+  @Repetition(of = "aHeadWithoutTheArrayServesItByProxy")
   @Test
   void anInitiatorAtAHeadWithoutTheArrayIsNotifiedOfAGrow()
       throws IOException, InterruptedException {
@@ -98,6 +100,7 @@ class MultiHeadIT {
    * Firmware and hypervisors send commands that exceed the transfer length that the disk
    * advertises.
    */
+  @Repetition(of = "aHeadWithoutTheArrayServesItByProxy")
   @Test
   void commandsOfAnyLengthGoThroughEachHead() throws IOException, InterruptedException {
     List<IscsiTargetMultipathMode> modes =
@@ -171,6 +174,7 @@ class MultiHeadIT {
     assertThat(found).isEqualTo(data);
   }
 
+  @Repetition(of = "aHeadWithoutTheArrayServesItByProxy")
   @Test
   void aDiscoveryAtOneHeadFindsBoth() throws IOException, InterruptedException {
     try (MultiHeadFixture heads =

@@ -8,6 +8,7 @@ import io.mirrorctl.core.block.DeviceAccess;
 import io.mirrorctl.core.block.FileDevice;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.simulation.SimDisk;
+import io.mirrorctl.tiers.Repetition;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -19,12 +20,13 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /** Tests an array that consists of a file and an NBD export whose server stops and restarts. */
+@Tag("slow")
 class NbdMemberIT {
   private static final long MEMBER_BYTES = 32 << 20;
 
   @TempDir Path directory;
 
-  @Tag("slow")
+  @Repetition(of = "writesLostFromTheServersCacheAreResynced")
   @Test
   void aServerThatIsKilledAndStartedAgainUnderLoadStaysAMember() throws Exception {
     List<Path> files =

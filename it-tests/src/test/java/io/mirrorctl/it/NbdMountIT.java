@@ -14,6 +14,7 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
+@Tag("slow")
 class NbdMountIT {
   @TempDir Path directory;
   private Background server;
@@ -52,7 +53,6 @@ class NbdMountIT {
     }
   }
 
-  @Tag("slow")
   @Test
   void aDamagedFileSystemDoesNotPassTheCheck() {
     try (var mount = NbdMount.connect(uri, directory.resolve("a")).format()) {

@@ -15,6 +15,7 @@ import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.nbd.client.NbdClientConfig;
 import io.mirrorctl.nbd.client.NbdDevice;
 import io.mirrorctl.nbd.client.NbdExportInfoQuery;
+import io.mirrorctl.tiers.RepetitionsAfter;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.nio.channels.FileChannel;
@@ -171,8 +172,9 @@ class NeverWrittenIT {
   }
 
   /** A node that joins other nodes does not update the superblocks. */
+  @RepetitionsAfter(1)
   @ParameterizedTest
-  @ValueSource(strings = {ReleasedProgram.FIRST, ReleasedProgram.FOURTH})
+  @ValueSource(strings = {ReleasedProgram.FOURTH, ReleasedProgram.FIRST})
   void aNodeOfAnEarlierReleaseVoidsTheMarkWhenItJoins(String release) throws Exception {
     List<String> old = ReleasedProgram.of(release).command();
     MemberFiles.createShared(16 << 20, disks.get(0), disks.get(1));

@@ -142,6 +142,7 @@ class NodeIT {
     assertThat(MemberFiles.sameData(disks.get(0), disks.get(1))).isTrue();
   }
 
+  @Tag("slow")
   @Test
   void clientsThatSendGarbageOrDisconnectMidRequestDoNotAffectOthers() throws IOException {
     try (NodeProcess node = node(disks())) {
@@ -200,6 +201,7 @@ class NodeIT {
     }
   }
 
+  @Tag("slow")
   @Test
   void anAddressThatCannotBeBoundIsReported() {
     Path nowhere = directory.resolve("nowhere/nbd.sock");
@@ -215,6 +217,7 @@ class NodeIT {
     assertThat(socket).doesNotExist();
   }
 
+  @Tag("slow")
   @Test
   void aNodeServesItsStatusOverHttp() throws IOException, InterruptedException {
     try (NodeProcess node = node(disks(), "--http", ":0");

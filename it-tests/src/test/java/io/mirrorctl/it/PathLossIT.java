@@ -12,6 +12,7 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import static org.awaitility.Awaitility.await;
 
 import io.mirrorctl.nbd.client.NbdDevice;
+import io.mirrorctl.tiers.Repetition;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -28,6 +29,7 @@ import org.junit.jupiter.api.io.TempDir;
 /**
  * Tests nodes that each have their own path to one of the disks, when one of those paths is cut.
  */
+@Tag("slow")
 class PathLossIT {
   private static final long DISK_BYTES = 32 << 20;
   private static final long REGION_BYTES = 4 << 20;
@@ -129,7 +131,6 @@ class PathLossIT {
     MemberFiles.assertEqualAndClean(disks);
   }
 
-  @Tag("slow")
   @Test
   void theNodeWithTheClientKeepsTheArrayIfEachNodeReachesOnlyItsOwnDisk() throws Exception {
     Background toSecondDisk = startDiskServer("n1");
@@ -158,7 +159,7 @@ class PathLossIT {
     assertThat(second.log()).doesNotContain("path-lost");
   }
 
-  @Tag("slow")
+  @Repetition(of = "aNodeWhosePathIsCutLeavesTheArrayAndReturnsWithoutAffectingTheOther")
   @Test
   void withOnPathLossFailTheDiskIsFailedOnAllNodesAndTheNodeKeepsRunning() throws Exception {
     var _ = startDiskServer("n1");

@@ -2,6 +2,7 @@ package io.mirrorctl.it;
 
 import com.google.common.collect.Sets;
 import io.mirrorctl.node.targets.IscsiTargetMultipathMode;
+import io.mirrorctl.tiers.Shard;
 import java.io.IOException;
 import java.nio.file.Path;
 import java.util.ArrayList;
@@ -45,7 +46,7 @@ class PreemptedHostsIT {
     for (int i = 0; i < Integer.getInteger("crash.rounds", 100); i++) {
       faults.add(FAULTS.get(random.nextInt(FAULTS.size())));
     }
-    run(faults);
+    run(Shard.current().of(faults));
   }
 
   private void run(List<HeadFault> faults) throws IOException, InterruptedException {

@@ -13,6 +13,7 @@ import java.nio.file.Path;
 import java.util.List;
 import java.util.regex.Pattern;
 import java.util.stream.Stream;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
@@ -41,6 +42,7 @@ class ReplacedInstallationIT {
 
   @TempDir Path directory;
 
+  @Tag("slow")
   @Test
   void aNodeAndItsMonitorKeepWorking() throws IOException {
     Path home = directory.resolve("installed");

@@ -15,6 +15,7 @@ import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.nbd.NodeIdentity;
 import io.mirrorctl.nbd.client.NbdClientConfig;
 import io.mirrorctl.nbd.client.NbdDevice;
+import io.mirrorctl.tiers.Repetition;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
@@ -32,6 +33,7 @@ import org.junit.jupiter.api.io.TempDir;
  * Tests nodes that share an array whose disks are on disk servers, which reject requests from dead
  * nodes.
  */
+@Tag("slow")
 class ServeDiskIT {
   private static final long DISK_BYTES = 32 << 20;
   private static final long MIN_WRITES = 200;
@@ -121,7 +123,6 @@ class ServeDiskIT {
     stopAndCompareMembers(first);
   }
 
-  @Tag("slow")
   @Test
   void aNodePausedBeyondItsSessionWithWritesInFlightIsFencedAndRejoins() throws Exception {
     serveDisks();
@@ -170,7 +171,6 @@ class ServeDiskIT {
     stopAndCompareMembers(first);
   }
 
-  @Tag("slow")
   @Test
   void aDiskServerThatIsKilledAndStartedAgainUnderLoadHasLostNothing() throws Exception {
     // The session timeout also limits how long the server may take to start.
@@ -202,7 +202,7 @@ class ServeDiskIT {
     stopAndCompareMembers(first);
   }
 
-  @Tag("slow")
+  @Repetition(of = "aNodePausedBeyondItsSessionWithWritesInFlightIsFencedAndRejoins")
   @Test
   void aNodeIsFencedAlthoughTheServerOfOneDiskIsPermanentlyDown() throws Exception {
     serveDisks();
@@ -243,7 +243,6 @@ class ServeDiskIT {
     assertThat(run.err()).contains(words);
   }
 
-  @Tag("slow")
   @Test
   void aDiskThatCannotBeServedIsReportedWithTheRightExitCode() throws Exception {
     serveDisks();
@@ -264,7 +263,6 @@ class ServeDiskIT {
     assertThat(Files.readString(state)).isEqualTo("rubbish\n");
   }
 
-  @Tag("slow")
   @Test
   void nodesReachADiskServerOverTls() throws Exception {
     LibnbdCertificates tls = LibnbdCertificates.create(directory.resolve("tls"));
@@ -294,7 +292,6 @@ class ServeDiskIT {
     }
   }
 
-  @Tag("slow")
   @Test
   void theServerOfTheLastCopyExitsOnlyAfterTheRebuild() throws Exception {
     serveDisks();
@@ -322,7 +319,7 @@ class ServeDiskIT {
   }
 
   /** Nothing would re-add the disk in such a cluster, so a quick restart must not fail it. */
-  @Tag("slow")
+  @Repetition(of = "aDiskServerThatIsKilledAndStartedAgainUnderLoadHasLostNothing")
   @Test
   void restartsBesideAnEarlierReleaseFailNoDisk() throws Exception {
     ReleasedProgram released = ReleasedProgram.of(ReleasedProgram.THIRD);

@@ -4,6 +4,7 @@ import static io.mirrorctl.it.MemberFiles.mirrorctl;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
+import io.mirrorctl.tiers.Repetition;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -72,6 +73,7 @@ class SharedClientsIT {
     stopAndCompareMembers();
   }
 
+  @Repetition(of = "aGuestsDiskIsOpenOnTwoNodesDuringMigration")
   @Test
   void anImageConvertedThroughOneNodeIsTheSameThroughTheOther() throws IOException {
     byte[] bytes = new byte[16 << 20];
@@ -87,6 +89,7 @@ class SharedClientsIT {
     stopAndCompareMembers();
   }
 
+  @Repetition(of = "aGuestsDiskIsOpenOnTwoNodesDuringMigration")
   @Test
   void aFileSystemCreatedThroughOneNodeIsConsistentThroughTheOther() throws IOException {
     var random = new SplittableRandom(8);

@@ -10,6 +10,7 @@ import io.mirrorctl.it.PoolHosts.Host;
 import io.mirrorctl.node.answer.ReportedState;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.SnapshotDetail;
+import io.mirrorctl.tiers.Shard;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -66,17 +67,17 @@ class SnapshotsIT {
   @Test
   @Timeout(value = 4 * TestTimeout.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
   void readySnapshotsAreConsistentAndSurvive() throws Exception {
-    run(2);
+    run(0, 2);
   }
 
   @Tag("nightly")
   @Test
   @Timeout(value = 2, unit = TimeUnit.HOURS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
   void readySnapshotsAreConsistentAfterKillsAtManyMoments() throws Exception {
-    run(54);
+    run((int) Shard.current().start(0, 54), (int) Shard.current().end(0, 54));
   }
 
-  private void run(int rounds) throws Exception {
+  private void run(int firstRound, int endRound) throws Exception {
     HostPrerequisites.requireRoot();
     try (var cluster = new PoolHosts(directory)) {
       try {
@@ -85,7 +86,7 @@ class SnapshotsIT {
         first.mirrorctl("create", "db", "--size", DependentWriter.VOLUME_BYTES).run();
         try (var writer = DependentWriter.start("db", first.node(), second.node())) {
           snapshotWithoutFault("db@first", writer, first, second);
-          for (int round = 0; round < rounds; round++) {
+          for (int round = firstRound; round < endRound; round++) {
             boolean even = round % 2 == 0;
             snapshotWithKill(
                 "db@" + round,

@@ -10,6 +10,7 @@ import io.mirrorctl.node.daemon.PoolConfig;
 import io.mirrorctl.node.daemon.SnapshotChange;
 import io.mirrorctl.node.daemon.VolumeChange;
 import io.mirrorctl.node.daemon.control.NodeClient;
+import io.mirrorctl.tiers.Repetition;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -21,6 +22,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /** Tests a node's status page in a real browser. */
+@Tag("slow")
 class StatusPageIT {
   private static final Duration SESSION = Duration.ofSeconds(9);
 
@@ -55,7 +57,7 @@ class StatusPageIT {
     }
   }
 
-  @Tag("slow")
+  @Repetition(of = "thePageShowsANodeFailingAndReturning")
   @Test
   void eachOfManyVolumesTakesOneLineThatExpands() throws Exception {
     Path file = configWithPoolsIn(directory);
@@ -81,7 +83,7 @@ class StatusPageIT {
     }
   }
 
-  @Tag("slow")
+  @Repetition(of = "thePageShowsANodeFailingAndReturning")
   @Test
   void theSnapshotsOfAVolumeTakeOneLineThatExpands() throws Exception {
     HostPrerequisites.requireRoot();

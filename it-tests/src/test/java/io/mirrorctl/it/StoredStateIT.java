@@ -15,6 +15,7 @@ import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.ArrayDetail;
 import io.mirrorctl.node.daemon.DamageReport;
 import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.tiers.RepetitionsAfter;
 import java.io.File;
 import java.io.IOException;
 import java.nio.file.Files;
@@ -76,6 +77,7 @@ class StoredStateIT {
     started.reversed().forEach(NodeProcess::close);
   }
 
+  @RepetitionsAfter(1)
   @ParameterizedTest
   @EnumSource
   void aStandaloneNodeContinuesWithTheStateOfTheOtherBuild(Build writer) throws Exception {
@@ -178,6 +180,7 @@ class StoredStateIT {
     }
   }
 
+  @RepetitionsAfter(1)
   @ParameterizedTest
   @EnumSource
   void setupContinuesWithTheFilesOfTheOtherBuild(Build writer) throws Exception {

@@ -10,6 +10,7 @@ import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.node.daemon.ArrayDetail;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.control.NodeClient;
+import io.mirrorctl.tiers.Repetition;
 import java.io.IOException;
 import java.io.PrintWriter;
 import java.io.StringWriter;
@@ -136,7 +137,7 @@ class TlsIT {
     assertThat(server.terminate()).isZero();
   }
 
-  @Tag("slow")
+  @Repetition(of = "anArrayOfANodeIsAMemberOfAnotherOverTls")
   @Test
   void anExportOfNbdkitIsAMemberOverTls() throws Exception {
     Path remote = random("remote", 0);

@@ -8,6 +8,7 @@ import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.RefusedCalls;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.nbd.client.NbdDevice;
+import io.mirrorctl.tiers.RepetitionsAfter;
 import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.List;
@@ -62,6 +63,7 @@ class WithoutAioIT {
         .limit(Seeds.isFullRun() ? Long.MAX_VALUE : 2);
   }
 
+  @RepetitionsAfter(1)
   @ParameterizedTest
   @MethodSource("refusals")
   void requestsUseThreadsAndTheReasonIsReported(String refused, String why) throws Exception {

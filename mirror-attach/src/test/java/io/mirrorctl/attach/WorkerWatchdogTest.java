@@ -5,9 +5,9 @@ import static org.awaitility.Awaitility.await;
 
 import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.planted.PlantedBug;
+import io.mirrorctl.planted.PlantsBugs;
 import java.util.ArrayList;
 import java.util.List;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
@@ -115,7 +115,7 @@ class WorkerWatchdogTest {
     }
   }
 
-  @Tag("slow")
+  @PlantsBugs
   @ParameterizedTest
   @CsvSource(
       delimiter = '#',

@@ -9,6 +9,7 @@ import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.stream.Stream;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
@@ -165,6 +166,7 @@ class RuleViolationDetectionTest {
     assertThat(expectedViolations().values()).noneMatch(List::isEmpty);
   }
 
+  @Tag("slow")
   @ParameterizedTest
   @MethodSource("rules")
   void aRuleFindsEveryViolation(Rule rule) {
@@ -174,6 +176,7 @@ class RuleViolationDetectionTest {
     assertThat(report).contains(expectedViolations().get(rule.name()));
   }
 
+  @Tag("slow")
   @ParameterizedTest
   @MethodSource("rules")
   void aRuleAcceptsCompliantClasses(Rule rule) {
@@ -186,6 +189,7 @@ class RuleViolationDetectionTest {
         .noneMatch(line -> line.contains("zookeeper.ZookeeperPart.watcher"));
   }
 
+  @Tag("slow")
   @ParameterizedTest
   @MethodSource("rules")
   void aRuleAcceptsPackagesThatAreStillEmpty(Rule rule) {

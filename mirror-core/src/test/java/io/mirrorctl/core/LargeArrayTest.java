@@ -9,13 +9,13 @@ import io.mirrorctl.core.block.DeviceAccess;
 import io.mirrorctl.core.block.FileDevice;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapKind;
+import io.mirrorctl.tiers.RepetitionsAfter;
 import java.io.IOException;
 import java.io.RandomAccessFile;
 import java.nio.ByteBuffer;
 import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.List;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -31,7 +31,7 @@ class LargeArrayTest {
 
   @TempDir private Path directory;
 
-  @Tag("slow")
+  @RepetitionsAfter(1)
   @ParameterizedTest
   @ValueSource(booleans = {true, false})
   void theBitmapOfALargeArrayNeedsLittleExtraMemory(boolean clean) throws Exception {

@@ -9,6 +9,7 @@ import java.io.IOException;
 import java.io.RandomAccessFile;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
@@ -24,6 +25,7 @@ class LocalMirrorTest {
     return file;
   }
 
+  @Tag("slow")
   @Test
   void aDiskWithDataIsAcceptedOnlyByForce() throws Exception {
     String used = empty("used").toString();

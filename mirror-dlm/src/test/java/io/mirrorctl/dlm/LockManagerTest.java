@@ -207,6 +207,7 @@ class LockManagerTest {
         .hasMessage("joining lockspace warehouse: this node has left the cluster");
   }
 
+  @Tag("slow")
   @Test
   void aNodeCutOffFromZooKeeperHoldsNoLocksWhenItsLeaseExpires() throws Exception {
     LockManager manager = LockManager.join(cluster(), 1);

@@ -115,6 +115,7 @@ class LocksTest {
         });
   }
 
+  @Tag("slow")
   @Test
   void timeoutsAndInterruptsLeaveNoRequest() throws Exception {
     try (var _ = a.acquire("x", EX, LONG)) {

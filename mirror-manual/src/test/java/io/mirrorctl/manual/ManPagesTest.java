@@ -12,6 +12,7 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
@@ -39,6 +40,7 @@ class ManPagesTest {
     return out;
   }
 
+  @Tag("slow")
   @Test
   void everyCommandHasAPageWithAllItsOptions() throws IOException {
     var commands = Mirrorctl.commandLine().getSubcommands();

@@ -2,9 +2,11 @@ package io.mirrorctl.manual;
 
 import java.nio.file.Path;
 import org.assertj.core.api.SoftAssertions;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
 /** Tests that the committed reference pages match those generated from the current code. */
+@Tag("slow")
 class ReferencePagesTest {
   private static final Path COMMITTED = Path.of("../docs/reference");
 

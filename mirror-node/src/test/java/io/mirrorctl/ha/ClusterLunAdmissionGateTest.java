@@ -32,6 +32,7 @@ import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.function.BooleanSupplier;
 import org.junit.jupiter.api.Nested;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
 class ClusterLunAdmissionGateTest {
@@ -178,6 +179,7 @@ class ClusterLunAdmissionGateTest {
     assertThat(simulation.runUntil(() -> !isHeld(b), LONG)).isTrue();
   }
 
+  @Tag("slow")
   @Test
   void aChangeWaitsUntilADeadHeadIsFencedAndTakenOver() throws Exception {
     SimulatedHead a = head(1);

@@ -2,6 +2,7 @@ package io.mirrorctl.ha;
 
 import io.mirrorctl.core.Seeds;
 import io.mirrorctl.core.SuppressLogging;
+import io.mirrorctl.tiers.Shard;
 import java.util.stream.LongStream;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
@@ -38,11 +39,13 @@ class HeadSimulationTest {
     seeds(0, RUNS).forEach(seed -> new SingleHeadSimulation(seed, false).run());
   }
 
+  @Tag("slow")
   @Test
   void noCommandIsRejectedWithoutFaults() {
     run(true, 0, Math.ceilDiv(RUNS, 10));
   }
 
+  @Tag("slow")
   @Test
   void invariantsHoldUnderRandomFaults() {
     run(false, 0, RUNS);
@@ -51,12 +54,14 @@ class HeadSimulationTest {
   @Tag("nightly")
   @Test
   void noCommandIsRejectedInHundredsOfFaultFreeRuns() {
-    run(true, 1000, 1300);
+    Shard shard = Shard.current();
+    run(true, shard.start(1000, 1300), shard.end(1000, 1300));
   }
 
   @Tag("nightly")
   @Test
   void invariantsHoldInThousandsOfRuns() {
-    run(false, 1000, 4000);
+    Shard shard = Shard.current();
+    run(false, shard.start(1000, 4000), shard.end(1000, 4000));
   }
 }

@@ -2,15 +2,15 @@ package io.mirrorctl.ha;
 
 import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.planted.PlantedBug;
+import io.mirrorctl.planted.PlantsBugs;
 import java.util.List;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.extension.ExtendWith;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
 
 /** Verifies that a test fails when a rule for commands forwarded between heads is removed. */
 @ExtendWith(SuppressLogging.class)
-@Tag("slow")
+@PlantsBugs
 class PlantedForwardingBugsTest {
   private static final String SCHEDULES = "scsi.CommandForwardingSchedulesTest#";
   private static final String THIRD_NODE =

@@ -2,16 +2,16 @@ package io.mirrorctl.ha;
 
 import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.planted.PlantedBug;
+import io.mirrorctl.planted.PlantsBugs;
 import io.mirrorctl.planted.SeedSearch;
 import java.util.List;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.extension.ExtendWith;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
 
 /** Verifies that the simulation of heads fails when a step of the protocol is removed. */
 @ExtendWith(SuppressLogging.class)
-@Tag("slow")
+@PlantsBugs
 class PlantedHeadBugsTest {
   /**
    * The number of runs within which each bug must be detected. The rarest appears in one run out of

@@ -12,6 +12,7 @@ import io.mirrorctl.nbd.client.NbdClientConfig;
 import io.mirrorctl.nbd.client.NbdDevice;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.planted.PlantedBug;
+import io.mirrorctl.planted.PlantsBugs;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.nio.file.Path;
@@ -25,6 +26,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /** Tests hosts that attach an array through different nodes of its cluster. */
+@Tag("slow")
 class AttachedClientsTest {
   private static final ExclusiveClientAttachLock.Client H1 =
       new ExclusiveClientAttachLock.Client(new UUID(1, 1), "h1");
@@ -91,7 +93,7 @@ class AttachedClientsTest {
     }
   }
 
-  @Tag("slow")
+  @PlantsBugs
   @Test
   void aPlantedTemporaryRefusalIsFound() throws Exception {
     PlantedBug.of(
@@ -104,7 +106,6 @@ class AttachedClientsTest {
             "h2 has it attached");
   }
 
-  @Tag("slow")
   @Test
   void aHostFailsOverOnceItsNodeIsConfirmedDead() throws Exception {
     try (NbdDevice lost = attach(a, H1, false)) {

@@ -64,6 +64,7 @@ class EmbeddingTest {
     }
   }
 
+  @Tag("slow")
   @ParameterizedTest
   @MethodSource(Undeclared.FAILURES)
   void aListenerThatFailsDoesNotAbortAChangeOfTheArray(Throwable failure) throws IOException {

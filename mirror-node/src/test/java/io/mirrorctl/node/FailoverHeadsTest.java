@@ -71,6 +71,7 @@ class FailoverHeadsTest {
     return hosts.startWithTarget(Optional.empty());
   }
 
+  @Tag("slow")
   @Test
   void theNextHeadHasTargetsReservationsAndDataOfOneThatDied() throws Exception {
     Host a = startFirstHead();
@@ -251,6 +252,7 @@ class FailoverHeadsTest {
     }
   }
 
+  @Tag("slow")
   @Test
   void aNodeThatWaitsForTheArrayOfALunCanBeStopped() throws Exception {
     startFirstHead().node.close();

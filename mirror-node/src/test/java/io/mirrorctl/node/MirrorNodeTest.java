@@ -29,6 +29,7 @@ import java.util.List;
 import java.util.concurrent.CopyOnWriteArrayList;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
@@ -241,6 +242,7 @@ class MirrorNodeTest {
     assertThat(node.replaceWithForce("vol", a, old[1]).array().members()).hasSize(4);
   }
 
+  @Tag("slow")
   @Test
   void createRejectsANameInUseAndBusyOrMissingDisks() throws Exception {
     String a = disk("a");

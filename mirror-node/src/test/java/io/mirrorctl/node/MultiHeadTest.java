@@ -25,6 +25,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /** Tests, from the initiators' point of view, cluster nodes that serve a target concurrently. */
+@Tag("slow")
 class MultiHeadTest {
   private static final String TARGET = IscsiHosts.TARGET;
 
@@ -70,7 +71,6 @@ class MultiHeadTest {
     }
   }
 
-  @Tag("slow")
   @Test
   void aTargetOfTheConfigurationIsServedByAllNodesAndStaysWhenOneDies() throws Exception {
     var wanted =
@@ -99,7 +99,6 @@ class MultiHeadTest {
     }
   }
 
-  @Tag("slow")
   @Test
   void aHeadWhosePortIsTakenServesOnceItIsFree() throws Exception {
     try (var hosts = new IscsiHosts(directory, true)) {

@@ -35,6 +35,7 @@ class ProxyHeadsTest {
                 head -> head.aluaState().filter(state -> state.startsWith("active")).isPresent());
   }
 
+  @Tag("slow")
   @Test
   void theMasterExecutesCommandsSentToTheOtherHead() throws Exception {
     try (var hosts = new IscsiHosts(directory, false).withInterlink(directory.resolve("pki"))) {

@@ -24,6 +24,7 @@ import org.apache.zookeeper.ZooDefs;
 import org.apache.zookeeper.ZooKeeper;
 import org.apache.zookeeper.data.ACL;
 import org.apache.zookeeper.data.Id;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 import org.tukaani.xz.XZInputStream;
@@ -88,6 +89,7 @@ class ReleasedDataTest {
     }
   }
 
+  @Tag("slow")
   @Test
   void deadNodesOfAnEarlierReleaseAreTakenOver() throws Exception {
     String a = disk("a");

@@ -18,6 +18,7 @@ import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
@@ -37,6 +38,7 @@ class VolumeApiTest {
         name, Files.createDirectory(directory.resolve(name)), Env.system());
   }
 
+  @Tag("slow")
   @Test
   void aVolumeOutlastsItsNodeAndIsDeletedOnceItIsClosed() throws IOException {
     NodeConfig config = withPools().withScan(ScanConfig.NONE.withLast(directory.resolve("n.json")));

@@ -11,7 +11,9 @@ import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.iscsi.RawInitiator.OutgoingPdu;
+import io.mirrorctl.tiers.Shard;
 import java.io.IOException;
+import java.util.concurrent.TimeUnit;
 import java.util.random.RandomGenerator;
 import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.BeforeAll;
@@ -24,6 +26,7 @@ import org.slf4j.LoggerFactory;
  * Sends messages that range from valid to garbage after a valid login. The server must not hang,
  * leak or report a bug, and must continue to serve other initiators.
  */
+@Tag("slow")
 @Timeout(TestTimeout.SECONDS)
 class HostileInitiatorsTest {
   private static final Logger LOG = (Logger) LoggerFactory.getLogger("io.mirrorctl");
@@ -47,20 +50,22 @@ class HostileInitiatorsTest {
 
   @Test
   void theServerSurvivesManyMalformedStreams() throws Exception {
-    run(Seeds.count(3_000));
+    run(0, Seeds.count(3_000));
   }
 
   @Test
   @Tag("nightly")
+  @Timeout(value = 3, unit = TimeUnit.HOURS)
   void theServerSurvivesAMillionMalformedStreams() throws Exception {
-    run(1_000_000);
+    Shard shard = Shard.current();
+    run((int) shard.start(0, 1_000_000), (int) shard.end(0, 1_000_000));
   }
 
-  private static void run(int streams) throws Exception {
+  private static void run(int firstSeed, int endSeed) throws Exception {
     var disk = new SimDisk("disk", 1 << 20);
     try (TestPortal portal =
         TestPortal.of(disk, config -> config.withLimits(8, 8, 4 << 20), Env.system())) {
-      for (int seed = 0; seed < streams; seed++) {
+      for (int seed = firstSeed; seed < endSeed; seed++) {
         try {
           sendRandomStream(portal, Env.seeded(Seeds.first() + seed), seed);
         } catch (IOException | AssertionError e) {

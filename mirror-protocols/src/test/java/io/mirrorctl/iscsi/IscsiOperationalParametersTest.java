@@ -8,6 +8,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import io.mirrorctl.iscsi.LoginStateMachine.LoginStatus;
 import java.util.Map;
 import java.util.Optional;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
@@ -15,6 +16,7 @@ import org.junit.jupiter.params.provider.CsvSource;
 class IscsiOperationalParametersTest {
   private final LoginDialog dialog = new LoginDialog(TestTargets.offering(Optional.empty()));
 
+  @Tag("slow")
   @ParameterizedTest
   @CsvSource(
       delimiter = '|',

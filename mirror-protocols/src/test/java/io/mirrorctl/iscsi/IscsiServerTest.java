@@ -34,6 +34,7 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeUnit;
 import java.util.function.Function;
 import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -82,6 +83,7 @@ class IscsiServerTest {
             Map.entry(TestPortal.TARGET, new TargetTraffic(3, data.length, data.length)));
   }
 
+  @Tag("slow")
   @Test
   void acceptsMoreThan64SessionsByDefault() throws Exception {
     try (Closer all = Closer.create()) {

@@ -16,6 +16,7 @@ import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 import java.util.concurrent.Future;
 import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -80,6 +81,7 @@ class IscsiSessionRegistryTest {
         .contains("give each a name of its own");
   }
 
+  @Tag("slow")
   @Test
   void aNewLoginIsDeferredWhileADeviceHoldsTheOldSession() throws Exception {
     holdWrites();

@@ -22,6 +22,7 @@ import java.util.Random;
 import java.util.Set;
 import java.util.concurrent.CopyOnWriteArrayList;
 import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -117,6 +118,7 @@ class LongTransfersTest {
     return answer;
   }
 
+  @Tag("slow")
   @ParameterizedTest
   @CsvSource({"28 00 00000001 00 ffff 00, 65535", "88 00 0000000000000000 00020000 00 00, 131072"})
   void readsOfAnyLengthAreExecuted(String cdb, int blocks) throws Exception {

@@ -29,6 +29,7 @@ import java.util.concurrent.CompletableFuture;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
@@ -36,6 +37,7 @@ import org.junit.jupiter.api.io.TempDir;
 /**
  * The counterpart of {@link StaleWritesTest} for writes that another head, the master, executes.
  */
+@Tag("slow")
 @Timeout(TestTimeout.SECONDS)
 class ProxiedStaleWritesTest {
   private static final int SECTOR = 512;

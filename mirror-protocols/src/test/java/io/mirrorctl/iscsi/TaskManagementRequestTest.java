@@ -12,6 +12,7 @@ import java.io.IOException;
 import java.util.concurrent.CountDownLatch;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -85,6 +86,7 @@ class TaskManagementRequestTest {
   }
 
   /** When the abort is answered, the initiator knows whether or not it came too late. */
+  @Tag("slow")
   @ParameterizedTest
   @CsvSource({"1", "2", "4", "5", "6"})
   void nothingIsSentForATaskAfterTheResponseToItsAbort(int function) throws Exception {

@@ -25,6 +25,7 @@ import javax.net.ssl.SSLEngine;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
@@ -202,6 +203,7 @@ class TlsTransportTest {
     reading.join();
   }
 
+  @Tag("slow")
   @Test
   void keysAreUpdatedWhileAWriterIsBlocked() throws IOException {
     ByteBuffer sent = bytes(5_000_000, 7);
@@ -219,6 +221,7 @@ class TlsTransportTest {
     writing.join();
   }
 
+  @Tag("slow")
   @Test
   void aPeerThatRequestsKeyUpdatesWithoutReadingIsRejected() {
     assertThatThrownBy(
@@ -233,6 +236,7 @@ class TlsTransportTest {
         .hasMessageContaining("new keys");
   }
 
+  @Tag("slow")
   @Test
   void longMessagesPassInBothDirectionsConcurrently() throws IOException {
     ByteBuffer there = bytes(5_000_011, 5);

@@ -15,6 +15,7 @@ import java.util.Arrays;
 import java.util.List;
 import java.util.Random;
 import org.jspecify.annotations.Nullable;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
 
@@ -22,6 +23,7 @@ import org.junit.jupiter.params.provider.MethodSource;
  * Tests the properties that hold for every command, regardless of its CDB and the amount of data
  * that comes with it.
  */
+@Tag("slow")
 class AnyCommandTest {
   private static final int BLOCKS = 64;
   private static final int BLOCK = 512;

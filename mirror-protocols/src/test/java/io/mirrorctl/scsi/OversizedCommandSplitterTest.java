@@ -21,6 +21,7 @@ import java.util.concurrent.FutureTask;
 import java.util.concurrent.locks.Condition;
 import java.util.concurrent.locks.LockSupport;
 import org.jspecify.annotations.Nullable;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
@@ -70,6 +71,7 @@ class OversizedCommandSplitterTest {
     return data;
   }
 
+  @Tag("slow")
   @ParameterizedTest
   @CsvSource({
     "2a 08 00000003 00 8800 00, 28 00 00000003 00 8800 00, 2f 02 00000003 00 8800 00",

@@ -138,6 +138,7 @@ class ProxiedCommandsTest {
   }
 
   /** A head with 2 GiB of memory accepts 2048 sessions. */
+  @Tag("slow")
   @Test
   void theLinkStaysUpForManySessions() {
     List<Initiator> all =

@@ -33,6 +33,7 @@ import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicLong;
 import org.awaitility.Awaitility;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
@@ -252,6 +253,7 @@ class SanitizeCommandsTest {
    * The wiping head dies, the other head continues, and then the power fails. Both failures occur
    * just after the progress has been recorded.
    */
+  @Tag("slow")
   @Test
   void recordedProgressIsDurableAfterAHeadDeathAndAPowerCut() throws Exception {
     int blocks = 32_768;
@@ -345,6 +347,7 @@ class SanitizeCommandsTest {
   }
 
   /** The record says that the wipe has finished, but the other head has not been notified. */
+  @Tag("slow")
   @Test
   @Timeout(TestTimeout.SECONDS)
   void theOtherHeadAcceptsWritesOnceCompletionIsReported(@TempDir Path directory) throws Exception {

@@ -20,9 +20,11 @@ import java.util.Arrays;
 import java.util.List;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.DynamicTest;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.TestFactory;
 
 /** Fuzzes the data that initiators send and that stores return. */
+@Tag("slow")
 class ScsiFuzzTest {
 
   @TestFactory

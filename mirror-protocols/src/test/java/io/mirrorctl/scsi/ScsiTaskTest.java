@@ -25,6 +25,7 @@ import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicInteger;
 import org.jspecify.annotations.Nullable;
 import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -220,6 +221,7 @@ class ScsiTaskTest {
    * The command keeps moving from a thread back to its transport, which may or may not execute it
    * again.
    */
+  @Tag("slow")
   @Test
   void anAbortFindsACommandThatIsBeingHandedOn() throws Exception {
     disk.acceptsAsync = false;

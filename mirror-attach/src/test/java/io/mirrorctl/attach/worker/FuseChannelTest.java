@@ -12,6 +12,7 @@ import io.mirrorctl.core.block.HostPrerequisites;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.planted.PlantedBug;
+import io.mirrorctl.planted.PlantsBugs;
 import java.io.IOException;
 import java.io.UncheckedIOException;
 import java.lang.foreign.FunctionDescriptor;
@@ -266,6 +267,7 @@ class FuseChannelTest {
     String _ = run(command.toArray(String[]::new));
   }
 
+  @Tag("slow")
   @Test
   void aKillDuringAPageFaultFailsNoRequest() throws IOException {
     copiesFail = true;
@@ -274,7 +276,7 @@ class FuseChannelTest {
     }
   }
 
-  @Tag("slow")
+  @PlantsBugs
   @ParameterizedTest
   @CsvSource(
       delimiter = '#',
@@ -290,6 +292,7 @@ class FuseChannelTest {
             "attach.worker.FuseChannelTest#aKillDuringAPageFaultFailsNoRequest", symptom);
   }
 
+  @Tag("slow")
   @ParameterizedTest
   @ValueSource(booleans = {true, false})
   void writtenDataReachesTheDeviceAndIsReadBack(boolean pipes) throws IOException {
@@ -393,6 +396,7 @@ class FuseChannelTest {
   }
 
   /** A loop device cannot read beyond the cached size, and a stat does not reliably refresh it. */
+  @Tag("slow")
   @Test
   void theKernelsCachedSizeGrowsWithoutAStat() throws IOException {
     assertThat(run("stat", "-c", "%s", file.toString())).isEqualTo("" + BYTES);

@@ -1,14 +1,14 @@
 package io.mirrorctl.attach.worker;
 
 import io.mirrorctl.planted.PlantedBug;
+import io.mirrorctl.planted.PlantsBugs;
 import java.util.stream.Stream;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.Arguments;
 import org.junit.jupiter.params.provider.MethodSource;
 
 /** Plants bugs that each let a shared attachment overwrite the newer data of another host. */
-@Tag("slow")
+@PlantsBugs
 class PlantedSharedDeviceBugsTest {
   private static final String OVERWRITTEN = "the other host's data";
 

@@ -1,8 +1,8 @@
 package io.mirrorctl.attach.worker;
 
 import io.mirrorctl.planted.PlantedBug;
+import io.mirrorctl.planted.PlantsBugs;
 import java.util.stream.Stream;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.Arguments;
 import org.junit.jupiter.params.provider.MethodSource;
@@ -11,7 +11,7 @@ import org.junit.jupiter.params.provider.MethodSource;
  * Plants bugs that each remove one rule that lets an attached device survive the loss of its worker
  * and its node.
  */
-@Tag("slow")
+@PlantsBugs
 class PlantedWorkerBugsTest {
   private static final String KILLS =
       "WorkerKillTest#everyRequestIsAnsweredOnceAndNoWriteIsLostOrReverted";

@@ -8,6 +8,7 @@ import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
 import java.util.Random;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 
@@ -15,6 +16,7 @@ import org.junit.jupiter.params.provider.ValueSource;
  * Kills the worker between any two steps, including during a replay, a retirement or a partial
  * transfer. Half of the kills also lose the node and the unflushed writes on its disks.
  */
+@Tag("slow")
 class WorkerKillTest {
   private static final int BLOCKS = 48;
 

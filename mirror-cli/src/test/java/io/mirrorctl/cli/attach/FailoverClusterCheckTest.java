@@ -24,6 +24,7 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.List;
 import java.util.Optional;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
@@ -31,6 +32,7 @@ import org.junit.jupiter.api.io.TempDir;
 class FailoverClusterCheckTest {
   @TempDir Path directory;
 
+  @Tag("slow")
   @Test
   void aClusterThatIsNotKnownToFenceNeedsForce() throws Exception {
     try (TestCluster cluster = TestCluster.start(directory, "a")) {

@@ -25,6 +25,7 @@ import java.util.Optional;
 import java.util.UUID;
 import org.awaitility.Awaitility;
 import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -307,6 +308,7 @@ class ArrayIdentityTest {
   }
 
   /** An operator identifies the correct copy by inspecting both. */
+  @Tag("slow")
   @ParameterizedTest
   @EnumSource
   void theCopiesOfAStoppedArrayCanBeInspectedSideBySide(PriorKnowledge known) throws Exception {

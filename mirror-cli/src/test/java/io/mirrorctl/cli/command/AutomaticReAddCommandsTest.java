@@ -94,6 +94,7 @@ class AutomaticReAddCommandsTest {
     awaitDetail("will be re-added automatically");
   }
 
+  @Tag("slow")
   @Test
   void aDiskThatWasMissingAtTheStartReturnsAndReAddStillSucceeds() throws Exception {
     startWithoutB();
@@ -205,6 +206,7 @@ class AutomaticReAddCommandsTest {
             Env.system());
   }
 
+  @Tag("slow")
   @Test
   void aDiskThatWasUsedOnItsOwnIsNotOverwritten() throws Exception {
     startWithoutB();

@@ -117,6 +117,7 @@ class CompletionTest {
     assertThat(complete("ha", "pre")).containsExactly("prefer");
   }
 
+  @Tag("slow")
   @Test
   void commandsAndOptionsAreCompletedWithoutQueryingTheNode() throws Exception {
     assertThat(complete("det")).containsExactlyInAnyOrder("detach", "detail");

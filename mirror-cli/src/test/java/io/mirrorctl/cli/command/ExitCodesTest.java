@@ -9,6 +9,7 @@ import java.util.List;
 import org.assertj.core.api.SoftAssertions;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
@@ -55,6 +56,7 @@ class ExitCodesTest {
     assertThat(run.code()).as("%s: %s", command, run.err()).isZero();
   }
 
+  @Tag("slow")
   @Test
   void aRetryableFailureExitsWithStatusOne() throws IOException {
     rig.mirror();

@@ -17,6 +17,7 @@ import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
@@ -114,6 +115,7 @@ class ForeignServersTest {
     node.succeed("stop", "m");
   }
 
+  @Tag("slow")
   @Test
   void aDiskOnAForeignServerIsNotAddedToASharedArray() throws Exception {
     assertThat(create(nbdkit("a", true), "--cluster", "c").code()).isZero();

@@ -83,6 +83,7 @@ class HealthRemediesTest {
     node.awaitHealthy();
   }
 
+  @Tag("slow")
   @Test
   void aDeadSpareIsRemoved() throws IOException {
     try (var spare = new UnreliableDisk(rig.file("spare", NodeRig.DISK_BYTES))) {
@@ -122,6 +123,7 @@ class HealthRemediesTest {
     }
   }
 
+  @Tag("slow")
   @Test
   void corruptDataIsRepairedOrAccepted() throws IOException {
     Path x = node.emptyDisk();
@@ -189,6 +191,7 @@ class HealthRemediesTest {
     node.awaitHealthy();
   }
 
+  @Tag("slow")
   @Test
   void theProblemOfAnAttachmentReachesEveryViewAndTheMonitor() throws Exception {
     List<NodeEvent> events = new CopyOnWriteArrayList<>();

@@ -11,6 +11,7 @@ import java.util.List;
 import java.util.Set;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
@@ -42,6 +43,7 @@ class HelpTest {
     assertThat(lines.get(1)).isEmpty();
   }
 
+  @Tag("slow")
   @ParameterizedTest
   @MethodSource("topics")
   void aTopicMentionsOnlyOptionsAndTopicsThatExist(String topic) throws IOException {

@@ -17,6 +17,7 @@ import java.nio.file.Path;
 import java.util.List;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
@@ -62,6 +63,7 @@ class LastReadableCopyTest {
     return new String(buffer.array(), 0, DATA.length(), UTF_8);
   }
 
+  @Tag("slow")
   @Test
   void followingTheAdviceKeepsTheCopy() throws IOException {
     await()

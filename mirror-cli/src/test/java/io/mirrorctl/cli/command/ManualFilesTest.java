@@ -16,6 +16,7 @@ import java.util.Map;
 import java.util.Properties;
 import org.apache.zookeeper.server.quorum.QuorumPeerConfig;
 import org.junit.jupiter.api.BeforeAll;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -71,6 +72,7 @@ class ManualFilesTest {
   }
 
   /** Most blocks are lines to add to the configuration file of a cluster node. */
+  @Tag("slow")
   @ParameterizedTest
   @MethodSource("ofNodes")
   void aNodeCanStart(Block block) throws IOException {

@@ -7,6 +7,7 @@ import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.List;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -28,6 +29,7 @@ class MirrorctlTest {
     assertThat(run.out()).startsWith("mirrorctl ");
   }
 
+  @Tag("slow")
   @ParameterizedTest
   @MethodSource("commands")
   void everyCommandHasHelpAndTheGlobalOptions(String command) {

@@ -11,12 +11,14 @@ import java.nio.file.Path;
 import java.util.List;
 import java.util.regex.Pattern;
 import java.util.stream.Stream;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
 /**
  * Verifies that docs/monitoring.md quotes messages exactly as the program prints them, so that a
  * search finds them.
  */
+@Tag("slow")
 class MonitoringPageTest {
   private static final Path PAGE = Path.of("../docs/monitoring.md");
 

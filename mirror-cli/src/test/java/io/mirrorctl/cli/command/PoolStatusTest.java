@@ -22,6 +22,7 @@ import java.util.Optional;
 import java.util.OptionalDouble;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 import tools.jackson.databind.JsonNode;
@@ -96,6 +97,7 @@ class PoolStatusTest {
     node.succeed("wait", "db", "--for", "in-sync");
   }
 
+  @Tag("slow")
   @Test
   void aProblemOfManyVolumesIsPrintedOnce() throws IOException {
     for (String volume : List.of("v1", "v2", "v3", "v4")) {

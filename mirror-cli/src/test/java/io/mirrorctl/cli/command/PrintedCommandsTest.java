@@ -41,6 +41,7 @@ class PrintedCommandsTest {
     assertThat(problems(texts, PrintedCommand::unknownOptions)).isEmpty();
   }
 
+  @Tag("slow")
   @Test
   void commandsInHelpAndDocumentsAreValid() throws IOException {
     List<PrintedText> texts = PrintedText.ofDocuments();

@@ -29,6 +29,7 @@ import org.junit.jupiter.api.io.TempDir;
  * Tests the automatic reassembly of an array after a node has halted and the other nodes have
  * continued.
  */
+@Tag("slow")
 class ReassemblyTest {
   @TempDir Path directory;
   private EmbeddedZooKeeper zookeeper;
@@ -124,7 +125,6 @@ class ReassemblyTest {
     assertThat(read(rejoiningNode)).isEqualTo(filled((byte) 2));
   }
 
-  @Tag("slow")
   @Test
   void aNodeReassemblesWithADiskThatTheOthersHaveReAdded() throws Exception {
     Path hidden = cutOffFromTheOnlyDiskInUse();

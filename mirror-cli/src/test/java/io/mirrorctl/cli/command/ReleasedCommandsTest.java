@@ -9,6 +9,7 @@ import java.util.Arrays;
 import java.util.Map;
 import java.util.stream.Collectors;
 import java.util.stream.Stream;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
 import picocli.CommandLine;
@@ -21,6 +22,7 @@ import picocli.CommandLine.Range;
  * has a line for each command of that release. The line lists the options and positional
  * parameters, the number of values of each, and an exclamation mark for those that were required.
  */
+@Tag("slow")
 class ReleasedCommandsTest {
   static Stream<String> commands() throws IOException {
     return Files.readAllLines(Path.of("src/test/resources/released/commands.txt")).stream();

@@ -13,6 +13,7 @@ import java.util.Map;
 import java.util.Set;
 import java.util.TreeMap;
 import java.util.TreeSet;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 import tools.jackson.databind.JsonNode;
@@ -22,6 +23,7 @@ import tools.jackson.databind.JsonNode;
  * {@code released/keys.txt} lists the keys that its commands printed with {@code --json}, each with
  * the type of its value, and {@code released/metrics.txt} lists its metrics with their labels.
  */
+@Tag("slow")
 class ReleasedReportsTest {
   private static final Path RELEASED = Path.of("src/test/resources/released");
 

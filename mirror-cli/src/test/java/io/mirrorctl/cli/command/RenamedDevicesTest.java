@@ -26,6 +26,7 @@ import java.util.Map;
 import java.util.Optional;
 import org.awaitility.Awaitility;
 import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -174,6 +175,7 @@ class RenamedDevicesTest {
    * The configuration is in the form of an earlier release, and the node's records identify the
    * array.
    */
+  @Tag("slow")
   @ParameterizedTest
   @ValueSource(booleans = {true, false})
   void anArrayThatIsConfiguredByNamesHasItsOwnDisksAfterEachBoot(boolean onCommandLine)
@@ -247,6 +249,7 @@ class RenamedDevicesTest {
   }
 
   /** The copy was made while the array was in use, and the original disk is missing. */
+  @Tag("slow")
   @ParameterizedTest
   @ValueSource(strings = {"names", "uuid", "uuid and places"})
   void aCopyIsNotUsedInPlaceOfAMissingDisk(String configured) throws Exception {

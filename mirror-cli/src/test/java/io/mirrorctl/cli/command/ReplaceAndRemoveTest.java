@@ -21,6 +21,7 @@ import java.util.concurrent.FutureTask;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
@@ -186,6 +187,7 @@ class ReplaceAndRemoveTest {
     assertRemoved();
   }
 
+  @Tag("slow")
   @Test
   void aDamagedSectorKeepsTheDiskUntilItIsRestored() throws IOException {
     enableChecksums();

@@ -19,6 +19,7 @@ import java.util.Set;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -80,6 +81,7 @@ class SystemdUnitOrderTest {
     assertThat(startedBefore("multi-user.target")).contains(DISK).doesNotContain(NODE, ATTACHMENT);
   }
 
+  @Tag("slow")
   @ParameterizedTest
   @ValueSource(
       strings = {"_netdev", "_netdev,x-systemd.automount", "_netdev,nofail,x-systemd.automount"})

@@ -23,6 +23,7 @@ import java.util.Optional;
 import java.util.Set;
 import java.util.regex.Pattern;
 import java.util.stream.Stream;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
 /**
@@ -100,6 +101,7 @@ class WireTextsTest {
     }
   }
 
+  @Tag("slow")
   @Test
   void theProductBranchesOnlyOnPinnedTexts() throws IOException {
     List<String> found = new ArrayList<>();

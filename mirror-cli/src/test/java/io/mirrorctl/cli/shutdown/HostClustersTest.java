@@ -13,6 +13,7 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.nio.file.attribute.FileTime;
 import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.ExtendWith;
 import org.junit.jupiter.api.io.TempDir;
@@ -62,6 +63,7 @@ class HostClustersTest {
     assertThat(clusters.isWitness()).isFalse();
   }
 
+  @Tag("slow")
   @Test
   void aHostIsAWitnessOnlyWhileItHasNoNodeInACluster(@TempDir Path directory) throws IOException {
     var cluster = new InstalledCluster(directory);

@@ -15,6 +15,7 @@ import java.util.Arrays;
 import java.util.List;
 import java.util.Optional;
 import java.util.concurrent.atomic.AtomicInteger;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
 class ArrayCreationTest {
@@ -49,6 +50,7 @@ class ArrayCreationTest {
     }
   }
 
+  @Tag("slow")
   @Test
   void whicheverWriteFailsNoDiskIsLeftInAPartlyCreatedArray() throws IOException {
     int failing = 0;

@@ -2,12 +2,14 @@ package io.mirrorctl.core.array;
 
 import io.mirrorctl.core.Seeds;
 import io.mirrorctl.core.SuppressLogging;
+import io.mirrorctl.tiers.Shard;
 import java.util.stream.LongStream;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.ExtendWith;
 
 /** Runs {@link ClusteredArrayRun} for many seeds. */
+@Tag("slow")
 @ExtendWith(SuppressLogging.class)
 class ClusteredArrayRunTest {
   private static void runAll(LongStream seeds) {
@@ -23,6 +25,6 @@ class ClusteredArrayRunTest {
   @Tag("nightly")
   @Test
   void nothingIsLostInThousandsOfRuns() {
-    runAll(LongStream.range(1000, 11_000));
+    runAll(Shard.current().range(1000, 11_000));
   }
 }

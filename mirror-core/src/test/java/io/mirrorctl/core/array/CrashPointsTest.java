@@ -6,6 +6,8 @@ import com.google.common.base.Splitter;
 import io.mirrorctl.core.array.CrashWorkload.Operation;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.format.BitmapKind;
+import io.mirrorctl.tiers.Repetition;
+import io.mirrorctl.tiers.Shard;
 import java.io.IOException;
 import java.util.List;
 import java.util.concurrent.atomic.AtomicBoolean;
@@ -28,7 +30,7 @@ class CrashPointsTest {
         "bitmap %s, up to %d operations: %s%n", kind, operations, search.statistics());
   }
 
-  @Tag("slow")
+  @Repetition(of = "invariantsHoldWithEveryKindOfBitmap")
   @Test
   void invariantsHoldAfterAPowerCutAtAnyPointOfTwoOperations() throws IOException {
     searchAll(BitmapKind.INTERNAL, 2);
@@ -42,10 +44,11 @@ class CrashPointsTest {
   }
 
   @Tag("nightly")
-  @ParameterizedTest
-  @EnumSource
-  void invariantsHoldAfterAPowerCutAtAnyPointOfThreeOperations(BitmapKind kind) throws IOException {
-    searchAll(kind, 3);
+  @Test
+  void invariantsHoldAfterAPowerCutAtAnyPointOfThreeOperations() throws IOException {
+    for (BitmapKind kind : Shard.current().of(List.of(BitmapKind.values()))) {
+      searchAll(kind, 3);
+    }
   }
 
   private static void search(BitmapKind kind, String workloads) throws IOException {
@@ -91,6 +94,7 @@ class CrashPointsTest {
     search(BitmapKind.CLUSTERED, "REPLACE_0");
   }
 
+  @Tag("slow")
   @Test
   void invariantsHoldAfterAPowerCutDuringAnUpdate() throws IOException {
     search(

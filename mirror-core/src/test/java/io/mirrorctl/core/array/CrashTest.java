@@ -7,6 +7,7 @@ import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.format.RollbackDetectionCounter;
+import io.mirrorctl.tiers.Shard;
 import java.util.Optional;
 import java.util.function.UnaryOperator;
 import java.util.stream.LongStream;
@@ -37,6 +38,7 @@ class CrashTest {
   }
 
   /** R24: a flush does not reach every member. */
+  @Tag("slow")
   @ParameterizedTest
   @EnumSource
   void invariantsHoldAfterACrashAtAnyMoment(CrashRun.CrashKind end) {
@@ -58,9 +60,10 @@ class CrashTest {
   @ParameterizedTest
   @EnumSource
   void invariantsHoldAfterThousandsOfCrashes(CrashRun.CrashKind end) {
-    runAll(LongStream.range(1000, 21_000), end);
+    runAll(Shard.current().range(1000, 21_000), end);
   }
 
+  @Tag("slow")
   @ParameterizedTest
   @EnumSource(names = {"INTERNAL", "CLUSTERED"})
   void aDiskRevertedToAnOlderStateOfTheSameRunIsRebuilt(BitmapKind kind) {

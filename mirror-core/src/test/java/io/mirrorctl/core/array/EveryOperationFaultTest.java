@@ -12,6 +12,7 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.simulation.SectorOracle;
 import io.mirrorctl.core.simulation.SimDisk;
+import io.mirrorctl.tiers.RepetitionsAfter;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.List;
@@ -23,6 +24,7 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 
 /** Injects a fault into one member at each of its operations in turn. */
+@Tag("slow")
 class EveryOperationFaultTest {
   private static final ArrayOptions OPTIONS = ArrayOptions.DEFAULT.withRun(true).withForce(true);
 
@@ -33,16 +35,16 @@ class EveryOperationFaultTest {
     failEverywhere(failure, times, kind, target);
   }
 
-  @Tag("slow")
+  @RepetitionsAfter(2)
   @ParameterizedTest
   @CsvSource({
+    "NO_SPACE, 1, INTERNAL, 0",
+    "TIMEOUT, 3, NONE, 0",
     "MEDIUM, 1, INTERNAL, 1",
     "MEDIUM, 1, NONE, 1",
     "MEDIUM, 1000000, INTERNAL, 0",
     "MEDIUM, 1000000, CLUSTERED, 1",
-    "GONE, 1000000, INTERNAL, 1",
-    "NO_SPACE, 1, INTERNAL, 0",
-    "TIMEOUT, 3, NONE, 0"
+    "GONE, 1000000, INTERNAL, 1"
   })
   void noDataIsLostWithAnyKindOfFailureAndBitmap(
       IoFailure failure, int times, BitmapKind kind, int target) throws Exception {

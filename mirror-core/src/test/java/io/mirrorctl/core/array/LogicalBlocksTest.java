@@ -20,6 +20,7 @@ import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.simulation.SimDisk;
 import java.io.IOException;
 import java.util.List;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
@@ -76,6 +77,7 @@ class LogicalBlocksTest {
     }
   }
 
+  @Tag("slow")
   @Test
   void aBlockSizeChangeTakesEffectWhenTheArrayStops() throws Exception {
     List<SimDisk> disks = arrayOf(512);

@@ -15,6 +15,7 @@ import java.io.IOException;
 import java.util.List;
 import java.util.Optional;
 import java.util.UUID;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
@@ -35,6 +36,7 @@ class NewVolumeTest {
     new NewVolume("db", ARRAY, layout, sectorBytes, cluster).write(files, Env.system());
   }
 
+  @Tag("slow")
   @ParameterizedTest
   @CsvSource({"16, 1", "16, 32", "16, 256", "40, 1", "40, 8", "45, 8"})
   void creationAndStartWriteOnlyToThePreallocatedRanges(int log2Bytes, int slots)

@@ -24,6 +24,7 @@ import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.core.simulation.SimOperation;
+import io.mirrorctl.tiers.Repetition;
 import java.nio.ByteBuffer;
 import java.util.ArrayList;
 import java.util.Collections;
@@ -179,6 +180,7 @@ class SharedArrayTest {
   }
 
   /** R11: each of two nodes loses a different member, and none is left. */
+  @Tag("slow")
   @Test
   void whenTwoNodesLoseDifferentMembersOneStays() throws Exception {
     for (int round = 0; round < 30; round++) {
@@ -287,7 +289,7 @@ class SharedArrayTest {
   }
 
   /** R6: three members, two of them failing and coming back in every order. */
-  @Tag("slow")
+  @Repetition(of = "whenTwoNodesLoseDifferentMembersOneStays")
   @Test
   void noOrderOfFailuresAndReturnsLosesAWrite() throws Exception {
     List<List<Integer>> orders = new ArrayList<>();

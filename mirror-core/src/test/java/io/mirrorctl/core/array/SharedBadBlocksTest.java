@@ -88,6 +88,7 @@ class SharedBadBlocksTest {
     }
   }
 
+  @Tag("slow")
   @ParameterizedTest
   @ValueSource(
       strings = {

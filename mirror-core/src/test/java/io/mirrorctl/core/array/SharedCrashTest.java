@@ -30,6 +30,7 @@ import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.atomic.AtomicReference;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.extension.ExtendWith;
@@ -156,6 +157,7 @@ class SharedCrashTest {
    * T1: a dead node's slot is cleared before its bits are durable elsewhere. Tried at each
    * operation of the takeover. Also A8.
    */
+  @Tag("slow")
   @Test
   void whenTheAdopterDiesNoBitIsLost() throws Exception {
     boolean died = true;
@@ -187,6 +189,7 @@ class SharedCrashTest {
   }
 
   /** R17: this also holds if all nodes die during a takeover. */
+  @Tag("slow")
   @Test
   void theNextNodeCompletesAnInterruptedTakeover() throws Exception {
     for (int operations = 1; operations <= 30; operations++) {

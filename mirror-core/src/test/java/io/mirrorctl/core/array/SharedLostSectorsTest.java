@@ -20,6 +20,7 @@ import java.util.Random;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicInteger;
 import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -245,6 +246,7 @@ class SharedLostSectorsTest {
    * The power fails at each disk request in turn. The sector must either still be lost or have the
    * new data.
    */
+  @Tag("slow")
   @Test
   void aPowerCutDuringAWriteLeavesALostSectorEitherLostOrWritten() throws Exception {
     boolean died = true;

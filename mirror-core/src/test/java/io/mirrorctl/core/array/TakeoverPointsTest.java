@@ -9,6 +9,7 @@ import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.ForwardingDevice;
 import io.mirrorctl.core.format.BitmapHeaderCodec;
 import io.mirrorctl.core.format.BitmapKind;
+import io.mirrorctl.tiers.Repetition;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.Arrays;
@@ -20,6 +21,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 
 /** Runs {@link TakeoverRun} over all short workloads of two nodes. */
+@Tag("slow")
 class TakeoverPointsTest {
 
   private static List<List<Operation>> workloads(int operations) {
@@ -58,13 +60,12 @@ class TakeoverPointsTest {
     killEverywhere(1);
   }
 
-  @Tag("slow")
   @Test
   void invariantsHoldWhenBothNodesLosePower() throws Exception {
     cutPowerEverywhere(1);
   }
 
-  @Tag("slow")
+  @Repetition(of = "invariantsHoldWhenBothNodesLosePower")
   @Test
   void invariantsHoldWhenBothNodesLosePowerWhileWriting() throws Exception {
     PowerCutRecoveryChecker recoveryChecker = new PowerCutRecoveryChecker(BitmapKind.CLUSTERED);
@@ -102,7 +103,6 @@ class TakeoverPointsTest {
     };
   }
 
-  @Tag("slow")
   @Test
   void aTakeoverThatIgnoresTheDeadNodesBitsIsDetected() throws Exception {
     List<DiskImage> created = TakeoverRun.created();

@@ -21,6 +21,7 @@ import org.junit.jupiter.api.Test;
  * may differ after a power cut, and wherever a member that may be re-added using the bitmap lacks
  * data. The other tests show that the model detects violations.
  */
+@Tag("slow")
 class BitmapCrashTest {
   private static final int OPERATIONS = 1200;
   private static final int RUNS = 25;
@@ -78,7 +79,6 @@ class BitmapCrashTest {
   }
 
   /** Covers R5. */
-  @Tag("slow")
   @Test
   void aFlushOmittedBeforeBitsAreClearedIsNoticed() {
     assertBugDetected(seed ->
@@ -89,7 +89,6 @@ class BitmapCrashTest {
   }
 
   /** Covers A1. */
-  @Tag("slow")
   @Test
   void bitsClearedWhileAMemberIsMissingAreNoticed() {
     assertBugDetected(seed ->
@@ -105,7 +104,6 @@ class BitmapCrashTest {
   }
 
   /** Covers R5. */
-  @Tag("slow")
   @Test
   void anOlderImageThatLandsLastIsNoticed() {
     assertBugDetected(seed ->
@@ -125,7 +123,6 @@ class BitmapCrashTest {
         });
   }
 
-  @Tag("slow")
   @Test
   void bitsThatAreNotDurableWhenTheStorageReturnsAreNoticed() {
     assertBugDetected(seed ->
@@ -142,7 +139,6 @@ class BitmapCrashTest {
   }
 
   /** Covers A3. */
-  @Tag("slow")
   @Test
   void aFailedWriteThatIsTreatedAsSuccessfulIsNoticed() {
     assertBugDetected(seed ->
@@ -154,7 +150,6 @@ class BitmapCrashTest {
         });
   }
 
-  @Tag("slow")
   @Test
   void eventsClearedThatStaysBehindTheClearedBitsIsNoticed() {
     assertBugDetected(seed ->

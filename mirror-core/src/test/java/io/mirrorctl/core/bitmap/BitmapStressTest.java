@@ -18,6 +18,7 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 
+@Tag("slow")
 class BitmapStressTest {
   private static final BitmapGeometry GEOMETRY = new BitmapGeometry(31000 * 8L, 4096);
   private static final int WRITERS = 16;

@@ -18,6 +18,7 @@ import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.CyclicBarrier;
 import java.util.concurrent.atomic.AtomicInteger;
 import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
@@ -132,6 +133,7 @@ class DeviceAccessTest {
 
   // Across processes
 
+  @Tag("slow")
   @Test
   void anotherProcessIsExcludedAndNamedAndItsDeathReleasesTheClaim() throws Exception {
     try (var other = ClaimHolder.start(file, "")) {
@@ -147,6 +149,7 @@ class DeviceAccessTest {
   }
 
   /** Covers bug R25. */
+  @Tag("slow")
   @Test
   void processesOfOneClusterShareAndOthersAreKeptOut() throws Exception {
     try (var other = ClaimHolder.start(file, "north/vol0")) {

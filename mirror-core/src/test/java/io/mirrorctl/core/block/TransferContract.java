@@ -21,6 +21,7 @@ import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.atomic.AtomicIntegerArray;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
@@ -166,6 +167,7 @@ public abstract class TransferContract {
    * Each thread has its own batch. Queue entries are reused many times, and completions arrive in
    * any order.
    */
+  @Tag("slow")
   @Test
   void concurrentThreadsReadTheirLastWrites() throws Exception {
     int threads = 4;

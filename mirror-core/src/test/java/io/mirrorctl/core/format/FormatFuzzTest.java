@@ -12,9 +12,11 @@ import java.util.UUID;
 import java.util.stream.Stream;
 import java.util.zip.CRC32C;
 import org.junit.jupiter.api.DynamicTest;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.TestFactory;
 
 /** Fuzzes the parsers of on-disk structures, which any program may have written. */
+@Tag("slow")
 class FormatFuzzTest {
   private static final long DEVICE_SECTORS = 1 << 20;
   private static final int HEAD_BYTES = 32768;

@@ -9,11 +9,13 @@ import java.util.List;
 import java.util.Map;
 import java.util.TreeMap;
 import java.util.stream.Stream;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
 import tools.jackson.databind.JsonNode;
 
 /** Compares every field of every image created by a Linux kernel with the recorded facts. */
+@Tag("slow")
 class KernelImageTest {
 
   record Member(KernelFixture fixture, int index) {

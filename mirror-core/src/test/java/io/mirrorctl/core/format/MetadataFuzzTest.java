@@ -8,6 +8,7 @@ import io.mirrorctl.core.Seeds;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.format.content.DiskReuseDetector;
 import io.mirrorctl.core.format.content.ExistingDataDetector;
+import io.mirrorctl.tiers.Shard;
 import java.io.IOException;
 import java.lang.management.BufferPoolMXBean;
 import java.lang.management.ManagementFactory;
@@ -26,6 +27,7 @@ import org.junit.jupiter.api.Timeout;
  * and with little memory. A failure reports a seed and a number, and {@code -Dfuzz.seed=S
  * -Dfuzz.number=N} runs only that case.
  */
+@Tag("slow")
 class MetadataFuzzTest {
   /** The allocation limit, which is enough to read the headers of the maximum number of slots. */
   private static final long MAX_ALLOCATED = 1 << 20;
@@ -85,21 +87,22 @@ class MetadataFuzzTest {
   @Test
   @Timeout(value = 5, unit = TimeUnit.MINUTES, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
   void mutatedMembersAreReadWithoutAnException() {
-    run(Seeds.count(20_000));
+    run(Seeds.count(20_000), new Shard(1, 1));
   }
 
   @Test
   @Tag("nightly")
   @Timeout(value = 60, unit = TimeUnit.MINUTES, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
   void aMillionMutatedMembersAreReadWithoutAnException() {
-    run(1_200_000);
+    run(1_200_000, Shard.current());
   }
 
-  private void run(int count) {
+  private void run(int count, Shard shard) {
     var originals = originals();
     long seed = Long.getLong("fuzz.seed", 20261120L + count + Seeds.first());
-    long first = Long.getLong("fuzz.number", 0);
-    long end = Long.getLong("fuzz.number") == null ? count : first + 1;
+    Long only = Long.getLong("fuzz.number");
+    long first = only == null ? shard.start(0, count) : only;
+    long end = only == null ? shard.end(0, count) : only + 1;
     long peakAllocated = 0;
     for (long number = first; number < end; number++) {
       try {
@@ -118,10 +121,10 @@ class MetadataFuzzTest {
             Long.toString(seed),
             peakAllocated,
             outcomes);
-    if (end - first == count) {
+    if (only == null) {
       // Each kind of outcome must occur often, which shows that the mutations get past the first
       // check.
-      assertThat(outcomes.values()).as("%s", outcomes).allMatch(n -> n >= count / 1000);
+      assertThat(outcomes.values()).as("%s", outcomes).allMatch(n -> n >= (end - first) / 1000);
       assertThat(outcomes).hasSizeGreaterThanOrEqualTo(11);
     }
   }

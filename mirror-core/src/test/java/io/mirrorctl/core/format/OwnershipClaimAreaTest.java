@@ -3,6 +3,7 @@ package io.mirrorctl.core.format;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.block.SectorRange;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
@@ -47,6 +48,7 @@ class OwnershipClaimAreaTest {
     return KernelFixture.some();
   }
 
+  @Tag("slow")
   @ParameterizedTest
   @MethodSource("fixtures")
   void clusteredMembersCreatedByLinuxHaveAnEmptyArea(KernelFixture fixture) throws Exception {

@@ -20,6 +20,7 @@ import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.zip.Deflater;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.condition.EnabledOnOs;
 import org.junit.jupiter.api.condition.OS;
@@ -33,6 +34,7 @@ class CallbackExecutorTest {
   private final List<Throwable> failures = new CopyOnWriteArrayList<>();
   private final CallbackExecutor executor = new CallbackExecutor(Env.system(), failures::add);
 
+  @Tag("slow")
   @Test
   void aCallbackThatComputesIsNotOvertaken() {
     assertNotOvertaken(Thread::onSpinWait);

@@ -92,6 +92,7 @@ class ClusterRangeLockManagerTest {
    * R22: two nodes write the same block at the same time. Every block holds one number; each write
    * stores a higher number than all earlier writes.
    */
+  @Tag("slow")
   @Test
   void readsAreMonotonicAcrossNodes() throws Exception {
     try (var rig = rig(4)) {
@@ -157,6 +158,7 @@ class ClusterRangeLockManagerTest {
   }
 
   /** One update crosses the boundary between two ranges, where another client also writes. */
+  @Tag("slow")
   @Test
   void concurrentUpdatesOfTheSameBlocksAreNotLost() throws Exception {
     try (var rig = rig(4)) {
@@ -245,6 +247,7 @@ class ClusterRangeLockManagerTest {
     return counts.commits() + counts.reads();
   }
 
+  @Tag("slow")
   @Test
   void aDeadNodesRangeIsAcquiredOnceItsDeathIsConfirmed() throws Exception {
     try (var rig = rig(4)) {

@@ -15,6 +15,7 @@ import io.mirrorctl.dlm.lock.LockRequest;
 import io.mirrorctl.dlm.lock.ValueBlock;
 import io.mirrorctl.dlm.store.Bytes;
 import io.mirrorctl.planted.PlantedBug;
+import io.mirrorctl.planted.PlantsBugs;
 import java.io.InterruptedIOException;
 import java.util.List;
 import java.util.Map;
@@ -25,7 +26,6 @@ import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.TimeUnit;
 import java.util.function.Consumer;
 import java.util.stream.IntStream;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
@@ -264,7 +264,7 @@ class ClusterRangeLockTest {
     assertThat(remoteRequest(bytes)).isEqualTo(Visit.LAST);
   }
 
-  @Tag("slow")
+  @PlantsBugs
   @Test
   void aScoreThatIgnoresLocalRequestsIsDetected() throws Exception {
     PlantedBug bug =
@@ -294,7 +294,7 @@ class ClusterRangeLockTest {
   }
 
   /** Random runs of the head simulation reach this schedule too rarely. */
-  @Tag("slow")
+  @PlantsBugs
   @Test
   void aRangeThatOpensBeforeTheTakeoverIsDetected() throws Exception {
     PlantedBug.of(

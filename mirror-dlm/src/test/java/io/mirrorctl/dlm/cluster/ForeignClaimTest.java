@@ -180,6 +180,7 @@ class ForeignClaimTest {
     }
   }
 
+  @Tag("slow")
   @Test
   void nodesThatWereAllKilledComeBackThroughTheirEnsembleWithoutForce() throws Exception {
     try (var rig = rig()) {
@@ -198,6 +199,7 @@ class ForeignClaimTest {
     }
   }
 
+  @Tag("slow")
   @Test
   void noDeadNodesClaimRemainsAfterTheLastNodeLeaves() throws Exception {
     try (var rig = rig();
@@ -215,6 +217,7 @@ class ForeignClaimTest {
     }
   }
 
+  @Tag("slow")
   @Test
   void aStandaloneNodeAndALiveClusterExcludeEachOther() throws Exception {
     try (var rig = rig()) {

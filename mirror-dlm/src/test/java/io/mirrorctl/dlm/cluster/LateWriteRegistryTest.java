@@ -104,6 +104,7 @@ class LateWriteRegistryTest {
     }
   }
 
+  @Tag("slow")
   @Test
   void aLateWriteOnTheReadSourceIsKeptIfNoNodeHasTakenOver() throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {
@@ -184,6 +185,7 @@ class LateWriteRegistryTest {
   }
 
   /** R7. */
+  @Tag("slow")
   @Test
   void anOlderSuperblockIsReplacedBeforeTheNodeReadsIt() throws Exception {
     try (var rig = ClusterRig.start(directory, 4, 3)) {

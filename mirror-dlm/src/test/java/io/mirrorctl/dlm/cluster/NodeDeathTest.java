@@ -76,6 +76,7 @@ class NodeDeathTest {
   }
 
   /** T1. */
+  @Tag("slow")
   @Test
   void nothingIsLostIfTheAdopterAlsoDies() throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {
@@ -184,6 +185,7 @@ class NodeDeathTest {
   }
 
   /** T8, R17. */
+  @Tag("slow")
   @Test
   void theNextNodeRecoversEverythingAfterAllNodesDie() throws Exception {
     try (var rig = ClusterRig.start(directory, 2)) {
@@ -226,6 +228,7 @@ class NodeDeathTest {
   }
 
   /** R15. */
+  @Tag("slow")
   @Test
   void writesOfAJoiningNodeWaitForAPendingTakeover() throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {

@@ -2,12 +2,12 @@ package io.mirrorctl.dlm.cluster;
 
 import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.planted.PlantedBug;
-import org.junit.jupiter.api.Tag;
+import io.mirrorctl.planted.PlantsBugs;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.ExtendWith;
 
 /** Bugs in the checksum protocol between nodes, each with the schedule that detects it. */
-@Tag("slow")
+@PlantsBugs
 @ExtendWith(SuppressLogging.class)
 class PlantedChecksumProtocolBugsTest {
   private static final String SCHEDULES = "dlm.cluster.ChecksumsOverZooKeeperTest#";

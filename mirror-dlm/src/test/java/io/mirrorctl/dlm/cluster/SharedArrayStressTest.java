@@ -27,6 +27,7 @@ import org.junit.jupiter.api.io.TempDir;
  * leave and rejoin and a member is failed and re-added. Every node must read the acknowledged data
  * or newer data, and the members must be identical at the end.
  */
+@Tag("slow")
 class SharedArrayStressTest {
   private static final int NODES = 3;
   private static final int BLOCK = 4096;

@@ -20,6 +20,7 @@ import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.atomic.AtomicReference;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
@@ -129,6 +130,7 @@ class SharedAtomicWritesTest {
    * When the node dies, the write has reached one member and its data is in that node's part of the
    * redo area.
    */
+  @Tag("slow")
   @Test
   void aDeadNodesAtomicWriteIsCompletedBeforeAnyNodeReadsIt() throws Exception {
     try (var rig = rig()) {
@@ -181,6 +183,7 @@ class SharedAtomicWritesTest {
   }
 
   /** The node can neither finish nor undo its write, and the other nodes are healthy. */
+  @Tag("slow")
   @Test
   void anAtomicWriteInterruptedByAPathLossBlocksItsRangeUntilItIsCompleted() throws Exception {
     try (var rig = rig()) {

@@ -17,6 +17,7 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeUnit;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
@@ -136,6 +137,7 @@ class SharedFaultsTest {
     }
   }
 
+  @Tag("slow")
   @Test
   void readsAndWritesSendNoZooKeeperRequests() throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {

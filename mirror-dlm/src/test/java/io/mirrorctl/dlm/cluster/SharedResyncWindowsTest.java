@@ -22,6 +22,7 @@ import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 import java.util.concurrent.atomic.AtomicReference;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
@@ -120,6 +121,7 @@ class SharedResyncWindowsTest {
     }
   }
 
+  @Tag("slow")
   @Test
   void anotherNodeContinuesTheCopyOfADeadNode() throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {
@@ -182,6 +184,7 @@ class SharedResyncWindowsTest {
     }
   }
 
+  @Tag("slow")
   @Test
   void bothWindowsOfADeadNodeBlockWritesUntilTheTakeover() throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {

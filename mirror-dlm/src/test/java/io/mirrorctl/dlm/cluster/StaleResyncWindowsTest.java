@@ -15,6 +15,7 @@ import io.mirrorctl.dlm.store.StoreCounts;
 import java.nio.file.Path;
 import java.util.List;
 import java.util.concurrent.TimeUnit;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
@@ -35,6 +36,7 @@ class StaleResyncWindowsTest {
    * guards prevent that: the block of a dead node is invalid, the takeover empties it, and the
    * slot's next node does so twice. This test passes without the second and third.
    */
+  @Tag("slow")
   @Test
   void theNextNodeInASlotDoesNotInheritTheDeadNodesWindow() throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {
@@ -57,6 +59,7 @@ class StaleResyncWindowsTest {
   /**
    * Trap T2: the window of the copying node stays suspended, whichever other node dies or finishes.
    */
+  @Tag("slow")
   @Test
   void theDeathOfOneNodeDoesNotClearAnotherNodesWindow() throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {

@@ -7,6 +7,7 @@ import static org.awaitility.Awaitility.await;
 
 import com.google.common.util.concurrent.Uninterruptibles;
 import io.mirrorctl.planted.PlantedBug;
+import io.mirrorctl.planted.PlantsBugs;
 import java.io.IOException;
 import java.nio.file.Path;
 import java.util.concurrent.CountDownLatch;
@@ -68,6 +69,7 @@ class UnfencedPartitionTest {
     return node.array().haltReason().isPresent();
   }
 
+  @PlantsBugs
   @Test
   void hungWritesAreIgnored() throws IOException, ReflectiveOperationException {
     PlantedBug.of(

@@ -6,6 +6,7 @@ import io.mirrorctl.core.Seeds;
 import io.mirrorctl.dlm.lock.BinaryRecordReader.MalformedRecordException;
 import io.mirrorctl.dlm.lock.LockRecord.Entry;
 import io.mirrorctl.dlm.store.Bytes;
+import io.mirrorctl.tiers.Shard;
 import java.util.ArrayList;
 import java.util.HashSet;
 import java.util.List;
@@ -20,6 +21,7 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
 /** Tests that {@link LockGrantRules} behaves like {@link ReferenceDlm} in every history. */
+@Tag("slow")
 class GrantQueueHistoriesTest {
   private static final LockMode[] MODES = LockMode.values();
   private static final int STEPS = 25;
@@ -36,7 +38,7 @@ class GrantQueueHistoriesTest {
   @Tag("nightly")
   @Test
   void millionsOfHistoriesMatchTheModel() {
-    runSeeds(LongStream.range(40_000, 5_000_000));
+    runSeeds(Shard.current().range(40_000, 5_000_000));
   }
 
   private static void runSeeds(LongStream seeds) {
@@ -46,7 +48,6 @@ class GrantQueueHistoriesTest {
         .forEach(seed -> new History(seed, (ours, _) -> ours).run());
   }
 
-  @Tag("slow")
   @Test
   void aMissingRuleIsDetected() {
     // Waiting conversions are forgotten as soon as anything else happens.

@@ -4,6 +4,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.Seeds;
 import io.mirrorctl.dlm.store.Store;
+import io.mirrorctl.tiers.Repetition;
 import java.util.function.UnaryOperator;
 import java.util.stream.LongStream;
 import org.junit.jupiter.api.Tag;
@@ -15,10 +16,20 @@ import org.junit.jupiter.params.provider.EnumSource;
 @Tag("slow")
 class LockChurnSimulationTest {
   @Test
+  void hundredsOfNodesAndLocksLeaveNothingBehind() {
+    assertNothingIsLeftAfter(400);
+  }
+
+  @Repetition(of = "hundredsOfNodesAndLocksLeaveNothingBehind")
+  @Test
   void thousandsOfNodesAndLocksLeaveNothingBehind() {
+    assertNothingIsLeftAfter(2_000);
+  }
+
+  private static void assertNothingIsLeftAfter(int nodes) {
     var simulation = new LockChurnSimulation(1, UnaryOperator.identity());
-    assertThat(simulation.run(2_000)).isEmpty();
-    assertThat(simulation.granted()).isGreaterThan(5_000);
+    assertThat(simulation.run(nodes)).isEmpty();
+    assertThat(simulation.granted()).isGreaterThan(nodes * 5 / 2);
     assertThat(simulation.records()).isLessThan(300);
   }
 

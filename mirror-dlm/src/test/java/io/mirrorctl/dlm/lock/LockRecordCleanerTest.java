@@ -23,6 +23,7 @@ import java.util.Queue;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.function.Consumer;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
@@ -67,6 +68,7 @@ class LockRecordCleanerTest {
   }
 
   /** Some of the final releases occur between a pass's read of the record and its commit. */
+  @Tag("slow")
   @Test
   void aRecordThatIsReleasedDuringACleanupIsRemovedByTheNextOne() {
     RigNode a = member();

@@ -4,6 +4,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.Seeds;
 import io.mirrorctl.dlm.store.Store;
+import io.mirrorctl.tiers.Shard;
 import java.util.List;
 import java.util.Optional;
 import java.util.function.UnaryOperator;
@@ -84,6 +85,6 @@ class LockSimulationTest {
   @Tag("nightly")
   @Test
   void everyGuaranteeHoldsInAHundredThousandRuns() {
-    runSeeds(LongStream.range(1_500, 100_000));
+    runSeeds(Shard.current().range(1_500, 100_000));
   }
 }

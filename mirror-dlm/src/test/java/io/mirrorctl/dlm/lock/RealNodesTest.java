@@ -7,6 +7,7 @@ import io.mirrorctl.dlm.lock.History.Detail;
 import io.mirrorctl.dlm.lock.History.Event;
 import io.mirrorctl.dlm.zookeeper.ChildJvm;
 import io.mirrorctl.dlm.zookeeper.ZooKeeperEnsemble;
+import io.mirrorctl.tiers.Shard;
 import java.io.BufferedReader;
 import java.io.IOException;
 import java.nio.file.Path;
@@ -48,7 +49,7 @@ class RealNodesTest {
   @Tag("nightly")
   @Test
   void everyGuaranteeHoldsOnRealNodesForAnHour() throws InterruptedException {
-    run(Duration.ofSeconds(Long.getLong("mirrorctl.lock.seconds", 3600)));
+    run(Duration.ofSeconds(Long.getLong("mirrorctl.lock.seconds", Shard.current().share(3600))));
   }
 
   private void run(Duration time) throws InterruptedException {

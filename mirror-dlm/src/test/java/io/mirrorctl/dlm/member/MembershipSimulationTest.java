@@ -3,7 +3,7 @@ package io.mirrorctl.dlm.member;
 import ch.qos.logback.classic.Level;
 import ch.qos.logback.classic.Logger;
 import io.mirrorctl.core.Seeds;
-import java.util.stream.LongStream;
+import io.mirrorctl.tiers.Shard;
 import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Tag;
@@ -32,6 +32,7 @@ class MembershipSimulationTest {
   }
 
   /** R1, R2. */
+  @Tag("slow")
   @Test
   void invariantsHoldInEveryRun() {
     Long one = Long.getLong("membership.seed");
@@ -61,12 +62,14 @@ class MembershipSimulationTest {
   @Test
   @Tag("nightly")
   void invariantsHoldInManyMoreRuns() {
-    LongStream.range(1_000_000, 1_100_000)
+    Shard.current()
+        .range(1_000_000, 1_100_000)
         .parallel()
         .forEach(seed -> new MembershipSimulation(seed).run());
-    LongStream.range(0, 20_000)
+    Shard.current()
+        .range(0, 20_000)
         .parallel()
         .forEach(seed -> new MembershipSimulation(seed, true).run());
-    LongStream.range(0, 20_000).parallel().forEach(seed -> new OutageSimulation(seed).run());
+    Shard.current().range(0, 20_000).parallel().forEach(seed -> new OutageSimulation(seed).run());
   }
 }

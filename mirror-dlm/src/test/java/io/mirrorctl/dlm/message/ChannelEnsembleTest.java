@@ -11,6 +11,7 @@ import io.mirrorctl.dlm.message.ClusterMessage.Remove;
 import io.mirrorctl.dlm.message.FaultyStore.Fault;
 import io.mirrorctl.dlm.zookeeper.ChildJvm;
 import io.mirrorctl.dlm.zookeeper.ZooKeeperEnsemble;
+import io.mirrorctl.tiers.Shard;
 import java.io.IOException;
 import java.io.UncheckedIOException;
 import java.io.Writer;
@@ -150,10 +151,12 @@ class ChannelEnsembleTest {
   @Tag("nightly")
   @Test
   void survivorsAgreeAndContinueAfterAFaultAtAnyStepOfTwoMessages() throws InterruptedException {
-    run(
+    List<Failure> all =
         Stream.concat(
-            failures(List.of(Fault.values()), List.of(PROPOSAL, FACT)),
-            failures(List.of(Fault.values()), List.of(FACT, PROPOSAL))));
+                failures(List.of(Fault.values()), List.of(PROPOSAL, FACT)),
+                failures(List.of(Fault.values()), List.of(FACT, PROPOSAL)))
+            .toList();
+    run(Shard.current().of(all).stream());
   }
 
   private static void run(Stream<Failure> failures) throws InterruptedException {

@@ -13,6 +13,7 @@ import io.mirrorctl.dlm.message.ClusterMessage.MetadataUpdated;
 import io.mirrorctl.dlm.message.ClusterMessage.Proposal;
 import io.mirrorctl.dlm.message.ClusterMessage.Remove;
 import io.mirrorctl.dlm.message.ClusterMessage.Resume;
+import io.mirrorctl.tiers.Shard;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.HashSet;
@@ -68,6 +69,7 @@ class ChannelFaultsTest {
   }
 
   /** R14. */
+  @Tag("slow")
   @Test
   void aMessageReachesAllSurvivorsOrNoneAfterADeathAtAnyStep() {
     for (long seed : seeds(12)) {
@@ -110,6 +112,7 @@ class ChannelFaultsTest {
     }
   }
 
+  @Tag("slow")
   @Test
   void aPauseAtAnyStepDelaysButChangesNothing() {
     for (long seed : seeds(8)) {
@@ -159,6 +162,7 @@ class ChannelFaultsTest {
     return ((Begun.Open) world.awaitResult(node.channel.begin().outcome())).transaction();
   }
 
+  @Tag("slow")
   @Test
   void invariantsHoldUnderRandomFaults() {
     runRandomSchedules(seeds(Seeds.count(3000)));
@@ -167,7 +171,7 @@ class ChannelFaultsTest {
   @Test
   @Tag("nightly")
   void invariantsHoldUnderRandomFaultsInALongRun() {
-    runRandomSchedules(seeds(300_000));
+    runRandomSchedules(Shard.current().of(seeds(300_000)));
   }
 
   private static void runRandomSchedules(List<Long> seeds) {

@@ -7,6 +7,7 @@ import io.mirrorctl.dlm.lock.LockMode;
 import io.mirrorctl.dlm.message.ClusterMessage.ChangeCapacity;
 import io.mirrorctl.dlm.message.ClusterMessage.Remove;
 import io.mirrorctl.dlm.simulation.SimulatedStoreClient.CommitOutcome;
+import io.mirrorctl.tiers.Shard;
 import java.time.Duration;
 import java.util.HashSet;
 import java.util.List;
@@ -94,6 +95,7 @@ class ChannelOnStoreTest {
     }
   }
 
+  @Tag("slow")
   @Test
   void invariantsHoldUnderRandomNodeAndStoreFaults() {
     runRandomSchedules(ChannelFaultsTest.seeds(Seeds.count(250)));
@@ -102,7 +104,7 @@ class ChannelOnStoreTest {
   @Test
   @Tag("nightly")
   void invariantsHoldUnderRandomFaultsInALongRun() {
-    runRandomSchedules(ChannelFaultsTest.seeds(20_000));
+    runRandomSchedules(Shard.current().of(ChannelFaultsTest.seeds(20_000)));
   }
 
   private static void runRandomSchedules(List<Long> seeds) {

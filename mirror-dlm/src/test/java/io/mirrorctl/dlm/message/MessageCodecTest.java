@@ -29,6 +29,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.UUID;
 import java.util.stream.Stream;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
@@ -140,6 +141,7 @@ class MessageCodecTest {
         .isEqualTo(new DecodeResult.Unreadable(65535, -1, false, "message version 2, not 1"));
   }
 
+  @Tag("slow")
   @ParameterizedTest
   @MethodSource("names")
   void aByteBeyondTheFieldsOfAMessageMustBeZero(String name) {

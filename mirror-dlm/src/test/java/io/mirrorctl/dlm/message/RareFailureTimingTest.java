@@ -17,6 +17,7 @@ import io.mirrorctl.dlm.simulation.SimulatedZooKeeper;
 import io.mirrorctl.dlm.store.StoreOp;
 import java.time.Duration;
 import java.util.concurrent.atomic.AtomicBoolean;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
 /** Tests deaths and lost responses at moments that random simulation rarely hits. */
@@ -27,6 +28,7 @@ class RareFailureTimingTest {
    */
   private static final int RELEASE_COMMIT = 4;
 
+  @Tag("slow")
   @Test
   void aDelayedReleaseDoesNotOverwriteTheMessageOfANextHolderThatDies() {
     for (long seed : ChannelFaultsTest.seeds(40)) {

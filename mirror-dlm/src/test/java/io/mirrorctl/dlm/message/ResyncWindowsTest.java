@@ -9,6 +9,7 @@ import io.mirrorctl.core.block.SectorRange;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.SplittableRandom;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
 class ResyncWindowsTest {
@@ -41,6 +42,7 @@ class ResyncWindowsTest {
         .withMessageContaining("beyond");
   }
 
+  @Tag("slow")
   @Test
   void theMaskCoversExactlyTheGranulesThatAreCopied() {
     long seed = Long.getLong("message.seed", Seeds.first());

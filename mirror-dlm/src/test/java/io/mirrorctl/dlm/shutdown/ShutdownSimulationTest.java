@@ -25,6 +25,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CompletionStage;
 import java.util.stream.IntStream;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.ExtendWith;
 
@@ -171,6 +172,7 @@ class ShutdownSimulationTest {
         });
   }
 
+  @Tag("slow")
   @Test
   void theOrderSurvivesAnElectionAndLostResponses() {
     forEachSeed(

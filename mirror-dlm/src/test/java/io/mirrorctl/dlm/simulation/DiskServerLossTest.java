@@ -12,6 +12,7 @@ import java.time.Duration;
 import java.util.List;
 import java.util.Set;
 import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.ExtendWith;
 
@@ -112,6 +113,7 @@ class DiskServerLossTest {
     assertThat(isInSync(disk)).isTrue();
   }
 
+  @Tag("slow")
   @Test
   void theLastCopyIsKeptUntilAReturningDiskIsRebuilt() {
     shutDown(otherDisks);

@@ -5,10 +5,10 @@ import static org.assertj.core.api.Assertions.assertThat;
 import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.core.env.Timeouts;
 import io.mirrorctl.planted.PlantedBug;
+import io.mirrorctl.planted.PlantsBugs;
 import java.io.IOException;
 import java.time.Duration;
 import org.junit.jupiter.api.BeforeEach;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.ExtendWith;
 
@@ -61,7 +61,7 @@ class HungDiskServerTest {
     assertThat(servesWithin(Duration.ofSeconds(2))).isTrue();
   }
 
-  @Tag("slow")
+  @PlantsBugs
   @Test
   void aProbeOfASilentDiskIsFound() throws Exception {
     PlantedBug.of(

@@ -9,6 +9,7 @@ import java.time.Duration;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import java.util.function.BooleanSupplier;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.ExtendWith;
 
@@ -160,6 +161,7 @@ class HungDiskSimulationTest {
    * One disk must stay. The simulation checks that no membership change overtakes its writes. The
    * risk arises only if the nodes time out almost simultaneously, so several schedules are tried.
    */
+  @Tag("slow")
   @Test
   void theLastDiskIsAwaitedWhenEachDiskHangsForADifferentNode() throws IOException {
     for (long seed = 0; seed < 4; seed++) {

@@ -149,6 +149,7 @@ class PartitionSimulationTest {
     }
   }
 
+  @Tag("slow")
   @Test
   void theSideWithMoreClientsKeepsTheArray() throws IOException {
     start(2, 2);
@@ -185,6 +186,7 @@ class PartitionSimulationTest {
     assertHeals();
   }
 
+  @Tag("slow")
   @Test
   void oneChangeFailsBothDisksOfTheLosingSide() throws IOException {
     start(3, 3);

@@ -78,6 +78,7 @@ class PathLossSimulationTest {
     assertThat(host.incarnation()).as("the node has not halted").containsSame(incarnation);
   }
 
+  @Tag("slow")
   @Test
   void theOtherNodesResumeWithinFiveSecondsAndNoDiskIsFailed() {
     cut(List.of(host), List.of(disk));

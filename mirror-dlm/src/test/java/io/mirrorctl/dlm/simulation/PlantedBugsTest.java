@@ -5,6 +5,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.planted.PlantedBug;
 import io.mirrorctl.planted.PlantedClasses;
+import io.mirrorctl.planted.PlantsBugs;
 import io.mirrorctl.planted.SeedSearch;
 import java.io.IOException;
 import java.nio.file.Files;
@@ -76,7 +77,7 @@ class PlantedBugsTest {
         : PlantedBugs.ALL.stream().filter(bug -> wanted.matcher(bug.name()).find());
   }
 
-  @Tag("slow")
+  @PlantsBugs
   @ParameterizedTest
   @MethodSource("bugs")
   void isFound(PlantedBug bug) throws Exception {

@@ -3,9 +3,9 @@ package io.mirrorctl.dlm.simulation;
 import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.dlm.member.MembershipRun;
 import io.mirrorctl.planted.PlantedBug;
+import io.mirrorctl.planted.PlantsBugs;
 import io.mirrorctl.planted.SeedSearch;
 import java.util.List;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.extension.ExtendWith;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
@@ -14,7 +14,7 @@ import org.junit.jupiter.params.provider.MethodSource;
  * Checks that simulation runs of the membership alone detect planted bugs that accept a death that
  * no fence agent has confirmed.
  */
-@Tag("slow")
+@PlantsBugs
 @ExtendWith(SuppressLogging.class)
 class PlantedFencingBugsTest {
   private static final int SEEDS = 600;

@@ -2,16 +2,16 @@ package io.mirrorctl.dlm.simulation;
 
 import io.mirrorctl.dlm.lock.LockSimulationRun;
 import io.mirrorctl.planted.PlantedBug;
+import io.mirrorctl.planted.PlantsBugs;
 import io.mirrorctl.planted.SeedSearch;
 import java.util.List;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
 
 /**
  * Checks that simulation runs of a lockspace detect planted bugs in the locks that a node retains.
  */
-@Tag("slow")
+@PlantsBugs
 class PlantedLockBugsTest {
   private static final int SEEDS = 2000;
 

@@ -1,12 +1,12 @@
 package io.mirrorctl.dlm.simulation;
 
 import io.mirrorctl.planted.PlantedBug;
+import io.mirrorctl.planted.PlantsBugs;
 import java.io.IOException;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
 /** Planted bugs in the resolution of partitions, which {@link PartitionSimulationTest} detects. */
-@Tag("slow")
+@PlantsBugs
 class PlantedPartitionBugsTest {
   private static final String RULE = "dlm/cluster/PartitionRule";
   private static final String RESOLVER = "dlm/cluster/PartitionResolver";

@@ -1,11 +1,11 @@
 package io.mirrorctl.dlm.simulation;
 
 import io.mirrorctl.planted.PlantedBug;
-import org.junit.jupiter.api.Tag;
+import io.mirrorctl.planted.PlantsBugs;
 import org.junit.jupiter.api.Test;
 
 /** Verifies that scripted schedules detect a gap between the check of a disk and its removal. */
-@Tag("slow")
+@PlantsBugs
 class PlantedRemovalBugsTest {
   private static final String GUARD = "core/array/internal/management/RemovalGuard";
   private static final String SCHEDULES = "dlm.simulation.RemovalSimulationTest#";

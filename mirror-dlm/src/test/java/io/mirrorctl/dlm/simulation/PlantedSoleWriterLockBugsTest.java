@@ -1,12 +1,12 @@
 package io.mirrorctl.dlm.simulation;
 
 import io.mirrorctl.planted.PlantedBug;
+import io.mirrorctl.planted.PlantsBugs;
 import java.io.IOException;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
 /** Planted bugs in the locks of a sole writer, which {@link SoleWriterSimulationTest} detects. */
-@Tag("slow")
+@PlantsBugs
 class PlantedSoleWriterLockBugsTest {
   private static final String LOCKS = "dlm/cluster/SoleWriterLocks";
   private static final String SCHEDULES = "dlm.simulation.SoleWriterSimulationTest#";

@@ -1,14 +1,14 @@
 package io.mirrorctl.dlm.simulation;
 
 import io.mirrorctl.planted.PlantedBug;
+import io.mirrorctl.planted.PlantsBugs;
 import java.util.stream.Stream;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.Arguments;
 import org.junit.jupiter.params.provider.MethodSource;
 
 /** Verifies that scripted schedules detect bugs in the handling of spares. */
-@Tag("slow")
+@PlantsBugs
 class PlantedSpareBugsTest {
   private static Arguments bug(
       String name,

@@ -1,15 +1,15 @@
 package io.mirrorctl.dlm.simulation;
 
 import io.mirrorctl.planted.PlantedBug;
+import io.mirrorctl.planted.PlantsBugs;
 import java.util.stream.Stream;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.Arguments;
 import org.junit.jupiter.params.provider.MethodSource;
 
 /** Verifies that scripted schedules detect bugs in the handling of stopped and dead hosts. */
-@Tag("slow")
+@PlantsBugs
 class PlantedStopBugsTest {
   static Stream<Arguments> bugs() {
     return Stream.of(

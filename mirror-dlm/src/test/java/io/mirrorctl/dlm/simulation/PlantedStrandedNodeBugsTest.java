@@ -1,12 +1,12 @@
 package io.mirrorctl.dlm.simulation;
 
 import io.mirrorctl.planted.PlantedBug;
+import io.mirrorctl.planted.PlantsBugs;
 import java.io.IOException;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
 /** Planted bugs in the handover of an array, which {@link StrandedNodeSimulationTest} detects. */
-@Tag("slow")
+@PlantsBugs
 class PlantedStrandedNodeBugsTest {
   private static final String HANDOVER = "dlm/cluster/StrandedNodeHandover";
   private static final String SCHEDULES = "dlm.simulation.StrandedNodeSimulationTest#";

@@ -2,15 +2,15 @@ package io.mirrorctl.dlm.simulation;
 
 import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.planted.PlantedBug;
+import io.mirrorctl.planted.PlantsBugs;
 import java.util.stream.Stream;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.extension.ExtendWith;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.Arguments;
 import org.junit.jupiter.params.provider.MethodSource;
 
 /** Plants bugs that each remove one of the rules under which volumes remove and start files. */
-@Tag("slow")
+@PlantsBugs
 @ExtendWith(SuppressLogging.class)
 class PlantedVolumeBugsTest {
   private static final String VOLUME = "dlm/volume/";

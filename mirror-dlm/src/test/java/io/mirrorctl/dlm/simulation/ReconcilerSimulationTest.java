@@ -7,6 +7,7 @@ import java.io.IOException;
 import java.time.Duration;
 import java.util.function.BooleanSupplier;
 import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.ExtendWith;
 
@@ -33,6 +34,7 @@ class ReconcilerSimulationTest {
         () -> world.hosts().stream().allMatch(SimulatedHost::hasServed));
   }
 
+  @Tag("slow")
   @Test
   void aStopOvertakesAnAssembly() {
     host.kill();
@@ -45,6 +47,7 @@ class ReconcilerSimulationTest {
     assertStaysStoppedWhenTheDisksReturn();
   }
 
+  @Tag("slow")
   @Test
   void aStopEndsTheRetries() {
     host.kill();

@@ -3,13 +3,13 @@ package io.mirrorctl.dlm.simulation;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.planted.PlantedBug;
+import io.mirrorctl.planted.PlantsBugs;
 import io.mirrorctl.planted.SeedSearch;
 import java.util.List;
 import java.util.Objects;
 import java.util.Optional;
 import java.util.function.BiFunction;
 import java.util.stream.LongStream;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
@@ -62,7 +62,7 @@ class ReservedDiskSimulationTest {
     return PlantedBug.of(name, "core/block/" + file, original, replacement);
   }
 
-  @Tag("slow")
+  @PlantsBugs
   @ParameterizedTest
   @MethodSource("bugs")
   void isFound(PlantedBug bug) throws Exception {

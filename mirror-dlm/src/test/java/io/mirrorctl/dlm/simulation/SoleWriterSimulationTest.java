@@ -16,6 +16,7 @@ import java.util.concurrent.CompletableFuture;
 import java.util.function.BooleanSupplier;
 import java.util.function.Function;
 import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.ExtendWith;
 
@@ -212,6 +213,7 @@ class SoleWriterSimulationTest {
     makeSoleWriter(first);
   }
 
+  @Tag("slow")
   @Test
   void twoBusyWritersDoNotPassTheArrayBackAndForth() {
     makeSoleWriter(first);

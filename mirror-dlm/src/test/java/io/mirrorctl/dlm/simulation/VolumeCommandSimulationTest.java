@@ -20,6 +20,7 @@ import java.util.Optional;
 import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
 import java.util.stream.LongStream;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.ExtendWith;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -66,6 +67,7 @@ class VolumeCommandSimulationTest {
     assertThat(world.simulation().time().minus(start)).isLessThan(Duration.ofSeconds(2));
   }
 
+  @Tag("slow")
   @Test
   void volumesGoToTheEmptiestPoolsUpToTheLimit() throws IOException {
     SimulatedVolumes world = SimulatedVolumes.singleHost(Seeds.first(), 3);
@@ -124,6 +126,7 @@ class VolumeCommandSimulationTest {
     assertThat(world.files()).hasSize(2);
   }
 
+  @Tag("slow")
   @ParameterizedTest
   @MethodSource("seeds")
   void aDeleteReachesThePoolAndTheNodeThatWereDown(long seed) throws IOException {

@@ -12,6 +12,7 @@ import io.mirrorctl.dlm.volume.VolumeReport.StrayFile;
 import io.mirrorctl.dlm.volume.VolumeReport.StrayKind;
 import io.mirrorctl.dlm.volume.VolumeReport.WaitKind;
 import io.mirrorctl.planted.PlantedBug;
+import io.mirrorctl.planted.PlantsBugs;
 import java.io.IOException;
 import java.time.Duration;
 import java.util.Collections;
@@ -61,6 +62,7 @@ class VolumeMaintenanceSimulationTest {
     world.verify("v");
   }
 
+  @Tag("slow")
   @Test
   void nodesThatRunDifferentVolumesRebuildTwoAtATime() throws IOException {
     world.setSyncSpeed(new SyncSpeed(16 << 10, 16 << 10));
@@ -176,8 +178,8 @@ class VolumeMaintenanceSimulationTest {
     }
   }
 
+  @PlantsBugs
   @Test
-  @Tag("slow")
   void findsAVolumeWithoutAMaintainer() throws Exception {
     PlantedBug.of(
             "volume-maintainer: only the coordinator replaces lost copies",
@@ -189,8 +191,8 @@ class VolumeMaintenanceSimulationTest {
             "the new copy exists");
   }
 
+  @PlantsBugs
   @Test
-  @Tag("slow")
   void findsAThirdRebuild() throws Exception {
     PlantedBug.of(
             "volume-rebuild-turn: a node does not check the limit of rebuilds under the lock",
@@ -201,8 +203,8 @@ class VolumeMaintenanceSimulationTest {
             TEST + "nodesThatRunDifferentVolumesRebuildTwoAtATime", "concurrent rebuilds");
   }
 
+  @PlantsBugs
   @Test
-  @Tag("slow")
   void findsAHiddenNamesake() throws Exception {
     PlantedBug.of(
             "volume-hidden-namesake: an unavailable pool counts as free of namesakes",

@@ -16,6 +16,7 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
 import java.util.UUID;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.ExtendWith;
 
@@ -80,6 +81,7 @@ class VolumeRecoverySimulationTest {
     world.awaitTidy();
   }
 
+  @Tag("slow")
   @Test
   void noIntermediateStateOfZooKeeperLosesData() throws IOException {
     List<SimulatedZooKeeperBackup> backups = new ArrayList<>();
@@ -244,6 +246,7 @@ class VolumeRecoverySimulationTest {
     world.awaitTidy();
   }
 
+  @Tag("slow")
   @Test
   void anOldCopyOfAPoolIsNeverServed() throws IOException {
     var _ = world.create("v", "h1:p", "h2:p");
@@ -263,6 +266,7 @@ class VolumeRecoverySimulationTest {
     world.verify("v");
   }
 
+  @Tag("slow")
   @Test
   void twoOfThreeHostsStartEveryVolume() throws IOException {
     var _ = world.create("a", "h1:p", "h2:p");

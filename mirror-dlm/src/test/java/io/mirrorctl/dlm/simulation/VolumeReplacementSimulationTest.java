@@ -19,6 +19,7 @@ import java.util.Set;
 import java.util.TreeSet;
 import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.ExtendWith;
 
@@ -100,6 +101,7 @@ class VolumeReplacementSimulationTest {
     assertThat(world.poolsOf(array)).containsExactly("h1:p", "h2:p", "h3:p");
   }
 
+  @Tag("slow")
   @Test
   void aStaleCopyDoesNotStartInPlaceOfOneWithADamagedSuperblock() throws IOException {
     world.setReplaceAfter(Optional.empty());
@@ -126,6 +128,7 @@ class VolumeReplacementSimulationTest {
     host.verify("v");
   }
 
+  @Tag("slow")
   @Test
   void aLostHostIsReplacedTwoVolumesAtATime() throws IOException {
     world.setSyncSpeed(SLOW);
@@ -184,6 +187,7 @@ class VolumeReplacementSimulationTest {
     world.verify("v");
   }
 
+  @Tag("slow")
   @Test
   void theNewFileIsDiscardedIfTheOldOneIsReAddedFirst() throws IOException {
     UUID array = createAndLoseFirstPool();
@@ -200,6 +204,7 @@ class VolumeReplacementSimulationTest {
     world.verify("v");
   }
 
+  @Tag("slow")
   @Test
   void theSourceMayFailDuringTheRebuild() throws IOException {
     world.setSyncSpeed(SLOW);
@@ -215,6 +220,7 @@ class VolumeReplacementSimulationTest {
     world.verify("v");
   }
 
+  @Tag("slow")
   @Test
   void aReplacementThatIsLostIsReplacedToo() throws IOException {
     world.setSyncSpeed(SLOW);
@@ -252,6 +258,7 @@ class VolumeReplacementSimulationTest {
     host.awaitTidy();
   }
 
+  @Tag("slow")
   @Test
   void aReplacedFileIsKeptWhileTheCurrentCopiesAreLost() throws IOException {
     UUID array = createAndLoseFirstPool();
@@ -314,6 +321,7 @@ class VolumeReplacementSimulationTest {
     return remover.join();
   }
 
+  @Tag("slow")
   @Test
   void theLateRemovalOfAnExpelledNodeIsRefused() throws IOException {
     SimulatedVolumeNode remover = pauseBeforeRemovalAndLoseACopy();

@@ -7,6 +7,7 @@ import com.google.common.primitives.Longs;
 import io.mirrorctl.core.Seeds;
 import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.dlm.simulation.WholeClusterSimulation.RunResult;
+import io.mirrorctl.tiers.Shard;
 import java.util.List;
 import java.util.stream.LongStream;
 import org.junit.jupiter.api.Tag;
@@ -16,30 +17,33 @@ import org.junit.jupiter.api.extension.ExtendWith;
 @ExtendWith(SuppressLogging.class)
 class WholeClusterSimulationTest {
   private static final int SEEDS = 700;
+  private static final int QUICK_SEEDS = 2;
 
   private static RunResult run(long seed) {
     return WholeClusterSimulation.run(SimulationProfile.of(seed), seed);
   }
 
   @Test
+  void nothingIsLostInTheFirstRuns() {
+    nothingIsLost(LongStream.rangeClosed(Seeds.first() + 1, Seeds.first() + QUICK_SEEDS));
+  }
+
+  @Tag("slow")
+  @Test
   void nothingIsLost() {
     // Consecutive seeds select consecutive profiles, so each profile runs at least once.
     int runs = Math.max(SimulationProfile.ALL.size(), Seeds.count(SEEDS));
-    nothingIsLost(Seeds.first() + 1, Seeds.first() + runs);
+    nothingIsLost(LongStream.rangeClosed(Seeds.first() + QUICK_SEEDS + 1, Seeds.first() + runs));
   }
 
   @Tag("nightly")
   @Test
   void nothingIsLostInThousandsOfRuns() {
-    nothingIsLost(SEEDS + 1, 20_000);
+    nothingIsLost(Shard.current().range(SEEDS + 1, 20_001));
   }
 
-  private static void nothingIsLost(long first, long last) {
-    List<RunResult> results =
-        LongStream.rangeClosed(first, last)
-            .parallel()
-            .mapToObj(WholeClusterSimulationTest::run)
-            .toList();
+  private static void nothingIsLost(LongStream seeds) {
+    List<RunResult> results = seeds.parallel().mapToObj(WholeClusterSimulationTest::run).toList();
     assertAll(
         results.stream()
             .map(result ->

@@ -2,15 +2,15 @@ package io.mirrorctl.dlm.upgrade;
 
 import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.planted.PlantedBug;
+import io.mirrorctl.planted.PlantsBugs;
 import java.util.stream.Stream;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.extension.ExtendWith;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.Arguments;
 import org.junit.jupiter.params.provider.MethodSource;
 
 /** Plants bugs that each remove one rule by which hosts take turns to upgrade. */
-@Tag("slow")
+@PlantsBugs
 @ExtendWith(SuppressLogging.class)
 class PlantedUpgradeBugsTest {
   private static final String TAKER = "dlm/upgrade/TurnTaker";

@@ -22,6 +22,7 @@ import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.function.BooleanSupplier;
 import java.util.stream.IntStream;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.ExtendWith;
 
@@ -198,6 +199,7 @@ class UpgradeSimulationTest {
   }
 
   /** The verdict is always favorable here, so only the reservation keeps the hosts apart. */
+  @Tag("slow")
   @Test
   void theTurnSurvivesLostResponsesRestartsOfZooKeeperAndOfTheCommand() {
     forEachSeed(

@@ -6,8 +6,10 @@ import static org.awaitility.Awaitility.await;
 import io.mirrorctl.core.TestTimeout;
 import java.time.Duration;
 import java.util.List;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
+@Tag("slow")
 class ChildJvmTest {
   /** A program that prints its PID, or the PID of a stopped child of its own, and then waits. */
   static final class Waiting {

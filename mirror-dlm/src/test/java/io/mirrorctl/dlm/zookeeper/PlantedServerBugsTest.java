@@ -1,11 +1,11 @@
 package io.mirrorctl.dlm.zookeeper;
 
 import io.mirrorctl.planted.PlantedBug;
-import org.junit.jupiter.api.Tag;
+import io.mirrorctl.planted.PlantsBugs;
 import org.junit.jupiter.api.Test;
 
 /** Plants bugs in the rules that keep a ZooKeeper server from voting without its data. */
-@Tag("slow")
+@PlantsBugs
 class PlantedServerBugsTest {
   private static final String TEST = "dlm.zookeeper.DamagedServerTest#";
   private static final String ELECTED = "the stale server was elected";

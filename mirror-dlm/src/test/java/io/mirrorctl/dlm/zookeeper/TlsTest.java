@@ -91,6 +91,7 @@ class TlsTest {
     return failure.orTimeout(TIMEOUT.toSeconds(), TimeUnit.SECONDS).join();
   }
 
+  @Tag("slow")
   @Test
   void aSessionWorksOverTls() {
     ZooKeeperStore store = connect();

@@ -107,6 +107,7 @@ class ZooKeeperConnectorTest {
         .contains("no-such-host.invalid:2181: unknown host");
   }
 
+  @Tag("slow")
   @Test
   void aServerThatAcceptsConnectionsButNeverRespondsIsNamed() throws Exception {
     try (var silent = new ServerSocket(0)) {
@@ -154,6 +155,7 @@ class ZooKeeperConnectorTest {
     }
   }
 
+  @Tag("slow")
   @Test
   void twoRootsOfOneEnsembleAreIndependent() {
     ZooKeeperStore one = sessions.connect(options());
@@ -286,6 +288,7 @@ class ZooKeeperConnectorTest {
     }
   }
 
+  @Tag("slow")
   @Test
   void aRejectionIsReportedWithTheServersMessage(@TempDir Path data) throws Exception {
     try (var strict = StandaloneServer.open(data, List.of("enforceQuota=true"))) {

@@ -18,10 +18,12 @@ import java.nio.file.Path;
 import java.util.List;
 import java.util.Optional;
 import java.util.UUID;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /** Tests a host that has an array attached and dies without closing its connection. */
+@Tag("slow")
 class DeadHostTest {
   private static final ExclusiveClientAttachLock.Client H1 =
       new ExclusiveClientAttachLock.Client(new UUID(1, 1), "h1");

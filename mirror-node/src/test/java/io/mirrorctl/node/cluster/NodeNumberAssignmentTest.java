@@ -133,6 +133,7 @@ class NodeNumberAssignmentTest {
     assertThat(store.children("/").join()).hasSize(2);
   }
 
+  @Tag("slow")
   @Test
   void aNumberIsNotReusedIfItsNodeIsUpAwaitsTakeoverOrMayBeRestarting() throws Exception {
     claimAll();

@@ -69,6 +69,7 @@ class LostRecordsTest extends MultiNodeFixture {
     }
   }
 
+  @Tag("slow")
   @Test
   void aLunWhoseRecordIsLostIsRefusedByAllHeadsUntilAnOperatorAcceptsThat() throws Exception {
     UUID array;

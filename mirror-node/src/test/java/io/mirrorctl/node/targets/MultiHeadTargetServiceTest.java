@@ -17,6 +17,7 @@ import java.util.OptionalInt;
 import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.atomic.AtomicBoolean;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
 /** Tests how heads change their targets and apply the changes of other heads. */
@@ -87,6 +88,7 @@ class MultiHeadTargetServiceTest extends MultiNodeFixture {
   }
 
   /** ZooKeeper limits the size of a record. */
+  @Tag("slow")
   @Test
   void aRegistrationIsRefusedWhenTheRecordIsFullAndOthersContinue() throws Exception {
     try (var node = new MultiHeadTestNode(server, 1)) {
@@ -145,6 +147,7 @@ class MultiHeadTargetServiceTest extends MultiNodeFixture {
     }
   }
 
+  @Tag("slow")
   @Test
   void theHeadThatMapsAnArrayIsItsMasterHoweverSoonOthersLearnOfIt() throws Exception {
     // This node would be the first to take a LUN that has no master.

@@ -13,6 +13,7 @@ import java.util.Set;
 import java.util.UUID;
 import java.util.random.RandomGenerator.SplittableGenerator;
 import java.util.stream.IntStream;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
 class ReleasedLunNumbersTest {
@@ -32,6 +33,7 @@ class ReleasedLunNumbersTest {
   }
 
   /** Every night, a new array is mapped and unmapped while one host stays connected. */
+  @Tag("slow")
   @Test
   void numbersAreNotExhaustedByYearsOfNightlyMappings() {
     ReleasedLunNumbers numbers = ReleasedLunNumbers.NONE;
@@ -55,6 +57,7 @@ class ReleasedLunNumbersTest {
   }
 
   /** Hosts keep the disks that they have seen open until they log out. */
+  @Tag("slow")
   @Test
   void noHostEverReachesAnUnintendedArray() {
     for (int seed = 0; seed < Seeds.count(50); seed++) {

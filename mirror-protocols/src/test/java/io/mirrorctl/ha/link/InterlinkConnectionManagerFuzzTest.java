@@ -27,9 +27,11 @@ import java.util.Optional;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.DynamicTest;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.TestFactory;
 
 /** Fuzzes the data that the other head sends. */
+@Tag("slow")
 class InterlinkConnectionManagerFuzzTest {
   private static final int LENGTH = 100;
 

@@ -179,6 +179,7 @@ class InterlinkConnectionManagerTest {
     assertThat(second.readers.subList(1, 10)).containsOnly(second.readers.get(1));
   }
 
+  @Tag("slow")
   @Test
   void dataOfEachLengthArePushedAndPulledWhole() {
     keepConnected();
@@ -248,6 +249,7 @@ class InterlinkConnectionManagerTest {
         .isEqualTo(InterlinkRequestResult.INVALID);
   }
 
+  @Tag("slow")
   @Test
   void aHeadThatAccessesABufferWithoutPermissionIsDisconnected() {
     var ended = new ConcurrentLinkedQueue<InterlinkRequestResult>();
@@ -269,6 +271,7 @@ class InterlinkConnectionManagerTest {
     assertThat(ended).hasSize(4).containsOnly(InterlinkRequestResult.DISCONNECTED);
   }
 
+  @Tag("slow")
   @Test
   void pendingTransfersCompleteOnceBeforeABrokenLinkIsDown() {
     InterlinkSession there = second.connected();

@@ -26,6 +26,7 @@ import org.junit.jupiter.api.io.TempDir;
 /**
  * Verifies that a link that fails repeatedly, with commands and data in flight, leaks no resources.
  */
+@Tag("slow")
 class InterlinkFlapsTest {
   private static final int LENGTH = 1 << 20;
 
@@ -46,7 +47,6 @@ class InterlinkFlapsTest {
 
   @TempDir Path dir;
 
-  @Tag("slow")
   @Test
   void tenLinkFailuresLeakNothing() throws Exception {
     flap(10);
@@ -92,11 +92,12 @@ class InterlinkFlapsTest {
         assertThat(first.threads.getActiveCount()).isEqualTo(IDLE_THREADS);
         assertThat(second.threads.getActiveCount()).isEqualTo(IDLE_THREADS);
       });
-      SOON.untilAsserted(() -> {
-        // A collection is the only way to verify that nothing references the sessions' buffers.
-        System.gc();
-        assertThat(sessions).allMatch(session -> session.refersTo(null));
-      });
+      SOON.pollInterval(Duration.ofSeconds(1))
+          .untilAsserted(() -> {
+            // A collection is the only way to verify that nothing references the sessions' buffers.
+            System.gc();
+            assertThat(sessions).allMatch(session -> session.refersTo(null));
+          });
     }
     SOON.untilAsserted(() -> assertThat(sockets()).isLessThanOrEqualTo(before + JVM_DESCRIPTORS));
     // Earlier tests may still release some of these resources.

@@ -6,13 +6,13 @@ import com.google.common.util.concurrent.Uninterruptibles;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.simulation.Simulation;
 import io.mirrorctl.planted.PlantedBug;
+import io.mirrorctl.planted.PlantsBugs;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.LinkedBlockingQueue;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
@@ -108,7 +108,7 @@ class InterlinkFrameReaderTest implements InterlinkFrameReader.Source {
     assertThat(ends).as("ends").isOne();
   }
 
-  @Tag("slow")
+  @PlantsBugs
   @ParameterizedTest
   @CsvSource(
       delimiter = '|',

@@ -12,6 +12,7 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.Optional;
 import org.junit.jupiter.api.BeforeAll;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
@@ -77,6 +78,7 @@ class LinkCertificatesTest {
         "the peer does not accept this head's certificate");
   }
 
+  @Tag("slow")
   @Test
   void aCertificateOfAForeignAuthorityIsRejected() throws Exception {
     checkRefused(

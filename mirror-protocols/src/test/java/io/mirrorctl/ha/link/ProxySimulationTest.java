@@ -1,7 +1,9 @@
 package io.mirrorctl.ha.link;
 
 import io.mirrorctl.planted.PlantedBug;
+import io.mirrorctl.planted.PlantsBugs;
 import io.mirrorctl.planted.SeedSearch;
+import io.mirrorctl.tiers.Shard;
 import java.io.IOException;
 import java.util.List;
 import org.junit.jupiter.api.Tag;
@@ -27,7 +29,7 @@ class ProxySimulationTest {
   @Tag("nightly")
   @Test
   void noOldWriteOverwritesANewerOneInThousandsOfRuns() throws IOException {
-    for (long seed = 1000; seed < 4000; seed++) {
+    for (long seed : Shard.current().range(1000, 4000).toArray()) {
       new ProxySimulation(seed).run();
     }
   }
@@ -51,7 +53,7 @@ class ProxySimulationTest {
             "(begun || remainingValidityNanos() > 0)"));
   }
 
-  @Tag("slow")
+  @PlantsBugs
   @ParameterizedTest
   @MethodSource("bugs")
   void aMissingRuleIsNoticed(PlantedBug bug) throws Exception {

@@ -16,6 +16,7 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.Random;
 import java.util.concurrent.atomic.AtomicLong;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
 /** Unit tests of the client's small components. */
@@ -41,6 +42,7 @@ class ClientComponentsTest {
     assertThat(writes.exist()).isFalse();
   }
 
+  @Tag("slow")
   @Test
   void coverageAgreesWithOneFlagForEachByte() throws Exception {
     for (int seed = 0; seed < 2000; seed++) {

@@ -370,6 +370,7 @@ class ClientHandshakeTest {
     }
   }
 
+  @Tag("slow")
   @Test
   void everyDamagedNegotiationEndsInAnExportOrAnException() throws Exception {
     damaged(0, 2_000);

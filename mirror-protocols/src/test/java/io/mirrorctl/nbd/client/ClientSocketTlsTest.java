@@ -28,6 +28,7 @@ import javax.net.ssl.SSLEngine;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
@@ -141,6 +142,7 @@ class ClientSocketTlsTest {
     assertThat(clientEngine.getSession().getCipherSuite()).isEqualTo("TLS_AES_128_GCM_SHA256");
   }
 
+  @Tag("slow")
   @Test
   void keysAreUpdatedAndRepliesAreReadWhileTheSocketIsFull() throws Exception {
     ByteBuffer data = bytes(LONG, 2);
@@ -160,6 +162,7 @@ class ClientSocketTlsTest {
     assertThat(receive(10)).isEqualTo(bytes(10, 3));
   }
 
+  @Tag("slow")
   @Test
   void aLongReplyArrivesInPiecesOfAnySize() throws Exception {
     ByteBuffer data = bytes(LONG, 4);

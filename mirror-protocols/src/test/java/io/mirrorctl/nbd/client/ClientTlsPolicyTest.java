@@ -32,6 +32,7 @@ import java.util.Optional;
 import org.awaitility.Awaitility;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeAll;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
@@ -154,6 +155,7 @@ class ClientTlsPolicyTest {
     }
   }
 
+  @Tag("slow")
   @Test
   void anotherNameOfAListedAddressIsCovered() throws Exception {
     String listed = InetAddresses.toAddrString(InetAddress.getByName("localhost"));

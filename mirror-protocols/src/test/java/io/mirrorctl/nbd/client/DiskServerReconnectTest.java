@@ -27,6 +27,7 @@ import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
 import org.awaitility.Awaitility;
 import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
@@ -155,6 +156,7 @@ class DiskServerReconnectTest {
    * The client's request has already arrived, so no retransmission can reveal that the server is
    * unreachable.
    */
+  @Tag("slow")
   @Test
   void anUnreachableServerIsDetectedWhileAReplyIsPending() throws Exception {
     try (OtherHost host = OtherHost.start()) {

@@ -47,6 +47,7 @@ import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CountDownLatch;
 import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.extension.ExtendWith;
@@ -182,6 +183,7 @@ class EndedIncarnationTest {
     return new Assembled(node, array, List.of(first, second), members);
   }
 
+  @Tag("slow")
   @Test
   void aHaltedNodeWaitsForAWriteOnASlowServer() throws Exception {
     Assembled cluster = assemble();

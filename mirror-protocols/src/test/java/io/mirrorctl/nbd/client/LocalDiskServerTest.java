@@ -41,6 +41,7 @@ import java.util.OptionalInt;
 import java.util.UUID;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeAll;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
@@ -144,6 +145,7 @@ class LocalDiskServerTest {
     assertThat(socket()).doesNotExist();
   }
 
+  @Tag("slow")
   @Test
   void aPoolIsChangedOverTlsAndItsFilesUseTheSocket() throws Exception {
     Path files = Files.createDirectory(directory.resolve("pool"));

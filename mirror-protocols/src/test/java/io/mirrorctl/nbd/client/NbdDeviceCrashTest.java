@@ -47,6 +47,7 @@ class NbdDeviceCrashTest {
     void run(Random random) throws Exception;
   }
 
+  @Tag("slow")
   @Test
   void aServerThatLosesItsCacheIsNotMistakenForOneThatKeptIt() throws Exception {
     assertThat(overAFakeServer(1, 12)).isPositive();

@@ -7,6 +7,7 @@ import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.nbd.NbdProtocolConstants;
+import io.mirrorctl.tiers.Shard;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.Arrays;
@@ -215,6 +216,7 @@ class NbdDeviceLossTest extends FakeServerSetup {
 
   private static final int BLOCKS = 16;
 
+  @Tag("slow")
   @Test
   void inEverySequenceTheLossIsReportedExactlyWhenItIsPossible() throws Exception {
     int losses = 0;
@@ -227,8 +229,8 @@ class NbdDeviceLossTest extends FakeServerSetup {
   @Test
   @Tag("nightly")
   void inThousandsOfSequencesTheLossIsReportedExactlyWhenItIsPossible() throws Exception {
-    for (int seed = 1000; seed < 4000; seed++) {
-      int _ = sequence(seed);
+    for (long seed : Shard.current().range(1000, 4000).toArray()) {
+      int _ = sequence((int) seed);
     }
   }
 

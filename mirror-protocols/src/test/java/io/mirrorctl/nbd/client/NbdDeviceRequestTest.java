@@ -28,6 +28,7 @@ import java.util.List;
 import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.atomic.AtomicBoolean;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
 /**
@@ -363,6 +364,7 @@ class NbdDeviceRequestTest extends FakeServerSetup {
 
   // ---- concurrent requests
 
+  @Tag("slow")
   @Test
   void largeRequestsFromManyThreadsAndKindsOfBuffersAreKeptApart() throws Exception {
     SimDisk disk = new SimDisk("large", 256 << 20);

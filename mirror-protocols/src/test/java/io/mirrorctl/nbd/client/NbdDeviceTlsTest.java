@@ -125,6 +125,7 @@ class NbdDeviceTlsTest {
     return server;
   }
 
+  @Tag("slow")
   @Test
   void connectsToNbdkitOverTls() throws Exception {
     NbdUri uri = nbdkit(certificates, "memory", "64M").uri();
@@ -203,6 +204,7 @@ class NbdDeviceTlsTest {
     refused("does not support TLS", secret, certificates.trusting());
   }
 
+  @Tag("slow")
   @Test
   void tlsWorksOverAUnixSocketToo() throws Exception {
     server =

@@ -27,10 +27,12 @@ import java.util.UUID;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.DynamicTest;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.TestFactory;
 import org.slf4j.LoggerFactory;
 
 /** Fuzz tests for the network input of the NBD server and the NBD client. */
+@Tag("slow")
 class NbdFuzzTest {
   /**
    * The peers of the fuzz targets. They are created on demand, because the targets also run without

@@ -2,13 +2,13 @@ package io.mirrorctl.nbd.client;
 
 import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.planted.PlantedBug;
-import org.junit.jupiter.api.Tag;
+import io.mirrorctl.planted.PlantsBugs;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.ExtendWith;
 
 /** Verifies that a test fails when a rule for the requests of an ended incarnation is removed. */
 @ExtendWith(SuppressLogging.class)
-@Tag("slow")
+@PlantsBugs
 class PlantedEndedIncarnationBugsTest {
   private static final String TESTS = "nbd.client.EndedIncarnationTest#";
 

@@ -12,6 +12,7 @@ import java.util.List;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.DynamicTest;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.TestFactory;
 
@@ -37,6 +38,7 @@ class FailoverFuzzTest {
     assertThat(FailoverCodec.encode(record)).isEqualTo(STORED);
   }
 
+  @Tag("slow")
   @TestFactory
   Stream<DynamicTest> requestsAreRefusedOrLeaveAReadableRecord() {
     return FuzzTests.of(FailoverFuzzTest.class);

@@ -28,6 +28,7 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicBoolean;
 import org.awaitility.Awaitility;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
@@ -92,6 +93,7 @@ class AttachedClientTest {
   }
 
   /** The array changes hands through another node while this one is paused. */
+  @Tag("slow")
   @Test
   void theClaimDecidesWhichHostIsDisplacedAndNotTheConnectedSession() throws Exception {
     var next = new ExclusiveClientAttachLock.Client(new UUID(2, 2), "h2");

@@ -21,6 +21,7 @@ import io.mirrorctl.nbd.client.NonBlockingNbdConnection;
 import io.mirrorctl.nbd.failover.FailoverReply;
 import io.mirrorctl.nbd.failover.FailoverRequest;
 import io.mirrorctl.planted.PlantedBug;
+import io.mirrorctl.planted.PlantsBugs;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.time.Duration;
@@ -92,6 +93,7 @@ class FailoverClientsTest {
                 .toList()));
   }
 
+  @Tag("slow")
   @Test
   void aLargeBatchIsAnsweredInOrder() throws Exception {
     List<FailoverRequest> requests =
@@ -174,7 +176,7 @@ class FailoverClientsTest {
     }
   }
 
-  @Tag("slow")
+  @PlantsBugs
   @Test
   void aPlantedUseOfAnOlderNodeIsFound() throws Exception {
     PlantedBug.of(

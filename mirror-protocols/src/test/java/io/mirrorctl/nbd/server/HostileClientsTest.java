@@ -15,6 +15,7 @@ import io.mirrorctl.nbd.Certificates;
 import io.mirrorctl.nbd.NbdProtocolConstants;
 import io.mirrorctl.nbd.NbdTls;
 import io.mirrorctl.nbd.RawClient;
+import io.mirrorctl.tiers.Shard;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.nio.file.Path;
@@ -55,17 +56,19 @@ class HostileClientsTest {
     LOG.setLevel(null);
   }
 
+  @Tag("slow")
   @Test
   @Timeout(TestTimeout.SECONDS)
   void theServerSurvivesManyMalformedStreams() throws Exception {
-    run(Seeds.count(20_000));
+    run(0, Seeds.count(20_000));
   }
 
   @Test
   @Tag("nightly")
   @Timeout(value = 120, unit = TimeUnit.MINUTES)
   void theServerSurvivesAMillionMalformedStreams() throws Exception {
-    run(1_000_000);
+    Shard shard = Shard.current();
+    run((int) shard.start(0, 1_000_000), (int) shard.end(0, 1_000_000));
   }
 
   @Test
@@ -94,14 +97,14 @@ class HostileClientsTest {
     }
   }
 
-  private static void run(int streams) throws Exception {
+  private static void run(int firstSeed, int endSeed) throws Exception {
     try (var threads = Executors.newFixedThreadPool(THREADS)) {
       List<Future<?>> parts = new ArrayList<>();
       for (int part = 0; part < THREADS; part++) {
-        int first = part;
+        int first = firstSeed + part;
         parts.add(
             threads.submit(() -> {
-              sendAndCheck(first, streams);
+              sendAndCheck(first, endSeed);
               return null;
             }));
       }
@@ -111,10 +114,10 @@ class HostileClientsTest {
     }
   }
 
-  private static void sendAndCheck(int first, int streams) throws Exception {
+  private static void sendAndCheck(int first, int endSeed) throws Exception {
     var device = new StrictDevice();
     try (var server = TestServer.start().with("", device)) {
-      for (int seed = first; seed < streams; seed += THREADS) {
+      for (int seed = first; seed < endSeed; seed += THREADS) {
         try {
           sendAndCheck(server, device, new HostileStream(seed));
         } catch (IOException | AssertionError e) {

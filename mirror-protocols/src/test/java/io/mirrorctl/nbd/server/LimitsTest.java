@@ -19,6 +19,7 @@ import java.util.Arrays;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Set;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 
@@ -159,6 +160,7 @@ class LimitsTest {
         .with("vol", disk);
   }
 
+  @Tag("slow")
   @Test
   void aClientThatDoesNotReadItsRepliesIsClosedAndOthersAreServed() throws Exception {
     try (var server = shortTimeoutServer();

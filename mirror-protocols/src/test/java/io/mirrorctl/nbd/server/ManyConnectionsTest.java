@@ -20,6 +20,7 @@ import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.Executors;
 import java.util.concurrent.Future;
 import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 
@@ -282,6 +283,7 @@ class ManyConnectionsTest {
   }
 
   /** Clients perform all of these actions concurrently, and must read back what they wrote. */
+  @Tag("slow")
   @Test
   void everyClientReadsBackItsWrites() throws Exception {
     connect(2);

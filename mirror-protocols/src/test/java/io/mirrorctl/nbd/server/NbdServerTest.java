@@ -25,6 +25,7 @@ import java.util.List;
 import java.util.concurrent.SynchronousQueue;
 import java.util.concurrent.ThreadPoolExecutor;
 import java.util.concurrent.TimeUnit;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
@@ -156,6 +157,7 @@ class NbdServerTest {
     }
   }
 
+  @Tag("slow")
   @Test
   void closedConnectionsLeakNoFileDescriptors() throws Exception {
     var disk = new SimDisk("disk", 4 << 20);

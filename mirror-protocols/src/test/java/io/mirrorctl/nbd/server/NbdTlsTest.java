@@ -27,6 +27,7 @@ import java.util.Random;
 import javax.net.ssl.SSLContext;
 import javax.net.ssl.SSLException;
 import org.junit.jupiter.api.BeforeAll;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
@@ -239,6 +240,7 @@ class NbdTlsTest {
         + pki;
   }
 
+  @Tag("slow")
   @Test
   void libnbdTalksThroughTls() throws Exception {
     try (var server = server(tls(Mode.REQUIRE))) {
@@ -261,6 +263,7 @@ class NbdTlsTest {
     }
   }
 
+  @Tag("slow")
   @Test
   void qemuTalksThroughTlsOverTcp() throws Exception {
     byte[] data = new byte[SIZE];
@@ -299,6 +302,7 @@ class NbdTlsTest {
     }
   }
 
+  @Tag("slow")
   @Test
   void clientsWithoutAValidCertificateAreRejectedIfOneIsRequired() throws Exception {
     NbdTls tls = tls(Mode.REQUIRE).withClientAuthority(certificates.file("ca-cert.pem"));

@@ -3,13 +3,13 @@ package io.mirrorctl.nbd.server;
 import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.core.block.HostPrerequisites;
 import io.mirrorctl.planted.PlantedBug;
-import org.junit.jupiter.api.Tag;
+import io.mirrorctl.planted.PlantsBugs;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.ExtendWith;
 
 /** Verifies that a test fails when a rule by which a pool takes a snapshot is removed. */
 @ExtendWith(SuppressLogging.class)
-@Tag("slow")
+@PlantsBugs
 class PlantedImageBugsTest {
   private static final String DEVICE = "core/pool/PreservingDevice";
   private static final String METADATA = "core/pool/PreservedMetadata";

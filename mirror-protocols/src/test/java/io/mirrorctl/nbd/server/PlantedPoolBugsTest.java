@@ -2,13 +2,13 @@ package io.mirrorctl.nbd.server;
 
 import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.planted.PlantedBug;
-import org.junit.jupiter.api.Tag;
+import io.mirrorctl.planted.PlantsBugs;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.ExtendWith;
 
 /** Verifies that a test fails when a safety rule of pools is removed. */
 @ExtendWith(SuppressLogging.class)
-@Tag("slow")
+@PlantsBugs
 class PlantedPoolBugsTest {
   private static final String POOL = "core/pool/DirectoryPool";
   private static final String LOCAL = "core.pool.DirectoryPoolTest#";

@@ -17,6 +17,7 @@ import io.mirrorctl.nbd.client.NbdClientConfig;
 import io.mirrorctl.nbd.client.NbdDevice;
 import io.mirrorctl.nbd.client.NonBlockingNbdConnection;
 import io.mirrorctl.planted.PlantedBug;
+import io.mirrorctl.planted.PlantsBugs;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.time.Duration;
@@ -26,7 +27,6 @@ import java.util.concurrent.RejectedExecutionException;
 import java.util.concurrent.atomic.AtomicReference;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.AfterEach;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -146,7 +146,7 @@ class TransientFaultReportingTest {
     assertThat(failureOfFlush(SimFault.flushes(IoFailure.MEDIUM))).isEqualTo(IoFailure.MEDIUM);
   }
 
-  @Tag("slow")
+  @PlantsBugs
   @Test
   void plantedBugsAreFound() throws Exception {
     String test = "nbd.server.TransientFaultReportingTest#";

@@ -141,6 +141,7 @@ class ArrayHolderStatusTest {
     assertThat(get("/metrics")).doesNotContain("mirrorctl_array_attached{");
   }
 
+  @Tag("slow")
   @Test
   void allSharingHostsAreShownUntilTheyDetach() throws Exception {
     NbdDevice seven = share(used, 7);

@@ -20,6 +20,7 @@ import org.junit.jupiter.api.io.TempDir;
 import tools.jackson.databind.JsonNode;
 
 /** Tests the commands for snapshots with real nodes, pool servers on XFS and ZooKeeper. */
+@Tag("slow")
 class ClusterSnapshotsTest {
   @TempDir Path directory;
   private VolumeHosts hosts;
@@ -62,7 +63,6 @@ class ClusterSnapshotsTest {
   }
 
   @Test
-  @Tag("slow")
   void aSnapshotStaysInADrainedPoolAndSurvivesTheLossOfItsHost() throws Exception {
     h1.run(0, "snapshot", "db@x");
     h1.run(0, "delete", "db", "--force");

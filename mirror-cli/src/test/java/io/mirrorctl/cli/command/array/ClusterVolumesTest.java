@@ -27,6 +27,7 @@ import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
 
 /** Tests the commands for volumes with real nodes, pool servers and ZooKeeper. */
+@Tag("slow")
 class ClusterVolumesTest {
   @TempDir Path directory;
   private VolumeHosts hosts;
@@ -67,7 +68,6 @@ class ClusterVolumesTest {
   }
 
   @Test
-  @Tag("slow")
   void aReturningPoolIsReAddedAndADrainedOneIsEmptied() throws Exception {
     h1.run(0, "create", "db", "--size=4M");
     h2.awaitCopiesIn("db", "h1:p", "h2:p");
@@ -94,7 +94,6 @@ class ClusterVolumesTest {
   }
 
   @Test
-  @Tag("slow")
   void aLostPoolIsReplacedAndItsFileIsRemovedWhenItReturns() throws Exception {
     h1.stop();
     h1.replacingAfter(Duration.ZERO).start();
@@ -115,7 +114,6 @@ class ClusterVolumesTest {
   }
 
   @Test
-  @Tag("slow")
   void aHostThatMissedADeletionServesTheNewVolumeOfThatName() throws Exception {
     Host h3 = hosts.start("h3", "p");
     UUID old =
@@ -143,7 +141,6 @@ class ClusterVolumesTest {
   }
 
   @Test
-  @Tag("slow")
   void theAdviceOfTargetMapMakesAVolumeCoherent() throws Exception {
     String target = "iqn.2026-01.com.example:shared";
     h1.run(0, "create", "db", "--size=4M");
@@ -185,7 +182,6 @@ class ClusterVolumesTest {
   }
 
   @Test
-  @Tag("slow")
   void createsAndDeletesLeaveNothingBehind() throws Exception {
     assertNothingRemainsOf(3);
   }

@@ -88,6 +88,7 @@ class ClusterWideCheckTest {
     return run;
   }
 
+  @Tag("slow")
   @Test
   void aNodeThatStartsDuringAReAddRaisesNoAlarm() throws Exception {
     NodeDaemon first = start("n1");
@@ -168,6 +169,7 @@ class ClusterWideCheckTest {
     assertThat(stopped.err()).contains("n2", "mirrorctl stop vol");
   }
 
+  @Tag("slow")
   @Test
   void aNodeThatRunsTheArrayUnderAnotherNameIsNamed() throws Exception {
     NodeDaemon n1 = start("n1");
@@ -179,6 +181,7 @@ class ClusterWideCheckTest {
     assertThat(run(0, n1, "stop", "vol", "--forget").err()).contains("n2", "mirrorctl stop alias");
   }
 
+  @Tag("slow")
   @Test
   void createSetsCoherentModeOnlyForAClusteredArrayThatItStarts() throws Exception {
     NodeDaemon n1 = startHead("n1");

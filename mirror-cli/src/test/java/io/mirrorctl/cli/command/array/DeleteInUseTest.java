@@ -41,6 +41,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /** Uses a volume in every way through one node, and tries to delete it through another. */
+@Tag("slow")
 class DeleteInUseTest {
   private static final NbdClientConfig CONFIG =
       NbdClientConfig.DEFAULT.withRetryLimit(Duration.ZERO);
@@ -96,7 +97,6 @@ class DeleteInUseTest {
   }
 
   @Test
-  @Tag("slow")
   void anAttachedVolumeIsNotDeleted() throws Exception {
     try (NbdDevice device = NbdDevice.attach(serving.uri("db"), CONFIG, CLIENT, false, env)) {
       assertRefused();
@@ -182,7 +182,6 @@ class DeleteInUseTest {
   }
 
   @Test
-  @Tag("slow")
   void aLunIsNotDeleted() throws Exception {
     UUID array = MdUuid.parse(serving.detail("db").uuid());
     deleting.run(0, "target", "create", PlainInitiator.TARGET);

@@ -16,6 +16,7 @@ import java.util.stream.Stream;
 import org.awaitility.Awaitility;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
@@ -94,6 +95,7 @@ class DryRunTest {
     succeed("add", "m", next); // The disk is still unused.
   }
 
+  @Tag("slow")
   @Test
   void aDryRunIsRefusedLikeTheRealCommand() throws IOException {
     Path small = rig.file("small", 1 << 20);

@@ -2,7 +2,7 @@ package io.mirrorctl.cli.command.array;
 
 import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.planted.PlantedBug;
-import org.junit.jupiter.api.Tag;
+import io.mirrorctl.planted.PlantsBugs;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.ExtendWith;
 
@@ -10,7 +10,7 @@ import org.junit.jupiter.api.extension.ExtendWith;
  * Verifies that a test fails when a rule that keeps a used volume from being deleted is removed.
  */
 @ExtendWith(SuppressLogging.class)
-@Tag("slow")
+@PlantsBugs
 class PlantedDeletionBugsTest {
   private static final String TEST = "cli.command.array.DeleteInUseTest#";
 

@@ -24,6 +24,7 @@ import java.util.Optional;
 import java.util.concurrent.CopyOnWriteArrayList;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 import tools.jackson.databind.JsonNode;
@@ -57,6 +58,7 @@ class SingleHostSnapshotsTest {
         .toList();
   }
 
+  @Tag("slow")
   @Test
   void aSnapshotKeepsItsDataAndOutlivesItsNodeAndItsVolume() throws Exception {
     List<NodeEvent> events = new CopyOnWriteArrayList<>();

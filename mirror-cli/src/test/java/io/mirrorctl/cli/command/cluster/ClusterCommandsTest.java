@@ -155,6 +155,7 @@ class ClusterCommandsTest {
     }
   }
 
+  @Tag("slow")
   @Test
   void readsAndWritesSendNoRequestsToZooKeeper() throws IOException, InterruptedException {
     assembleOnBoth();
@@ -270,6 +271,7 @@ class ClusterCommandsTest {
     assertThat(read(two)).isEqualTo(random(9));
   }
 
+  @Tag("slow")
   @Test
   void aLostArrayCanBeStartedDegradedWithoutItsMissingDisk() throws IOException {
     loseArrayAndDisk(directory.resolve("away"));
@@ -309,6 +311,7 @@ class ClusterCommandsTest {
     return listening;
   }
 
+  @Tag("slow")
   @Test
   void aStoppedArrayReleasesItsSlotAndTheOtherNodeContinues() throws IOException {
     assembleOnBoth();
@@ -332,6 +335,7 @@ class ClusterCommandsTest {
     one.succeed("grow", "m", "--logical-block-size", "4096");
   }
 
+  @Tag("slow")
   @Test
   void aNodeThatLeavesKeepsOnlyItsUnsharedArrays() throws IOException {
     assembleOnBoth();
@@ -437,6 +441,7 @@ class ClusterCommandsTest {
     assertThat(first.get("incarnation").asLong()).isGreaterThan(2);
   }
 
+  @Tag("slow")
   @Test
   void aNodeThatUsesAnotherZooKeeperIsRefusedWhileTheArrayIsInUse() throws Exception {
     one.succeed("assemble", "m", disks.get(0), disks.get(1));

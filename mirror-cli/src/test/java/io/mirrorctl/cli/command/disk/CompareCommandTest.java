@@ -9,6 +9,7 @@ import io.mirrorctl.core.block.FileDevice;
 import java.io.IOException;
 import java.nio.file.Path;
 import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 import tools.jackson.databind.JsonNode;
@@ -126,6 +127,7 @@ class CompareCommandTest {
     assertThat(json.get("differingBytes").asLong()).isEqualTo(6 << 20);
   }
 
+  @Tag("slow")
   @Test
   void manyRangesAreCountedAndNotAllListed() throws IOException {
     byte[] stripes = new byte[22 << 20];

@@ -10,6 +10,7 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.List;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -25,6 +26,7 @@ class ExamineBitmapCommandTest {
     return KernelFixture.some();
   }
 
+  @Tag("slow")
   @ParameterizedTest
   @MethodSource("fixtures")
   void everySlotOfTheKernelsBitmapsIsShown(KernelFixture fixture) throws IOException {

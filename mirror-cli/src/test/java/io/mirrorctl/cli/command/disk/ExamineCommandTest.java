@@ -13,6 +13,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.TreeMap;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -54,6 +55,7 @@ class ExamineCommandTest {
     return KernelFixture.some();
   }
 
+  @Tag("slow")
   @ParameterizedTest
   @MethodSource("fixtures")
   void aMemberOfTheKernelIsShownAsMdadmShowsIt(KernelFixture fixture) throws IOException {
@@ -75,6 +77,7 @@ class ExamineCommandTest {
     }
   }
 
+  @Tag("slow")
   @ParameterizedTest
   @MethodSource("fixtures")
   void jsonContainsEverySuperblockField(KernelFixture fixture) throws IOException {

@@ -27,6 +27,7 @@ import java.nio.file.attribute.PosixFilePermissions;
 import java.util.Arrays;
 import java.util.List;
 import java.util.Optional;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -377,6 +378,7 @@ class TargetCommandsTest {
             new WantedTarget(DISKS + "2", List.of(), List.of()));
   }
 
+  @Tag("slow")
   @ParameterizedTest
   @CsvSource({"--moved, false", "--moved, true", "--copy, false", "--copy, true"})
   void disksFromElsewhereKeepTheirBlockSizeAndShareAWwidOnlyOnRequest(

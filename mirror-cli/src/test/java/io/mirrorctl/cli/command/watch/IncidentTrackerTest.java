@@ -14,6 +14,7 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
 import java.util.function.Consumer;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
 /** Checks the rules for alerts with seeded schedules of three monitors. */
@@ -62,6 +63,7 @@ class IncidentTrackerTest {
     sim.end("array-degraded", "vol");
   }
 
+  @Tag("slow")
   @Test
   void aPowerCutGivesOneAlertAndOneAllClear() {
     forEachSeed(sim -> {
@@ -174,6 +176,7 @@ class IncidentTrackerTest {
     });
   }
 
+  @Tag("slow")
   @Test
   void theAllClearWaitsForPlannedWorkButNotForever() {
     forEachSeed(sim -> {
@@ -342,6 +345,7 @@ class IncidentTrackerTest {
   }
 
   /** Whatever fails in between, every lasting problem is reported, and the last mail is true. */
+  @Tag("slow")
   @Test
   void noLastingProblemIsLostUnderRandomFaults() {
     forEachSeed(sim -> {

@@ -160,6 +160,7 @@ class LocksAndWhyCommandsTest {
     assertThat(MetricQueries.missing(metrics)).isEmpty();
   }
 
+  @Tag("slow")
   @Test
   void metricsReportTheArraysAndTheClusterAndMatchTheDocumentation() throws Exception {
     List<Path> own = CommandRig.disks(directory, BitmapKind.INTERNAL, "x", "y");

@@ -20,6 +20,7 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
 import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
@@ -55,6 +56,7 @@ class MonitorAlertsTest {
         .untilAsserted(() -> assertThat(Files.readAllLines(mails)).containsExactly(events));
   }
 
+  @Tag("slow")
   @Test
   void eachHookGetsWhatItAsksFor() throws Exception {
     try (NodeRig rig = NodeRig.start(directory)) {

@@ -1,14 +1,14 @@
 package io.mirrorctl.cli.command.watch;
 
 import io.mirrorctl.planted.PlantedBug;
+import io.mirrorctl.planted.PlantsBugs;
 import java.util.stream.Stream;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.Arguments;
 import org.junit.jupiter.params.provider.MethodSource;
 
 /** Plants bugs that each remove one rule of {@link IncidentTracker}. */
-@Tag("slow")
+@PlantsBugs
 class PlantedAlertBugsTest {
   private static Arguments bug(String name, String original, String replacement, String test) {
     return Arguments.of(

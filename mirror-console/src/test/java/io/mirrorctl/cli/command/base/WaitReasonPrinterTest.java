@@ -23,10 +23,12 @@ import java.util.concurrent.CountDownLatch;
 import org.awaitility.Awaitility;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /** Tests the notes that a command prints while a slow node reports what it is waiting for. */
+@Tag("slow")
 class WaitReasonPrinterTest {
   private static final String WAITER =
       "{\"array\":\"m\",\"who\":\"%s\",\"what\":\"%s\",\"by\":null,\"millis\":2500,\"atLeast\":false,\"advice\":%s,\"because\":[%s]}";

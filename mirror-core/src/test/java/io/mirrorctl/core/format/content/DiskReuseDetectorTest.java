@@ -27,6 +27,7 @@ import java.util.List;
 import java.util.Optional;
 import java.util.UUID;
 import java.util.zip.CRC32;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -75,6 +76,7 @@ class DiskReuseDetectorTest {
     return KernelFixture.some();
   }
 
+  @Tag("slow")
   @ParameterizedTest
   @MethodSource("kernelFixtures")
   void membersThatLinuxWroteHaveNoLaterOwner(KernelFixture fixture) throws IOException {

@@ -27,6 +27,7 @@ import java.util.OptionalLong;
 import java.util.UUID;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
@@ -34,6 +35,7 @@ import org.junit.jupiter.api.io.TempDir;
  * Tests hosts that have an array attached but are disconnected while the array is converted to a
  * shared one.
  */
+@Tag("slow")
 class AttachedWhileSharedTest {
   private static final ExclusiveClientAttachLock.Client H1 =
       new ExclusiveClientAttachLock.Client(new UUID(1, 1), "h1");

@@ -12,6 +12,7 @@ import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
 import io.mirrorctl.nbd.ExclusiveClientAttachLock;
 import io.mirrorctl.nbd.failover.FailoverAdmission;
 import io.mirrorctl.planted.PlantedBug;
+import io.mirrorctl.planted.PlantsBugs;
 import java.io.IOException;
 import java.nio.file.Path;
 import java.time.Duration;
@@ -25,7 +26,6 @@ import java.util.concurrent.atomic.AtomicInteger;
 import java.util.function.Function;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
@@ -212,7 +212,7 @@ class ClusterWideAttachmentLockTest {
     assertThat(left).succeedsWithin(TestTimeout.AFTER);
   }
 
-  @Tag("slow")
+  @PlantsBugs
   @Test
   void aPlantedUseOfAnUnconfirmedClaimIsFound() throws Exception {
     PlantedBug.of(

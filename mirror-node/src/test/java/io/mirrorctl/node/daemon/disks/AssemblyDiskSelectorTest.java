@@ -27,6 +27,7 @@ import java.util.Optional;
 import java.util.Random;
 import java.util.Set;
 import java.util.UUID;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -91,6 +92,7 @@ class AssemblyDiskSelectorTest {
         .toList();
   }
 
+  @Tag("slow")
   @Test
   void noArrayIsMistakenForAnotherWhateverTheDiskNames() throws Exception {
     var random = new Random(7);

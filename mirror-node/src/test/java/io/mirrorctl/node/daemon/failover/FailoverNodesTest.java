@@ -21,6 +21,7 @@ import io.mirrorctl.nbd.failover.FailoverRequest.Enrollment;
 import io.mirrorctl.nbd.failover.FailoverRequest.Intent;
 import io.mirrorctl.node.TestCluster;
 import io.mirrorctl.planted.PlantedBug;
+import io.mirrorctl.planted.PlantsBugs;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.nio.file.Path;
@@ -37,6 +38,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /** Tests admission and eviction with real nodes, NBD connections and ZooKeeper. */
+@Tag("slow")
 class FailoverNodesTest {
   private static final Client ORDINARY = new Client(new UUID(8, 8), "h8");
   private static final Client OTHER_ORDINARY = new Client(new UUID(9, 9), "h9");
@@ -133,7 +135,6 @@ class FailoverNodesTest {
   }
 
   /** Most of the time passes before the first lease, for which new nodes wait the full time. */
-  @Tag("slow")
   @Test
   void aReplacedHolderIsEvictedAndAnOrdinaryClientKeepsItsGracePeriod() throws Exception {
     Client holder = acquire(1);
@@ -178,7 +179,7 @@ class FailoverNodesTest {
     return block;
   }
 
-  @Tag("slow")
+  @PlantsBugs
   @Test
   void aPlantedAdmissionOfOrdinaryClientsIsFound() throws Exception {
     PlantedBug.of(

@@ -17,6 +17,7 @@ import io.mirrorctl.nbd.failover.FailoverRecord.Cause;
 import io.mirrorctl.nbd.failover.FailoverReply;
 import io.mirrorctl.nbd.failover.FailoverReply.Refusal;
 import io.mirrorctl.nbd.failover.FailoverRequest;
+import io.mirrorctl.tiers.Shard;
 import java.time.Duration;
 import java.util.List;
 import java.util.Map;
@@ -40,8 +41,12 @@ class FailoverSimulationTest {
   private interface Scenario extends BiConsumer<FailoverSimulation, SimulatedCandidate> {}
 
   private static void run(int runs, Scenario scenario) {
+    run(LongStream.range(0, runs), scenario);
+  }
+
+  private static void run(LongStream runs, Scenario scenario) {
     Long one = Long.getLong("failover.seed");
-    (one == null ? LongStream.range(Seeds.first(), Seeds.first() + runs) : LongStream.of(one))
+    (one == null ? runs.map(run -> Seeds.first() + run) : LongStream.of(one))
         .forEach(seed -> {
           var world = new FailoverSimulation(seed);
           try {
@@ -108,6 +113,7 @@ class FailoverSimulationTest {
     world.awaitCalm(Timeouts.FAILOVER_ABSTENTION.plusMinutes(2));
   }
 
+  @Tag("slow")
   @Test
   void invariantsHoldUnderRandomFaults() {
     run(5 * RUNS, FailoverSimulationTest::randomFaults);
@@ -116,7 +122,7 @@ class FailoverSimulationTest {
   @Tag("nightly")
   @Test
   void invariantsHoldInThousandsOfRuns() {
-    run(3000, FailoverSimulationTest::randomFaults);
+    run(Shard.current().range(0, 3000), FailoverSimulationTest::randomFaults);
   }
 
   // ---- The holder fails
@@ -275,6 +281,7 @@ class FailoverSimulationTest {
     });
   }
 
+  @Tag("slow")
   @Test
   void nothingMovesWhileNoNodeCanUseTheDisks() {
     run((world, holder) -> {
@@ -440,6 +447,7 @@ class FailoverSimulationTest {
     });
   }
 
+  @Tag("slow")
   @Test
   void aServiceThatFailsEverywhereStaysOnTheLastHostUntilItIsResumed() {
     run(

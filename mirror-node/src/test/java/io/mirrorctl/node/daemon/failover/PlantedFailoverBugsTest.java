@@ -2,15 +2,15 @@ package io.mirrorctl.node.daemon.failover;
 
 import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.planted.PlantedBug;
+import io.mirrorctl.planted.PlantsBugs;
 import java.util.List;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.extension.ExtendWith;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
 
 /** Verifies that the failover simulation fails when a rule of the protocol is removed. */
 @ExtendWith(SuppressLogging.class)
-@Tag("slow")
+@PlantsBugs
 class PlantedFailoverBugsTest {
   private static final String LEASE = "nbd/failover/FailoverLease";
   private static final String RULES = "nbd/failover/FailoverRules";

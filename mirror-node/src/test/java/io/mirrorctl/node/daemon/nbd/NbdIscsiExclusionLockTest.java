@@ -14,6 +14,7 @@ import java.util.List;
 import java.util.concurrent.FutureTask;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
@@ -89,6 +90,7 @@ class NbdIscsiExclusionLockTest {
     assertThat(client.get()).isEqualTo(Decision.GRANTED);
   }
 
+  @Tag("slow")
   @Test
   void aNodeThatDiesBeforeMappingALunBlocksNoWriter() throws Exception {
     a.reserveForLun();

@@ -39,6 +39,7 @@ import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.function.BooleanSupplier;
 import java.util.stream.IntStream;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
@@ -236,6 +237,7 @@ class InterruptedStartTest {
   }
 
   /** When it is ejected, the node is using an array and is copying data to one of its disks. */
+  @Tag("slow")
   @Test
   void repairsTheLateWritesFromBeforeItsRestart() throws Exception {
     Path copy = directory.resolve("b");

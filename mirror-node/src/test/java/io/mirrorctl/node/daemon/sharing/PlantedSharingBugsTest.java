@@ -2,15 +2,15 @@ package io.mirrorctl.node.daemon.sharing;
 
 import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.planted.PlantedBug;
+import io.mirrorctl.planted.PlantsBugs;
 import java.util.List;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.extension.ExtendWith;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
 
 /** Verifies that the tests of shared attachments fail when a rule of the nodes is removed. */
 @ExtendWith(SuppressLogging.class)
-@Tag("slow")
+@PlantsBugs
 class PlantedSharingBugsTest {
   private static final String HOST = "node/daemon/sharing/SharingHost";
   private static final String GROUP = "node/daemon/sharing/SharerGroup";

@@ -43,6 +43,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /** Tests shared attachments with real nodes, NBD connections and ZooKeeper. */
+@Tag("slow")
 class SharedNodesTest {
   static final NbdClientConfig CONFIG = NbdClientConfig.DEFAULT.withRetryLimit(Duration.ZERO);
   static final Optional<SharedAccess> SHARED = Optional.of(new SharedAccess(Duration.ofHours(1)));
@@ -254,7 +255,6 @@ class SharedNodesTest {
   }
 
   /** Most of the time passes until the frozen node is declared dead. */
-  @Tag("slow")
   @Test
   void theWriteOfAFrozenNodeDoesNotUndoLaterWrites() throws Exception {
     eventually(() -> share(a, H1, false)).close();

@@ -9,6 +9,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import io.mirrorctl.core.Seeds;
 import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.nbd.SharedAttachLock.Revocation;
+import io.mirrorctl.tiers.Shard;
 import java.time.Duration;
 import java.util.List;
 import java.util.function.Consumer;
@@ -27,8 +28,12 @@ class SharingSimulationTest {
   private static final int RUNS = Integer.getInteger("sharing.runs", Seeds.count(12));
 
   private static void run(int runs, Consumer<SharingSimulation> scenario) {
+    run(LongStream.range(0, runs), scenario);
+  }
+
+  private static void run(LongStream runs, Consumer<SharingSimulation> scenario) {
     Long one = Long.getLong("sharing.seed");
-    (one == null ? LongStream.range(Seeds.first(), Seeds.first() + runs) : LongStream.of(one))
+    (one == null ? runs.map(run -> Seeds.first() + run) : LongStream.of(one))
         .forEach(seed -> {
           var world = new SharingSimulation(seed);
           try {
@@ -157,6 +162,7 @@ class SharingSimulationTest {
     }
   }
 
+  @Tag("slow")
   @Test
   void aConnectedExclusiveClientKeepsASharerOutOnEveryNode() {
     for (int node : List.of(1, 0)) {
@@ -256,6 +262,7 @@ class SharingSimulationTest {
     var _ = sharer(world, "h1", 1);
   }
 
+  @Tag("slow")
   @Test
   void randomEventsViolateNoRule() {
     run(2 * RUNS, SharingSimulationTest::survivesRandomEvents);
@@ -264,6 +271,6 @@ class SharingSimulationTest {
   @Tag("nightly")
   @Test
   void manyRandomEventsViolateNoRule() {
-    run(500 * RUNS, SharingSimulationTest::survivesRandomEvents);
+    run(Shard.current().range(0, 500L * RUNS), SharingSimulationTest::survivesRandomEvents);
   }
 }

@@ -26,6 +26,7 @@ import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.function.BooleanSupplier;
 import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
@@ -110,6 +111,7 @@ class WritesInDoubtTest {
     patiently().until(() -> acquires(b));
   }
 
+  @Tag("slow")
   @Test
   void theHostCanNeitherMoveNorBeFencedUntilTheDoubtEnds() throws Exception {
     var zookeeper = EmbeddedZooKeeper.start(EmbeddedZooKeeper.Options.in(directory));

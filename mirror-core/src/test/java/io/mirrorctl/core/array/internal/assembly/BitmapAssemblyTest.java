@@ -145,6 +145,7 @@ class BitmapAssemblyTest {
   }
 
   /** T8. */
+  @Tag("slow")
   @Test
   void aCrashAtAnyMomentOfTheAdoptionKeepsAllBits() throws Exception {
     boolean crashed = true;

@@ -26,11 +26,13 @@ import java.util.HexFormat;
 import java.util.List;
 import java.util.Set;
 import java.util.stream.Stream;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
 
 /** Tests arrays that a Linux kernel created and used. */
+@Tag("slow")
 class KernelImagesTest {
   private static final ArrayOptions FORCE = ArrayOptions.DEFAULT.withForce(true);
 

@@ -30,6 +30,7 @@ import java.util.UUID;
 import java.util.function.Function;
 import java.util.stream.IntStream;
 import java.util.stream.Stream;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
 /** Properties that the verdicts on generated arrays must have, however the rules change. */
@@ -42,6 +43,7 @@ class StartRulesPropertyTest {
 
   private final Set<Remedy> remedies = EnumSet.noneOf(Remedy.class);
 
+  @Tag("slow")
   @Test
   void theSuperblocksAllowAMissingMemberOnlyIfThatIsSafeOrAccepted() {
     for (long seed : Seeds.of(SEEDS).toArray()) {

@@ -33,6 +33,7 @@ import org.junit.jupiter.params.provider.EnumSource;
 /**
  * Tests atomic writes with a power cut at every point of the write and of the subsequent recovery.
  */
+@Tag("slow")
 class RedoCrashTest {
   private static final int FIRST = 3;
   private static final int COUNT = 2;
@@ -113,7 +114,6 @@ class RedoCrashTest {
     runWorkload(BitmapKind.INTERNAL, "ATOMIC ATOMIC");
   }
 
-  @Tag("slow")
   @Test
   void aWriteIsAtomicOnADegradedArray() throws IOException {
     runWorkload(BitmapKind.INTERNAL, "ATOMIC FAIL_1 ATOMIC");
@@ -125,7 +125,6 @@ class RedoCrashTest {
     runWorkload(BitmapKind.INTERNAL, "ATOMIC STOP ATOMIC");
   }
 
-  @Tag("slow")
   @Test
   void aLaterWriteIsNotUndone() throws IOException {
     runWorkload(BitmapKind.INTERNAL, "ATOMIC PLAIN");
@@ -135,7 +134,6 @@ class RedoCrashTest {
    * A release of the redo area is repeated after a crash, but never affects sectors that clients
    * own by then.
    */
-  @Tag("slow")
   @ParameterizedTest
   @EnumSource(mode = EnumSource.Mode.EXCLUDE, names = "CLUSTERED")
   void theAreaCanBeReleasedAfterEveryCut(BitmapKind kind) throws IOException {
@@ -193,7 +191,6 @@ class RedoCrashTest {
         .hasMessageContaining(expectedMessage);
   }
 
-  @Tag("slow")
   @Test
   void redoDataThatIsNotDurableBeforeTheInPlaceWriteIsDetected() {
     assertBugDetected(
@@ -203,7 +200,6 @@ class RedoCrashTest {
         "ATOMIC");
   }
 
-  @Tag("slow")
   @Test
   void anEntryThatIsNotInvalidatedBeforeItsRangeIsReleasedIsDetected() {
     assertBugDetected(
@@ -213,7 +209,6 @@ class RedoCrashTest {
         "ATOMIC PLAIN");
   }
 
-  @Tag("slow")
   @Test
   void aReplayAfterAnotherProgramUsedTheArrayIsDetected() {
     assertBugDetected(

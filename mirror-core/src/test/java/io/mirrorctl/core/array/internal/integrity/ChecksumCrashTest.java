@@ -18,6 +18,7 @@ import org.junit.jupiter.api.extension.ExtendWith;
  * Uses {@link ChecksumCrashSearch} to test that every outcome of a power cut leaves only correct
  * checksums (I13). Names such as C1 refer to {@link PlantedChecksumBugsTest}.
  */
+@Tag("slow")
 @ExtendWith(SuppressLogging.class)
 class ChecksumCrashTest {
 
@@ -41,31 +42,26 @@ class ChecksumCrashTest {
   }
 
   /** C8. */
-  @Tag("slow")
   @Test
   void partialWritesAndTrimsAreCrashSafe() throws IOException {
     search("PART STOP", "WRITE_0 STOP TRIM SWEEP STORE CHECK");
   }
 
-  @Tag("slow")
   @Test
   void updatingAPageThroughAnotherChunkIsCrashSafe() throws IOException {
     search("WRITE_4 SWEEP WRITE_0 STORE SWEEP");
   }
 
-  @Tag("slow")
   @Test
   void theResyncAfterACrashIsCrashSafe() throws IOException {
     search("WRITE_4 DIE COPY SWEEP FILL");
   }
 
-  @Tag("slow")
   @Test
   void disablingAndEnablingChecksumsIsCrashSafe() throws IOException {
     search("OFF WRITE_0 SWEEP ON FILL");
   }
 
-  @Tag("slow")
   @Test
   void shrinkingAndGrowingAreCrashSafe() throws IOException {
     search("SHRINK WRITE_0 SWEEP GROW FILL");
@@ -74,19 +70,16 @@ class ChecksumCrashTest {
   /**
    * The member misses a mark and a page whose chunk is clean, so no data is copied to that chunk.
    */
-  @Tag("slow")
   @Test
   void reAddingAMemberIsCrashSafe() throws IOException {
     search("WRITE_0 SWEEP FAIL WRITE_4 STORE READD COPY SWEEP STORE");
   }
 
-  @Tag("slow")
   @Test
   void replacingADiskIsCrashSafe() throws IOException {
     search("WRITE_0 SWEEP REPLACE STORE COPY STORE");
   }
 
-  @Tag("slow")
   @Test
   void aClusteredBitmapOnOneNodeIsCrashSafe() throws IOException {
     search(BitmapKind.CLUSTERED, "WRITE_0 SWEEP DIE FILL");

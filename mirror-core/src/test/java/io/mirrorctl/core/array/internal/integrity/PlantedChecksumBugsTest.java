@@ -2,8 +2,8 @@ package io.mirrorctl.core.array.internal.integrity;
 
 import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.planted.PlantedBug;
+import io.mirrorctl.planted.PlantsBugs;
 import java.util.stream.Stream;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.extension.ExtendWith;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
@@ -12,7 +12,7 @@ import org.junit.jupiter.params.provider.MethodSource;
  * Plants checksum bugs in the product's source, one at a time, and verifies that the designated
  * test detects each.
  */
-@Tag("slow")
+@PlantsBugs
 @ExtendWith(SuppressLogging.class)
 class PlantedChecksumBugsTest {
   private static final String STALE_CHECKSUM = "I13: among";

@@ -3,8 +3,8 @@ package io.mirrorctl.core.array.internal.integrity;
 import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.core.array.internal.integrity.PlantedChecksumBugsTest.BugCase;
 import io.mirrorctl.planted.PlantedBug;
+import io.mirrorctl.planted.PlantsBugs;
 import java.util.stream.Stream;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.extension.ExtendWith;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
@@ -12,7 +12,7 @@ import org.junit.jupiter.params.provider.MethodSource;
 /**
  * Bugs in the choice of a recovery source and in the damage log, with the tests that detect them.
  */
-@Tag("slow")
+@PlantsBugs
 @ExtendWith(SuppressLogging.class)
 class PlantedRecoveryBugsTest {
   private static final String SIMULATION =

@@ -40,6 +40,7 @@ import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.stream.Stream;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.ExtendWith;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -197,6 +198,7 @@ class SharedChecksumChangesTest {
                 .map(step -> Arguments.of(change, step)));
   }
 
+  @Tag("slow")
   @ParameterizedTest
   @MethodSource("deaths")
   void theSurvivorsAndAJoiningNodeAgreeAfterADeath(String change, String step) throws Exception {

@@ -44,6 +44,7 @@ import java.util.SplittableRandom;
 import java.util.UUID;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.function.Predicate;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.ExtendWith;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -121,6 +122,7 @@ class ZeroedGrowTest {
     assertThat(new ChecksumOracle().isCovered(disks)).as("all blocks have checksums").isTrue();
   }
 
+  @Tag("slow")
   @ParameterizedTest
   @ValueSource(ints = {OVERLAPPING, DISJOINT})
   void aPowerCutAtAnyWriteLeavesZeroesAndChecksums(int blocks) throws IOException {
@@ -170,6 +172,7 @@ class ZeroedGrowTest {
     return cut.get();
   }
 
+  @Tag("slow")
   @ParameterizedTest
   @ValueSource(ints = {OVERLAPPING, DISJOINT})
   void aDeathAtAnyWriteLeavesZeroesAndChecksums(int blocks) throws Exception {

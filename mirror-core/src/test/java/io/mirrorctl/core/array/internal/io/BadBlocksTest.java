@@ -9,8 +9,10 @@ import io.mirrorctl.core.format.BadBlockLog;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.core.simulation.SimDisk;
 import java.io.IOException;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
+@Tag("slow")
 class BadBlocksTest {
   private static SectorRange rangeAt(int number) {
     return SectorRange.ofLength(10_000 + number * 16L, 8);

@@ -14,9 +14,9 @@ import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.planted.PlantedBug;
+import io.mirrorctl.planted.PlantsBugs;
 import java.util.Arrays;
 import java.util.List;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
 /** Tests large discards against the moving resync window of another node. */
@@ -51,7 +51,7 @@ class DiscardDuringResyncTest {
     }
   }
 
-  @Tag("slow")
+  @PlantsBugs
   @Test
   void aPlantedBugIsFound() throws Exception {
     PlantedBug.of(

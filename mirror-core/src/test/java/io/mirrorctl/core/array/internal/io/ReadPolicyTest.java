@@ -32,6 +32,7 @@ import java.util.concurrent.atomic.AtomicInteger;
 import java.util.function.Predicate;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.EnumSource;
@@ -214,6 +215,7 @@ class ReadPolicyTest {
     }
   }
 
+  @Tag("slow")
   @Test
   void aResyncCopiesEachUnitFromTheMemberThatClusteredReadsGoTo() throws IOException {
     List<SimDisk> unequal = twoDisks();

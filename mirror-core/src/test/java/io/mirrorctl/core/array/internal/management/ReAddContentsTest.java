@@ -30,6 +30,7 @@ import java.util.Optional;
 import java.util.Set;
 import java.util.TreeSet;
 import java.util.concurrent.atomic.AtomicBoolean;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -157,6 +158,7 @@ class ReAddContentsTest {
     }
   }
 
+  @Tag("slow")
   @Test
   void aSnapshotInPlaceOfTheDiskIsNotOverwritten() throws IOException {
     List<SimDisk> disks = ArrayRig.newDisks(2);

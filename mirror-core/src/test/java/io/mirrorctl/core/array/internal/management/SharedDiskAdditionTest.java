@@ -35,6 +35,7 @@ import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CyclicBarrier;
 import java.util.concurrent.atomic.AtomicInteger;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -126,6 +127,7 @@ class SharedDiskAdditionTest {
   }
 
   /** A superblock alone does not make a disk a member, even if a node that died left it behind. */
+  @Tag("slow")
   @ParameterizedTest
   @ValueSource(
       strings = {

@@ -40,6 +40,7 @@ import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.atomic.AtomicLong;
 import org.awaitility.Awaitility;
 import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -182,6 +183,7 @@ class HungDiskTest {
   }
 
   /** Otherwise the earlier request would be applied after all newer writes to the same location. */
+  @Tag("slow")
   @Test
   void aDiskIsNotReAddedBeforeItsOutstandingRequestsComplete() throws Exception {
     List<SimDisk> disks = newDisks(2);

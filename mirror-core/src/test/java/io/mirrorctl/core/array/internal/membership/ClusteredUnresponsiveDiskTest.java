@@ -27,6 +27,7 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CopyOnWriteArrayList;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 
@@ -107,6 +108,7 @@ class ClusteredUnresponsiveDiskTest {
     assertEqual(disks);
   }
 
+  @Tag("slow")
   @Test
   void aDiskThatHasCompletedAllRequestsIsReAddedAndReceivesTheMissedWrites() throws Exception {
     long data = ArrayRig.dataStart(disks.get(0));
@@ -124,6 +126,7 @@ class ClusteredUnresponsiveDiskTest {
   }
 
   /** That node has not reconnected yet. */
+  @Tag("slow")
   @Test
   void aNodeWithAWriteInFlightContinuesAndTheDiskIsReAddedAfterThatWrite() throws Exception {
     two.write(4L * CHUNK, 1, CHUNK); // This sets the bit.
@@ -146,6 +149,7 @@ class ClusteredUnresponsiveDiskTest {
   }
 
   /** The disk's host was rebooted, which takes longer than the array's timeout. */
+  @Tag("slow")
   @Test
   void aDiskThatHasLostUnflushedWritesIsAlsoReAdded() throws Exception {
     finish(

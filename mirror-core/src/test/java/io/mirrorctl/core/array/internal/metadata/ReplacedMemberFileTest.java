@@ -33,6 +33,7 @@ import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicLong;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
@@ -186,6 +187,7 @@ class ReplacedMemberFileTest {
     assertThat(first).isEmptyFile();
   }
 
+  @Tag("slow")
   @Test
   void aTruncatedFileIsDetectedWhileTheArrayIsIdle() throws IOException {
     simulateIdlePeriod();

@@ -35,6 +35,7 @@ import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicInteger;
 import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
 /** Tests two hosts that access the same disks, each of which expects exclusive use of the array. */
@@ -200,6 +201,7 @@ class OwnershipClaimManagerTest {
         Env.system());
   }
 
+  @Tag("slow")
   @Test
   void aPausedHostFindsTheArrayTakenOverAndStopsWriting() throws IOException {
     var host = new Host(disks);
@@ -248,6 +250,7 @@ class OwnershipClaimManagerTest {
     assertThat(claim(0, 0).isHeld()).isFalse();
   }
 
+  @Tag("slow")
   @Test
   void theHeartbeatIsWrittenRepeatedly() throws IOException {
     try (LocalMirror _ = new Host(disks).assemble("one")) {

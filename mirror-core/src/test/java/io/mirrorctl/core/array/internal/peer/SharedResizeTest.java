@@ -172,6 +172,7 @@ class SharedResizeTest {
     }
   }
 
+  @Tag("slow")
   @ParameterizedTest
   @ValueSource(booleans = {true, false})
   void aNodeDeathAtAnyOperationLeavesTheOldOrNewSizeAndLosesNoBit(boolean grows) throws Exception {
