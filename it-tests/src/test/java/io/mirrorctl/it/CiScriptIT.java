@@ -24,8 +24,7 @@ class CiScriptIT {
           "mirror-cli/bin/mirrorctl",
           ".ci/planted");
   private static final List<String> OTHER_CHECKS =
-      List.of(
-          ".ci/lint", "programs/mvn", "packaging/build", "packaging/try", "packaging/try-cluster");
+      List.of(".ci/lint", "programs/mvn", "packaging/build", "packaging/try-cluster");
 
   private ScriptCheckout checkout;
 
