@@ -5,6 +5,7 @@ import static org.awaitility.Awaitility.await;
 
 import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.node.targets.IscsiTargetMultipathMode;
+import io.mirrorctl.tiers.Repetition;
 import java.io.IOException;
 import java.io.UncheckedIOException;
 import java.nio.ByteBuffer;
@@ -30,6 +31,12 @@ class CompareAndWriteLockIT {
 
   @Test
   void fourInitiatorsCountExactlyWhileAHeadIsKilled() throws Exception {
+    count(40);
+  }
+
+  @Repetition(of = "fourInitiatorsCountExactlyWhileAHeadIsKilled")
+  @Test
+  void fourInitiatorsCountFourHundredTimes() throws Exception {
     count(100);
   }
 

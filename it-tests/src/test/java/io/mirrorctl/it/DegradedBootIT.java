@@ -83,6 +83,7 @@ class DegradedBootIT {
         .satisfies(array -> assertThat(array.state()).isEqualTo("waiting"));
   }
 
+  @Repetition(of = "aStaleDiskWaitsAfterACrashWithAFullFileSystemAndAfterAnEarlierRelease")
   @Test
   void aCurrentDiskStartsWithAnAlertUnlessTheOperatorSaidOtherwise() throws Exception {
     Host rebooted = host("rebooted");

@@ -2,6 +2,7 @@ package io.mirrorctl.it;
 
 import com.google.common.collect.Sets;
 import io.mirrorctl.node.targets.IscsiTargetMultipathMode;
+import io.mirrorctl.tiers.Repetition;
 import io.mirrorctl.tiers.Shard;
 import java.io.IOException;
 import java.nio.file.Path;
@@ -35,6 +36,12 @@ class PreemptedHostsIT {
 
   @Test
   void noPreemptedWriteLandsAfterThePreemptCompletes() throws IOException, InterruptedException {
+    run(List.of(HeadFault.STOPPED));
+  }
+
+  @Repetition(of = "noPreemptedWriteLandsAfterThePreemptCompletes")
+  @Test
+  void noPreemptedWriteLandsAfterAFaultOfEitherHead() throws IOException, InterruptedException {
     run(List.of(HeadFault.KILLED, HeadFault.STOPPED));
   }
 

@@ -19,6 +19,7 @@ import io.mirrorctl.dlm.store.StoreOp;
 import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
 import io.mirrorctl.dlm.zookeeper.ZooKeeperOptions;
 import io.mirrorctl.dlm.zookeeper.ZooKeeperStore;
+import io.mirrorctl.tiers.Repetition;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -120,7 +121,7 @@ class NodeNumberAssignmentTest {
     assertThat(claim("other", 9)).as("an operator chooses among them").isEqualTo(9);
   }
 
-  @Tag("slow")
+  @Repetition(of = "whenAllNumbersAreAssignedThatOfTheLongestAbsentNodeIsReused")
   @Test
   void thousandsOfSuccessiveNamesGetANumberWithBoundedState() throws IOException {
     for (int round = 0; round < 2_000; round++) {
