@@ -5,7 +5,6 @@ import static org.assertj.core.api.Assertions.assertThat;
 import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.HostPrerequisites;
 import io.mirrorctl.core.format.BitmapKind;
-import io.mirrorctl.tiers.Repetition;
 import java.io.IOException;
 import java.io.UncheckedIOException;
 import java.nio.ByteBuffer;
@@ -120,7 +119,6 @@ class AttachIT {
     }
   }
 
-  @Repetition(of = "writesFailOverToAnotherNodeWhenTheirNodeIsKilled")
   @Test
   void theNewSpaceIsReadableAfterTheArrayGrowsUnderContinuousWrites() throws Exception {
     HostPrerequisites.requirePrograms("fio");

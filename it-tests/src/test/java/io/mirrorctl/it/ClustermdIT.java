@@ -4,7 +4,6 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.Seeds;
 import io.mirrorctl.it.NodePair.Loss;
-import io.mirrorctl.tiers.Repetition;
 import io.mirrorctl.tiers.Shard;
 import java.io.IOException;
 import java.nio.file.Path;
@@ -17,7 +16,6 @@ import java.util.concurrent.CompletionException;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 import java.util.concurrent.Phaser;
-import java.util.function.Predicate;
 import java.util.regex.Pattern;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
@@ -46,20 +44,12 @@ class ClustermdIT {
   /** The result of a scenario. The scenario passed if there is no failure. */
   private record ScenarioResult(Scenario scenario, Loss loss, String failure) {}
 
+  /**
+   * Each scenario is run with one kind of node loss, and each kind of loss is used in at least one
+   * scenario.
+   */
   @Test
-  void scenariosPassWhenANodeIsKilled() {
-    runWithOneKindOfLossEach(loss -> loss == Loss.KILL);
-  }
-
-  /** The tests of {@link HeadFaultRounds} inject the same faults in every CI run. */
-  @Repetition(of = "scenariosPassWhenANodeIsKilled")
-  @Test
-  void scenariosPassWithTheOtherKindsOfNodeLoss() {
-    runWithOneKindOfLossEach(loss -> loss != Loss.KILL);
-  }
-
-  /** Distributes the scenarios among all kinds of node loss, and runs those of the chosen kinds. */
-  private void runWithOneKindOfLossEach(Predicate<Loss> chosen) {
+  void scenariosPassWithOneKindOfNodeLossEach() {
     List<Scenario> all =
         Seeds.isFullRun() ? ClustermdScenarios.all() : ClustermdScenarios.quickSubset();
     List<Loss> real = LOSSES.stream().filter(loss -> loss != Loss.NONE).toList();
@@ -72,7 +62,7 @@ class ClustermdIT {
       }
       batches.add(new Batch(real.get(i), own));
     }
-    run(batches.stream().filter(batch -> chosen.test(batch.loss())).toList());
+    run(batches);
   }
 
   /** {@code -Dscenario=REGEX} and {@code -Dloss=REGEX} select a subset of the combinations. */

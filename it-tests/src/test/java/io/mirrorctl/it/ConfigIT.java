@@ -5,7 +5,6 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.node.daemon.ArraySummary;
 import io.mirrorctl.node.daemon.control.NodeClient;
-import io.mirrorctl.tiers.Repetition;
 import java.io.IOException;
 import java.io.RandomAccessFile;
 import java.nio.file.Files;
@@ -53,7 +52,7 @@ class ConfigIT {
     }
   }
 
-  @Repetition(of = "aNodeRestartsWithItsArraysAfterAKillAndFindsADiskThatMoved")
+  @Tag("slow")
   @Test
   void theConfigurationThatANodePrintsRestoresItsCurrentState() throws Exception {
     // Without quoting, part of this name would be parsed as a comment.

@@ -7,7 +7,6 @@ import io.mirrorctl.cli.soak.SoakVerifyingReader;
 import io.mirrorctl.cli.soak.SoakWriteClient;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.it.ContainerFaultInjector.Fault;
-import io.mirrorctl.tiers.Repetition;
 import java.io.IOException;
 import java.nio.file.Path;
 import java.time.Duration;
@@ -52,7 +51,6 @@ class ContainersIT {
     run(EXAMPLE, List.of(Fault.CRASH, Fault.PAUSE, Fault.CUT_FROM_ZOOKEEPER), Duration.ZERO);
   }
 
-  @Repetition(of = "theDocumentedExampleSurvivesContainerFaults")
   @Test
   void nodesSurviveTheLossOfTheirPathsToDiskServers() throws IOException, InterruptedException {
     run(SERVERS, ContainerFaultInjector.ON_SERVERS, Duration.ZERO);
@@ -72,7 +70,6 @@ class ContainersIT {
   }
 
   /** A host consists of a node, a ZooKeeper server and, on the first two hosts, a disk server. */
-  @Repetition(of = "theDocumentedExampleSurvivesContainerFaults")
   @Test
   void threeHostsAreRebootedInTurnWithoutAnErrorOrACommand()
       throws IOException, InterruptedException {

@@ -146,7 +146,6 @@ class DeadNodeRecoveryIT {
     assertEqualAndClean(files);
   }
 
-  @Repetition(of = "anArrayThatLinuxLeftInMidWriteIsAdoptedByTwoNodes")
   @Test
   void aMemberIsReAddedWithBitsInSeveralSlots() throws IOException, InterruptedException {
     List<Path> files =
@@ -169,7 +168,6 @@ class DeadNodeRecoveryIT {
     assertEqualAndClean(files);
   }
 
-  @Repetition(of = "anArrayThatLinuxLeftInMidWriteIsAdoptedByTwoNodes")
   @Test
   void bothNodesAreKilledInMidWriteAndNothingIsLost() throws IOException, InterruptedException {
     killBoth();

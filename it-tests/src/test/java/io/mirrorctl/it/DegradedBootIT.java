@@ -6,7 +6,6 @@ import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.MountedDirectory;
 import io.mirrorctl.core.format.MdUuid;
 import io.mirrorctl.node.daemon.NodeRequest;
-import io.mirrorctl.tiers.Repetition;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -83,7 +82,6 @@ class DegradedBootIT {
         .satisfies(array -> assertThat(array.state()).isEqualTo("waiting"));
   }
 
-  @Repetition(of = "aStaleDiskWaitsAfterACrashWithAFullFileSystemAndAfterAnEarlierRelease")
   @Test
   void aCurrentDiskStartsWithAnAlertUnlessTheOperatorSaidOtherwise() throws Exception {
     Host rebooted = host("rebooted");
@@ -123,7 +121,6 @@ class DegradedBootIT {
     }
   }
 
-  @Repetition(of = "aStaleDiskWaitsAfterACrashWithAFullFileSystemAndAfterAnEarlierRelease")
   @Test
   void aDiskThatLastRanAloneWaitsOnceTheOtherWasForcedToStart() throws Exception {
     Host host = host("forced");

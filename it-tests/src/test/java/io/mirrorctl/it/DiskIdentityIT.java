@@ -5,7 +5,6 @@ import static java.nio.file.StandardOpenOption.WRITE;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.block.HostPrerequisites;
-import io.mirrorctl.tiers.Repetition;
 import java.io.IOException;
 import java.nio.channels.FileChannel;
 import java.nio.file.Files;
@@ -160,7 +159,6 @@ class DiskIdentityIT {
     assertThat(mdadmConf()).hasContent(ignoreLine("/dev/sdb"));
   }
 
-  @Repetition(of = "createExcludesTheArrayBeforeItWritesASuperblock")
   @Test
   void onlyAnArrayThatStartsAtBootIsExcluded() throws IOException {
     serve("node", "--name", "n1", "--nbd", "unix:/run/nbd");

@@ -19,7 +19,6 @@ import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.targets.IscsiTargetMultipathMode;
 import io.mirrorctl.node.targets.TargetChangeRequest;
-import io.mirrorctl.tiers.Repetition;
 import io.mirrorctl.tiers.RepetitionsAfter;
 import java.io.IOException;
 import java.nio.file.Files;
@@ -287,7 +286,6 @@ class EarlierReleasesIT {
         });
   }
 
-  @Repetition(of = "aReleasedNodeIsRejectedWhileAnotherNodeMaintainsChecksums")
   @Test
   void aReleasedNodeUsesAnArrayWithChecksumsAndInvalidatesThem() throws Exception {
     ReleasedProgram old = ReleasedProgram.of(SECOND);

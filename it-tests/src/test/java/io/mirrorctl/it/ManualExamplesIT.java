@@ -4,7 +4,6 @@ import static java.util.stream.Collectors.joining;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import com.google.common.base.Joiner;
-import io.mirrorctl.tiers.RepetitionsAfter;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -54,7 +53,6 @@ class ManualExamplesIT {
 
   private record Step(String place, String command, String output) {}
 
-  @RepetitionsAfter(1)
   @ParameterizedTest
   @CsvSource({"'### The operating tutorial', '### Two iSCSI nodes'", "'### Two iSCSI nodes', ''"})
   void commandsPrintWhatThePageShows(String heading, String nextHeading) throws IOException {

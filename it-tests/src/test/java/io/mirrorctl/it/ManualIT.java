@@ -189,7 +189,6 @@ class ManualIT {
     assertThat(directory.resolve("etc/mirrorctl/on-event")).isExecutable();
   }
 
-  @Repetition(of = "theDeviceOfACheckoutOutlivesItsNode")
   @Test
   void aNodeUsesADiskServerWithTlsAndOneWithout() throws IOException {
     HostPrerequisites.requirePrograms("openssl");
@@ -220,7 +219,6 @@ class ManualIT {
     assertThat(printed).contains("2 of 2 members in sync");
   }
 
-  @Repetition(of = "theDeviceOfACheckoutOutlivesItsNode")
   @Test
   void aGuestGetsTheDiskOfATarget() throws IOException {
     HostPrerequisites.requirePrograms("qemu-system-x86_64", "iscsi-inq");
@@ -264,7 +262,6 @@ class ManualIT {
         + " -S -nodefaults -display none -monitor stdio";
   }
 
-  @Repetition(of = "theDeviceOfACheckoutOutlivesItsNode")
   @Test
   void confirmLocatesAnAddedDiskThatHasADifferentPathOnAnotherNode() throws IOException {
     HostPrerequisites.requireRoot();

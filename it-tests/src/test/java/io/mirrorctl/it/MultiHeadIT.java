@@ -5,7 +5,6 @@ import static org.awaitility.Awaitility.await;
 
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.targets.IscsiTargetMultipathMode;
-import io.mirrorctl.tiers.Repetition;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.nio.file.Files;
@@ -57,7 +56,6 @@ class MultiHeadIT {
     }
   }
 
-  @Repetition(of = "aHeadWithoutTheArrayServesItByProxy")
   @Test
   void anInitiatorAtAHeadWithoutTheArrayIsNotifiedOfAGrow()
       throws IOException, InterruptedException {
@@ -100,7 +98,6 @@ class MultiHeadIT {
    * Firmware and hypervisors send commands that exceed the transfer length that the disk
    * advertises.
    */
-  @Repetition(of = "aHeadWithoutTheArrayServesItByProxy")
   @Test
   void commandsOfAnyLengthGoThroughEachHead() throws IOException, InterruptedException {
     List<IscsiTargetMultipathMode> modes =
@@ -174,7 +171,6 @@ class MultiHeadIT {
     assertThat(found).isEqualTo(data);
   }
 
-  @Repetition(of = "aHeadWithoutTheArrayServesItByProxy")
   @Test
   void aDiscoveryAtOneHeadFindsBoth() throws IOException, InterruptedException {
     try (MultiHeadFixture heads =

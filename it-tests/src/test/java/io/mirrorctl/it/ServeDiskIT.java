@@ -15,7 +15,6 @@ import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.nbd.NodeIdentity;
 import io.mirrorctl.nbd.client.NbdClientConfig;
 import io.mirrorctl.nbd.client.NbdDevice;
-import io.mirrorctl.tiers.Repetition;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
@@ -202,7 +201,6 @@ class ServeDiskIT {
     stopAndCompareMembers(first);
   }
 
-  @Repetition(of = "aNodePausedBeyondItsSessionWithWritesInFlightIsFencedAndRejoins")
   @Test
   void aNodeIsFencedAlthoughTheServerOfOneDiskIsPermanentlyDown() throws Exception {
     serveDisks();
@@ -319,7 +317,6 @@ class ServeDiskIT {
   }
 
   /** Nothing would re-add the disk in such a cluster, so a quick restart must not fail it. */
-  @Repetition(of = "aDiskServerThatIsKilledAndStartedAgainUnderLoadHasLostNothing")
   @Test
   void restartsBesideAnEarlierReleaseFailNoDisk() throws Exception {
     ReleasedProgram released = ReleasedProgram.of(ReleasedProgram.THIRD);

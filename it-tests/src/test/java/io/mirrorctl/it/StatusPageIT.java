@@ -10,7 +10,6 @@ import io.mirrorctl.node.daemon.PoolConfig;
 import io.mirrorctl.node.daemon.SnapshotChange;
 import io.mirrorctl.node.daemon.VolumeChange;
 import io.mirrorctl.node.daemon.control.NodeClient;
-import io.mirrorctl.tiers.Repetition;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -57,7 +56,6 @@ class StatusPageIT {
     }
   }
 
-  @Repetition(of = "thePageShowsANodeFailingAndReturning")
   @Test
   void eachOfManyVolumesTakesOneLineThatExpands() throws Exception {
     Path file = configWithPoolsIn(directory);
@@ -83,7 +81,6 @@ class StatusPageIT {
     }
   }
 
-  @Repetition(of = "thePageShowsANodeFailingAndReturning")
   @Test
   void theSnapshotsOfAVolumeTakeOneLineThatExpands() throws Exception {
     HostPrerequisites.requireRoot();

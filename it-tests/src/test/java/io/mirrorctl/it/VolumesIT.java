@@ -25,7 +25,6 @@ import io.mirrorctl.node.daemon.SnapshotDetail;
 import io.mirrorctl.node.daemon.VolumeChange;
 import io.mirrorctl.node.daemon.VolumeConfig;
 import io.mirrorctl.node.daemon.process.PoolServer;
-import io.mirrorctl.tiers.Repetition;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.nio.file.Files;
@@ -168,7 +167,6 @@ class VolumesIT {
         });
   }
 
-  @Repetition(of = "anEarlierNodeRunsBesideVolumesAndPreventsNewOnes")
   @Test
   void anEarlierNodeRunsBesideSnapshotsAndPreventsThoseOfAVolumeThatItUses() throws Exception {
     HostPrerequisites.requireRoot();

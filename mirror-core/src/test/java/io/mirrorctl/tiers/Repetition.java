@@ -8,9 +8,8 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.extension.ExtendWith;
 
 /**
- * Marks an expensive test that tests the same feature as another one, with a different seed, mode,
- * size, order or scenario. {@code .ci/run} runs a share of the repetitions, and {@code .ci/long}
- * runs all of them.
+ * Marks an expensive test that repeats another one with a different seed, mode, size or order.
+ * {@code .ci/run} runs a share of the repetitions, and {@code .ci/long} runs all of them.
  *
  * <p>The only test of a kind of fault or of an earlier release is not a repetition.
  *

@@ -6,7 +6,6 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import io.mirrorctl.dlm.lock.LockMode;
 import io.mirrorctl.dlm.message.SteppedCluster.Event;
 import io.mirrorctl.dlm.message.SteppedCluster.Rules;
-import io.mirrorctl.tiers.Repetition;
 import java.util.EnumSet;
 import java.util.List;
 import java.util.Set;
@@ -30,7 +29,6 @@ class StateSearchTest {
     assertThat(states(Rules.PRODUCT, 10, Event.WRITE, Event.DEATH)).isGreaterThan(5_000);
   }
 
-  @Repetition(of = "invariantsHoldForAResyncWithAConcurrentWriteAndANodeDeath")
   @Test
   void invariantsHoldForAResyncWithAConcurrentProposal() {
     assertThat(states(Rules.PRODUCT, ALL, Event.PROPOSAL)).isGreaterThan(5_000);
