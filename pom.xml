@@ -70,7 +70,7 @@
          tests start concurrently would run sequentially. -->
     <test.jvmArgs>${test.compiler} --enable-native-access=ALL-UNNAMED --add-opens=java.base/java.lang=ALL-UNNAMED -Djdk.trackAllThreads=false ${test.memory} -Djava.util.concurrent.ForkJoinPool.common.parallelism=8 -Dmirrorctl.log=warn -Dtest.part=${test.part}</test.jvmArgs>
     <!-- Huge pages save a few percent of the run time. The warning on systems without them is suppressed. -->
-    <test.memory>-Xmx1g -Xms512m -Xmn256m -XX:+UseSerialGC -XX:+UseTransparentHugePages -Xlog:pagesize=off</test.memory>
+    <test.memory>-Xmx1g -Xms512m -Xmn256m -XX:MetaspaceSize=256m -XX:+UseSerialGC -XX:+UseTransparentHugePages -Xlog:pagesize=off</test.memory>
     <!-- The full seed counts are divided by this number; see Seeds. -->
     <test.part>12</test.part>
     <!-- The optimizing JIT compiler only pays off in long test runs. -->

@@ -3,10 +3,10 @@ package io.mirrorctl.planted;
 import static com.google.common.base.Preconditions.checkState;
 
 import com.google.common.base.Suppliers;
+import com.google.common.reflect.Reflection;
 import io.mirrorctl.tiers.Shard;
 import java.io.ByteArrayOutputStream;
 import java.io.IOException;
-import java.io.InputStream;
 import java.io.OutputStream;
 import java.io.StringWriter;
 import java.io.UncheckedIOException;
@@ -16,7 +16,8 @@ import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
-import java.util.concurrent.ConcurrentHashMap;
+import java.util.Optional;
+import java.util.Set;
 import java.util.function.BiFunction;
 import java.util.function.Supplier;
 import javax.tools.FileObject;
@@ -26,6 +27,7 @@ import javax.tools.JavaFileManager;
 import javax.tools.JavaFileObject;
 import javax.tools.SimpleJavaFileObject;
 import javax.tools.ToolProvider;
+import org.jspecify.annotations.Nullable;
 import org.junit.platform.commons.support.HierarchyTraversalMode;
 import org.junit.platform.commons.support.ReflectionSupport;
 import org.junit.platform.engine.discovery.DiscoverySelectors;
@@ -35,15 +37,21 @@ import org.junit.platform.launcher.core.LauncherDiscoveryRequestBuilder;
 import org.junit.platform.launcher.core.LauncherFactory;
 import org.junit.platform.launcher.listeners.SummaryGeneratingListener;
 
-/** A class loader with its own copy of the product and the tests, in which a bug is planted. */
+/**
+ * A class loader with its own copy of the product and the tests, in which a bug is planted.
+ *
+ * <p>Loading and compiling a complete copy takes longer than most tests, so the bugs share one copy
+ * of the packages that they cannot affect. Ordinary tests never use that copy.
+ */
 public final class PlantedClasses extends ClassLoader {
   private static final String PRODUCT = "io.mirrorctl.";
+  private static final String NAME = "planted";
 
   /**
    * Each copy of the product keeps its Linux AIO context until the JVM exits. At the usual size, a
    * few dozen copies would use up the capacity of the whole host.
    */
-  private static final PlantedBug SMALL_AIO_CONTEXT =
+  public static final PlantedBug SMALL_AIO_CONTEXT =
       PlantedBug.of(
           "a small AIO context",
           "core/block/AioEngine",
@@ -64,10 +72,11 @@ public final class PlantedClasses extends ClassLoader {
   /** All compilations share this, because a new one would index every jar again. */
   private static final JavaFileManager FILES = COMPILER.getStandardFileManager(null, null, null);
 
-  /** The unchanged class files that earlier copies have read. */
-  private static final Map<String, byte[]> CLASS_FILES = new ConcurrentHashMap<>();
+  private static final Supplier<PlantedClasses> SHARED =
+      Suppliers.memoize(() -> new PlantedClasses(Map.of(), Set.of()));
 
   private final Map<String, byte[]> planted;
+  private final Set<String> sharedPackages;
 
   private static final class Source extends SimpleJavaFileObject {
     private final String text;
@@ -83,26 +92,44 @@ public final class PlantedClasses extends ClassLoader {
     }
   }
 
-  public PlantedClasses(PlantedBug bug) throws IOException {
-    super(PlantedClasses.class.getClassLoader());
+  private PlantedClasses(Map<String, byte[]> changed, Set<String> sharedPackages) {
+    super(NAME, PlantedClasses.class.getClassLoader());
+    this.sharedPackages = sharedPackages;
     planted = new HashMap<>(SMALL_AIO_ENGINE.get());
-    planted.putAll(compile(bug));
+    planted.putAll(changed);
+  }
+
+  /** Returns a loader in which the class {@code entry} and all that it uses have the bug. */
+  static ClassLoader plant(PlantedBug bug, String entry) throws IOException {
+    Map<String, byte[]> changed = compile(bug);
+    return new PlantedClasses(changed, ClassFiles.unaffectedPackages(entry, changed));
   }
 
   /** Returns an instance of the simulation that runs the faulty classes. */
-  public BiFunction<String, Long, String> simulation(
-      Class<? extends BiFunction<String, Long, String>> kind) throws ReflectiveOperationException {
+  public static BiFunction<String, Long, String> simulation(
+      PlantedBug bug, Class<? extends BiFunction<String, Long, String>> kind)
+      throws IOException, ReflectiveOperationException {
+    Class<?> faulty = plant(bug, kind.getName()).loadClass(kind.getName());
     @SuppressWarnings("unchecked")
     var simulation =
-        (BiFunction<String, Long, String>)
-            loadClass(kind.getName()).getDeclaredConstructor().newInstance();
-    return simulation;
+        (BiFunction<String, Long, String>) faulty.getDeclaredConstructor().newInstance();
+    return simulation.andThen(PlantedClasses::checkGenuine);
+  }
+
+  /** Throws if two copies of a class have met, which must not count as the detection of a bug. */
+  static @Nullable String checkGenuine(@Nullable String failure) {
+    checkState(failure == null || !failure.contains("loader '" + NAME + "'"), "%s", failure);
+    return failure;
+  }
+
+  private static String classOf(String test) {
+    return PRODUCT + test.substring(0, test.indexOf('#'));
   }
 
   /** Selects {@code package.Class#method} among the classes of this loader. */
   static MethodSelector select(ClassLoader loader, String test) throws ClassNotFoundException {
     int hash = test.indexOf('#');
-    Class<?> type = loader.loadClass(PRODUCT + test.substring(0, hash));
+    Class<?> type = loader.loadClass(classOf(test));
     List<Method> methods =
         ReflectionSupport.findMethods(
             type,
@@ -113,10 +140,11 @@ public final class PlantedClasses extends ClassLoader {
   }
 
   /** Runs {@code package.Class#method} with the bug, and returns what it throws. */
-  List<String> failuresOf(String test) throws ClassNotFoundException {
+  static List<String> failuresOf(PlantedBug bug, String test)
+      throws IOException, ClassNotFoundException {
     var request =
         LauncherDiscoveryRequestBuilder.request()
-            .selectors(select(this, test))
+            .selectors(select(plant(bug, classOf(test)), test))
             .configurationParameter(Shard.REPETITIONS, Shard.EVERYTHING) // It may be a repetition.
             .build();
     var results = new SummaryGeneratingListener();
@@ -126,7 +154,7 @@ public final class PlantedClasses extends ClassLoader {
         .execute(request, results);
     checkState(results.getSummary().getTestsStartedCount() > 0, "%s did not run", test);
     return results.getSummary().getFailures().stream()
-        .map(failure -> failure.getException().toString())
+        .map(failure -> checkGenuine(failure.getException().toString()))
         .toList();
   }
 
@@ -165,6 +193,9 @@ public final class PlantedClasses extends ClassLoader {
     if (!name.startsWith(PRODUCT)) {
       return super.loadClass(name, resolve);
     }
+    if (sharedPackages.contains(Reflection.getPackageName(name))) {
+      return SHARED.get().loadClass(name);
+    }
     synchronized (getClassLoadingLock(name)) {
       Class<?> loaded = findLoadedClass(name);
       return loaded != null ? loaded : define(name);
@@ -172,18 +203,10 @@ public final class PlantedClasses extends ClassLoader {
   }
 
   private Class<?> define(String name) throws ClassNotFoundException {
-    byte[] bytes = planted.getOrDefault(name, CLASS_FILES.get(name));
-    if (bytes == null) {
-      try (InputStream from = getResourceAsStream(name.replace('.', '/') + ".class")) {
-        if (from == null) {
-          throw new ClassNotFoundException(name);
-        }
-        bytes = from.readAllBytes();
-        CLASS_FILES.put(name, bytes);
-      } catch (IOException e) {
-        throw new ClassNotFoundException(name, e);
-      }
-    }
+    byte[] bytes =
+        Optional.ofNullable(planted.get(name))
+            .or(() -> ClassFiles.read(name))
+            .orElseThrow(() -> new ClassNotFoundException(name));
     return defineClass(name, bytes, 0, bytes.length);
   }
 }

@@ -44,7 +44,7 @@ public record SeedSearch(
       PlantedBugDetectionTable.report(bug, recorded.orElse(new Run(profiles.getFirst(), 0)));
       return;
     }
-    BiFunction<String, Long, String> faulty = new PlantedClasses(bug).simulation(simulation);
+    BiFunction<String, Long, String> faulty = PlantedClasses.simulation(bug, simulation);
     Predicate<Run> detects =
         run -> {
           String violation = faulty.apply(run.profile(), run.seed());

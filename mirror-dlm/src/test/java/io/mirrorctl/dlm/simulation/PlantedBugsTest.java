@@ -42,16 +42,15 @@ class PlantedBugsTest {
   }
 
   /**
-   * Each bug has its own copy of all classes, and a host has enough Linux AIO capacity for only
-   * about 30 copies.
+   * A bug can have its own copy of the AIO engine, and a host has enough Linux AIO capacity for
+   * only about 30 copies.
    */
   @Tag("slow")
   @Test
   void aSimulationRunConsumesNoLinuxAioCapacity() throws Exception {
     long before = aioContexts();
     String _ =
-        new PlantedClasses(PlantedBugs.ALL.getFirst())
-            .simulation(PlantedBugRun.class)
+        PlantedClasses.simulation(PlantedClasses.SMALL_AIO_CONTEXT, PlantedBugRun.class)
             .apply("disks", 1L);
     assertThat(aioContexts()).isEqualTo(before);
   }
