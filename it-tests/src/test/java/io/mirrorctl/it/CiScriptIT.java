@@ -13,6 +13,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
+import org.junit.jupiter.params.provider.ValueSource;
 
 /** Runs {@code .ci/run} in a checkout whose checks are scripts that record their own calls. */
 class CiScriptIT {
@@ -120,6 +121,31 @@ class CiScriptIT {
     appendToMaven("exit 1");
 
     assertThat(failedStages(ci())).containsExactly("tests", "slow");
+  }
+
+  @ParameterizedTest
+  @ValueSource(strings = {"-Dtest=*IT", "!it-tests"})
+  void eitherBuildOfTheSlowTestsCanFailTheStage(String option) throws IOException {
+    appendToMaven("case \"$*\" in *'%s'*) exit 1 ;; esac".formatted(option));
+
+    assertThat(failedStages(ci("slow"))).containsExactly("slow");
+    assertThat(calls()).filteredOn("programs/mvn"::equals).hasSize(2);
+  }
+
+  @Test
+  void theModulesAreTestedAfterTheBuildAndDuringTheIntegrationTests() throws IOException {
+    appendToMaven(
+        """
+        case "$*" in
+          *'!it-tests'*) test -e built; status=$?; touch tested; exit $status ;;
+        esac
+        sleep 1 # A second build that does not wait would start now.
+        touch built
+        mkdir -p it-tests/target/surefire-reports
+        until test -e tested; do sleep 0.1; done\
+        """);
+
+    assertThat(ci("slow").runUnchecked().status()).isZero();
   }
 
   @Test
