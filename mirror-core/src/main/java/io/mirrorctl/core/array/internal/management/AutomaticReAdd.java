@@ -71,6 +71,9 @@ public final class AutomaticReAdd {
   /** The progress of one disk. */
   record Outcome(State state, String explanation, DiskRemedy remedy) {}
 
+  /** The unused disks that a pass found, and the disks that were members at that time. */
+  private record PassResult(ImmutableList<UnusedDisk> unused, ImmutableSet<String> members) {}
+
   private final String array;
   private final MemberSetManager members;
   private final ReAddCommands commands;
@@ -83,8 +86,7 @@ public final class AutomaticReAdd {
   private final BooleanSupplier isClosing;
   private final Env env;
   private final Map<FailureKey, FailedDiskMonitor> monitors = new HashMap<>();
-  private volatile ImmutableList<UnusedDisk> status = ImmutableList.of();
-  private volatile ImmutableSet<String> membersInLastPass = ImmutableSet.of();
+  private volatile PassResult lastPass = new PassResult(ImmutableList.of(), ImmutableSet.of());
   private volatile boolean enabled;
   private long reconciledEvents = -1;
   private boolean lackedData;
@@ -149,10 +151,11 @@ public final class AutomaticReAdd {
 
   /** Works like {@link #status}, but returns the remedies as values. */
   public ImmutableList<UnusedDisk> unusedDisks() {
+    PassResult pass = lastPass;
     MemberSet set = members.current();
     ImmutableSet<String> inUse = disksOf(set.notFaulty());
-    Set<String> removed = Sets.difference(membersInLastPass, disksOf(set.legs()));
-    return status.stream()
+    Set<String> removed = Sets.difference(pass.members(), disksOf(set.legs()));
+    return pass.unused().stream()
         .filter(disk -> !inUse.contains(disk.disk()))
         .filter(disk -> disk.remedy() != DiskRemedy.REMOVE || !removed.contains(disk.disk()))
         .map(this::withCurrentRemedy)
@@ -304,8 +307,7 @@ public final class AutomaticReAdd {
               outcome.remedy(),
               outcome.remedy().command(array, disk.isIdentified() ? disk.name() : "DISK")));
     }
-    publish(next.build());
-    membersInLastPass = disksOf(set.legs());
+    publish(next.build(), set);
     removeSuperseded(set);
     reconciledEvents = set.events();
     lackedData = mayLackData;
@@ -375,9 +377,9 @@ public final class AutomaticReAdd {
     }
   }
 
-  private void publish(ImmutableList<UnusedDisk> next) {
+  private void publish(ImmutableList<UnusedDisk> next, MemberSet set) {
     for (UnusedDisk disk : next) {
-      if (!status.contains(disk)) {
+      if (!lastPass.unused().contains(disk)) {
         boolean alert =
             disk.cause() == DiskFailureCause.FLAPPING
                 || disk.remedy() == DiskRemedy.KEEP_AND_ADD_NEW
@@ -390,7 +392,7 @@ public final class AutomaticReAdd {
             disk.toStatus().reason());
       }
     }
-    status = next;
+    lastPass = new PassResult(next, disksOf(set.legs()));
   }
 
   /** Takes the next step towards re-adding a disk whose failure was transient. */
