@@ -20,6 +20,7 @@ import java.util.Optional;
 import java.util.Set;
 import java.util.function.BiFunction;
 import java.util.function.Supplier;
+import java.util.regex.Pattern;
 import javax.tools.FileObject;
 import javax.tools.ForwardingJavaFileManager;
 import javax.tools.JavaCompiler;
@@ -46,6 +47,8 @@ import org.junit.platform.launcher.listeners.SummaryGeneratingListener;
 public final class PlantedClasses extends ClassLoader {
   private static final String PRODUCT = "io.mirrorctl.";
   private static final String NAME = "planted";
+  private static final Pattern LOADING_FAILURE =
+      Pattern.compile("loader '" + NAME + "'|NoClassDefFoundError|ExceptionInInitializerError");
 
   /**
    * Each copy of the product keeps its Linux AIO context until the JVM exits. At the usual size, a
@@ -109,16 +112,25 @@ public final class PlantedClasses extends ClassLoader {
   public static BiFunction<String, Long, String> simulation(
       PlantedBug bug, Class<? extends BiFunction<String, Long, String>> kind)
       throws IOException, ReflectiveOperationException {
-    Class<?> faulty = plant(bug, kind.getName()).loadClass(kind.getName());
+    return instantiate(plant(bug, kind.getName()).loadClass(kind.getName()));
+  }
+
+  /** Returns an instance that has no bug, but any damage that bugs did to the shared copy. */
+  static BiFunction<String, Long, String> control(
+      Class<? extends BiFunction<String, Long, String>> kind) throws ReflectiveOperationException {
+    return instantiate(SHARED.get().loadClass(kind.getName()));
+  }
+
+  private static BiFunction<String, Long, String> instantiate(Class<?> kind)
+      throws ReflectiveOperationException {
     @SuppressWarnings("unchecked")
-    var simulation =
-        (BiFunction<String, Long, String>) faulty.getDeclaredConstructor().newInstance();
+    var simulation = (BiFunction<String, Long, String>) kind.getDeclaredConstructor().newInstance();
     return simulation.andThen(PlantedClasses::checkGenuine);
   }
 
-  /** Throws if two copies of a class have met, which must not count as the detection of a bug. */
+  /** Throws if a failure comes from class loading, and therefore detects no bug. */
   static @Nullable String checkGenuine(@Nullable String failure) {
-    checkState(failure == null || !failure.contains("loader '" + NAME + "'"), "%s", failure);
+    checkState(failure == null || !LOADING_FAILURE.matcher(failure).find(), "%s", failure);
     return failure;
   }
 

@@ -61,8 +61,7 @@ public record SeedSearch(
                     "%d runs of %s do not detect the planted bug \"%s\"; improve the simulation"
                         .formatted(maxRuns, searched, bug)));
 
-    assertThat(
-            simulation.getDeclaredConstructor().newInstance().apply(found.profile(), found.seed()))
+    assertThat(PlantedClasses.control(simulation).apply(found.profile(), found.seed()))
         .as("violation in %s without the planted bug", found)
         .isNull();
     PlantedBugDetectionTable.report(bug, found);

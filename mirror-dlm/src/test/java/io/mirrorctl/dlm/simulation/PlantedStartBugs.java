@@ -79,7 +79,9 @@ final class PlantedStartBugs {
               .with(
                   "core/array/internal/member/DiskRequest",
                   "if (!abandoned) { release(); }",
-                  "if (!abandoned && !isReleased) { release(); }"),
+                  "if (!abandoned && !isReleased) { release(); }")
+              // The bug damages the pool, so it needs a copy of its own.
+              .with("core/block/AlignedBuffers", "SHARED =", "SHARED ="),
           bug(
                   "batch",
                   "the member set can change while a batched write is pending",
