@@ -1,10 +1,13 @@
 package io.mirrorctl.cli.command;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
+import static java.nio.file.StandardCopyOption.REPLACE_EXISTING;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import com.google.common.collect.ImmutableList;
+import com.google.common.io.Closer;
 import io.mirrorctl.cli.command.config.NodeConfigFile;
+import io.mirrorctl.core.block.HostCommands;
 import io.mirrorctl.core.block.LoopDevice;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.MdUuid;
@@ -19,6 +22,7 @@ import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.LinkedHashMap;
 import java.util.List;
@@ -40,9 +44,18 @@ class RenamedDevicesTest {
   private final Map<String, LoopDevice> devices = new LinkedHashMap<>();
   private NodeDaemon node;
 
+  /**
+   * The devices of the simulated host. They stay attached between its boots, because other
+   * processes would otherwise change their numbers. A device without a disk has no capacity.
+   */
+  private final List<LoopDevice> ports = new ArrayList<>();
+
   @AfterEach
   void stop() throws IOException {
-    shutDown();
+    try (Closer closer = Closer.create()) {
+      ports.forEach(closer::register);
+      shutDown();
+    }
   }
 
   private void shutDown() throws IOException {
@@ -50,8 +63,8 @@ class RenamedDevicesTest {
       node.close();
       node = null;
     }
-    for (LoopDevice device : devices.values()) {
-      device.close();
+    for (String disk : devices.keySet()) {
+      Files.copy(contentsOf(disk), directory.resolve(disk), REPLACE_EXISTING);
     }
     devices.clear();
   }
@@ -59,9 +72,27 @@ class RenamedDevicesTest {
   /** Simulates a boot that numbers the devices in the order of these disks. */
   private void boot(String... disks) throws IOException {
     shutDown();
-    for (String disk : disks) {
-      devices.put(disk, LoopDevice.over(directory.resolve(disk), SECTOR_BYTES));
+    for (int port = 0; port < Math.max(disks.length, ports.size()); port++) {
+      Files.write(
+          backingFile(port),
+          port < disks.length ? Files.readAllBytes(directory.resolve(disks[port])) : new byte[0]);
+      if (port == ports.size()) {
+        ports.add(LoopDevice.over(backingFile(port), SECTOR_BYTES));
+      } else {
+        HostCommands.run("losetup", "--set-capacity", ports.get(port).path().toString());
+      }
+      if (port < disks.length) {
+        devices.put(disks[port], ports.get(port));
+      }
     }
+  }
+
+  private Path backingFile(int port) {
+    return directory.resolve("port" + port);
+  }
+
+  private Path contentsOf(String connectedDisk) {
+    return backingFile(ports.indexOf(devices.get(connectedDisk)));
   }
 
   private String at(String disk) {
@@ -258,7 +289,7 @@ class RenamedDevicesTest {
     create("one", paths("a", "b"));
     start(ScanConfig.NONE, assembleRequest("one", "a", "b"));
     awaitRemembered("\"one\"");
-    Path copy = Files.copy(directory.resolve("b"), directory.resolve("copy"));
+    Path copy = Files.copy(contentsOf("b"), directory.resolve("copy"));
     node.device("one").write(4096, ByteBuffer.wrap(new byte[4096]));
     WantedArray byUuid = printedConfig().arrays().getFirst();
     ScanConfig config =
