@@ -212,6 +212,7 @@ final class VolumeHosts implements AutoCloseable {
     private final List<PoolConfig> pools = new ArrayList<>();
     private final List<PoolServer> servers = new ArrayList<>();
     private Optional<Duration> replaceAfter = Optional.empty();
+    private Env env = Env.system();
     private NodeDaemon node;
 
     private Host(String name) {
@@ -222,6 +223,11 @@ final class VolumeHosts implements AutoCloseable {
 
     Host replacingAfter(Duration time) {
       replaceAfter = Optional.of(time);
+      return this;
+    }
+
+    Host with(Env nodeEnv) {
+      env = nodeEnv;
       return this;
     }
 
@@ -261,7 +267,7 @@ final class VolumeHosts implements AutoCloseable {
                   .withTargets(
                       TargetConfig.at(home.resolve("targets"), new Endpoint.Tcp("127.0.0.1", 0)))
                   .withVolumes(new VolumeConfig(pools, replaceAfter)),
-              Env.system());
+              env);
       return this;
     }
 

@@ -4,13 +4,20 @@ import static io.mirrorctl.cli.command.array.VolumeHosts.eventually;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.cli.command.array.VolumeHosts.Host;
+import io.mirrorctl.core.TestTimeout;
+import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.MdUuid;
 import io.mirrorctl.core.pool.MemberFileName;
 import io.mirrorctl.node.daemon.NodeRequest;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.time.Duration;
 import java.util.UUID;
+import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.Executor;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicInteger;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
@@ -155,6 +162,44 @@ class VolumeRecoveryTest {
 
       assertThat(member.state().resolve("node.arrays/plain.json")).exists();
     }
+  }
+
+  @Test
+  void aStoppedNodeHasFinishedItsBackgroundSteps() throws Exception {
+    create("db", "a");
+    host.stop();
+    Env system = Env.system();
+    var submitted = new CountDownLatch(1);
+    var delayed = new AtomicInteger();
+    Executor slowSteps =
+        task -> {
+          if (StackWalker.getInstance()
+              .walk(frames ->
+                  frames.noneMatch(frame -> frame.getClassName().endsWith(".BackgroundSteps")))) {
+            system.io().execute(task);
+            return;
+          }
+          delayed.incrementAndGet();
+          submitted.countDown();
+          var _ =
+              system.after(
+                  Duration.ofMillis(500),
+                  () -> {
+                    delayed.decrementAndGet();
+                    system.io().execute(task);
+                  });
+        };
+    Files.writeString(
+        record, Files.readString(record).replaceFirst("(?i)\"ready\"", "\"CREATING\""));
+    host.with(
+            new Env(
+                system.ticker(), system.wallClock(), system.random(), slowSteps, system.timer()))
+        .start();
+    assertThat(submitted.await(TestTimeout.AFTER.toSeconds(), TimeUnit.SECONDS)).isTrue();
+
+    host.stop();
+
+    assertThat(delayed).hasValue(0);
   }
 
   private Path saveCopy(UUID array) throws IOException {

@@ -3,6 +3,7 @@ package io.mirrorctl.node.daemon.arrays;
 import com.google.common.collect.ImmutableList;
 import io.mirrorctl.core.array.ArrayEvent;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.env.PendingTasks;
 import io.mirrorctl.nbd.ExclusiveClientAttachLock;
 import io.mirrorctl.nbd.failover.FailoverAdmission;
 import io.mirrorctl.node.daemon.disks.AssemblyDiskSelector;
@@ -12,15 +13,13 @@ import io.mirrorctl.node.daemon.disks.PersistentDeviceNameResolver;
 import io.mirrorctl.node.daemon.events.EventFeed;
 import io.mirrorctl.node.daemon.events.NodeEventFactory;
 import java.lang.System.Logger.Level;
+import java.time.Duration;
 import java.util.LinkedHashSet;
 import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
 import java.util.UUID;
 import java.util.concurrent.ConcurrentHashMap;
-import java.util.concurrent.Phaser;
-import java.util.concurrent.TimeUnit;
-import java.util.concurrent.TimeoutException;
 import java.util.function.Function;
 
 /**
@@ -35,55 +34,38 @@ public final class RestartStateRecorder {
   private static final System.Logger LOG = System.getLogger(RestartStateRecorder.class.getName());
 
   /** The maximum time that the node's shutdown waits for the file system. */
-  private static final long SHUTDOWN_TIMEOUT_SECONDS = 10;
+  private static final Duration SHUTDOWN_TIMEOUT = Duration.ofSeconds(10);
 
   private final DiskCatalog catalog;
   private final LastKnownDisks lastKnownDisks;
   private final EventFeed events;
   private final Env env;
+  private final PendingTasks pendingWrites;
 
   /** The most recent warning for each array that has disks not covered by the configuration. */
   private final Map<String, String> reportedGaps = new ConcurrentHashMap<>();
-
-  /**
-   * Tracks pending file writes. The phaser has one registered party for each pending write, plus
-   * one for the recorder.
-   */
-  private final Phaser pendingWrites = new Phaser(1);
 
   public RestartStateRecorder(DiskCatalog catalog, EventFeed events, Env env) {
     this.catalog = catalog;
     this.lastKnownDisks = catalog.lastKnownDisks();
     this.events = events;
     this.env = env;
+    this.pendingWrites = new PendingTasks(env);
   }
 
   private void writeInBackground(Runnable task) {
-    pendingWrites.register();
-    env.ioWhenPossible(() -> {
-      try {
-        task.run();
-      } finally {
-        pendingWrites.arriveAndDeregister();
-      }
-    });
+    pendingWrites.env().ioWhenPossible(task);
   }
 
   /**
    * Waits until all pending records have been written. The node calls this method before it exits.
    */
   void awaitWritten() {
-    try {
-      var _ =
-          pendingWrites.awaitAdvanceInterruptibly(
-              pendingWrites.arrive(), SHUTDOWN_TIMEOUT_SECONDS, TimeUnit.SECONDS);
-    } catch (TimeoutException e) {
+    if (!pendingWrites.awaitIdle(SHUTDOWN_TIMEOUT)) {
       LOG.log(
           Level.WARNING,
           "timed out while saving the list of each array''s disks; the saved list may be"
               + " out of date");
-    } catch (InterruptedException e) {
-      Thread.currentThread().interrupt();
     }
   }
 

@@ -11,6 +11,7 @@ import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.HostName;
+import io.mirrorctl.core.env.PendingTasks;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.net.TlsKeys;
 import io.mirrorctl.node.answer.CommandFailure;
@@ -65,6 +66,7 @@ import java.io.IOException;
 import java.io.InterruptedIOException;
 import java.lang.System.Logger.Level;
 import java.nio.file.Path;
+import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
@@ -82,6 +84,9 @@ import java.util.function.Consumer;
 public final class NodeDaemon implements Closeable {
   private static final System.Logger LOG = System.getLogger(NodeDaemon.class.getName());
 
+  /** The maximum time that a stop waits for steps that may hang on a pool or a file system. */
+  private static final Duration RECORD_TASKS_TIMEOUT = Duration.ofSeconds(3);
+
   private final NodeConfig config;
   private final Optional<ControlSocketFile> socket;
   private final Optional<HttpEndpoint> http;
@@ -92,6 +97,7 @@ public final class NodeDaemon implements Closeable {
 
   private final RunningArrayRegistry arrays;
 
+  private final PendingTasks recordTasks;
   private final RememberedArrays remembered;
   private final NodeVolumes volumes;
   private final NodeAddressRegistry addressRegistry;
@@ -147,7 +153,8 @@ public final class NodeDaemon implements Closeable {
         new AutoAssemblyDecision.ScanningNode(
             membership.map(ClusterMembership::cluster), HostName.local());
     startup.forEach(arrays.reconciler()::declare);
-    this.remembered = new RememberedArrays(config, membership, arrays, scanner, env);
+    this.recordTasks = new PendingTasks(env);
+    this.remembered = new RememberedArrays(config, membership, arrays, scanner, recordTasks.env());
     this.addressRegistry = new NodeAddressRegistry(config, membership);
     this.failover = membership.map(cluster -> new NodeFailover(cluster, arrays, env));
     this.nbd =
@@ -174,7 +181,8 @@ public final class NodeDaemon implements Closeable {
             nbd.exports(),
             iscsi,
             uuid -> failover.orElseThrow().admission(uuid));
-    this.volumes = new NodeVolumes(config, membership, arrays, remembered, reAdd, users, env);
+    this.volumes =
+        new NodeVolumes(config, membership, arrays, remembered, reAdd, users, recordTasks.env());
     var slots = new SlotOwnerLookup(config.name(), membership);
     this.waitReports =
         new LockAndWaitReportCollector(
@@ -496,6 +504,13 @@ public final class NodeDaemon implements Closeable {
     }
   }
 
+  /** Waits for the tasks that write to the state directory, which another node may use next. */
+  private void awaitRecordTasks() {
+    if (!recordTasks.awaitIdle(RECORD_TASKS_TIMEOUT)) {
+      LOG.log(Level.INFO, "node {0} no longer waits for its unfinished work on volumes", name());
+    }
+  }
+
   /** Closes all components. The arrays are stopped even if another component fails to close. */
   private void closeComponents() throws IOException {
     remembered.close();
@@ -505,6 +520,7 @@ public final class NodeDaemon implements Closeable {
       http.ifPresent(closer::register);
       closer.register(events::close);
       socket.ifPresent(closer::register);
+      closer.register(this::awaitRecordTasks);
       failover.ifPresent(closer::register);
       membership.ifPresent(closer::register);
       arrays.frontEnds().forEach(closer::register);
