@@ -26,18 +26,27 @@ public final class PendingTasks {
         env.ticker(), env.wallClock(), env.random(), this::execute, env.timer(), env.loops());
   }
 
+  /**
+   * Works like {@link Env#ioWhenPossible}, and counts the task even while it waits for a thread.
+   */
+  public void start(Runnable task) {
+    add(1);
+    env.ioWhenPossible(() -> runCounted(task));
+  }
+
+  private void runCounted(Runnable task) {
+    try {
+      task.run();
+    } finally {
+      add(-1);
+    }
+  }
+
   private void execute(Runnable task) {
     boolean submitted = false;
     add(1);
     try {
-      env.io()
-          .execute(() -> {
-            try {
-              task.run();
-            } finally {
-              add(-1);
-            }
-          });
+      env.io().execute(() -> runCounted(task));
       submitted = true;
     } finally {
       if (!submitted) {

@@ -53,10 +53,6 @@ public final class RestartStateRecorder {
     this.pendingWrites = new PendingTasks(env);
   }
 
-  private void writeInBackground(Runnable task) {
-    pendingWrites.env().ioWhenPossible(task);
-  }
-
   /**
    * Waits until all pending records have been written. The node calls this method before it exits.
    */
@@ -83,7 +79,7 @@ public final class RestartStateRecorder {
 
   /** Called when the array's set of disks has changed. */
   void onDisksChanged(RunningArray array) {
-    writeInBackground(() -> recordAndCheck(array));
+    pendingWrites.start(() -> recordAndCheck(array));
   }
 
   /**
@@ -114,7 +110,7 @@ public final class RestartStateRecorder {
         claim -> {
           if (claim.wasReleased()) {
             lastKnownDisks.setClaim(array.uuid(), claim);
-            writeInBackground(lastKnownDisks::save);
+            pendingWrites.start(lastKnownDisks::save);
             return true;
           }
           // Record the disks first, because the file needs an entry for the array to hold the
