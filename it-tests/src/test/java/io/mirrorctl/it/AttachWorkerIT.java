@@ -227,7 +227,7 @@ class AttachWorkerIT {
       assertThat(worker().info().commandLine().orElseThrow()).contains(":second");
       awaitState("state=SERVING");
     }
-    Tool.of("umount", mountPoint).run();
+    Mounts.unmount(mountPoint, file("device"));
     Tool.of("e2fsck", "-fn", file("device")).run();
     assertThat(supervisor.terminate()).isZero();
   }
@@ -260,7 +260,7 @@ class AttachWorkerIT {
       supervisor.await("the worker's exit", () -> !victim.isAlive());
       writer.awaitProgress();
     }
-    Tool.of("umount", mountPoint).run();
+    Mounts.unmount(mountPoint, file("device"));
     Tool.of("e2fsck", "-fn", file("device")).run();
     assertThat(supervisor.terminate()).isZero();
   }

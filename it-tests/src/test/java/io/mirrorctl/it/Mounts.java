@@ -36,6 +36,14 @@ final class Mounts {
     }
   }
 
+  /** Unmounts a file system, and waits until no new mount namespace holds it if it is ext4. */
+  static void unmount(Path path, Path device) {
+    Tool.of("umount", path).run();
+    ClusterNodes.eventually(
+        "the file system is released",
+        () -> Files.notExists(Path.of("/sys/fs/ext4").resolve(device.toRealPath().getFileName())));
+  }
+
   private static String unescape(String field) {
     return field.replace("\\040", " ").replace("\\011", "\t").replace("\\134", "\\");
   }

@@ -84,7 +84,7 @@ public final class NbdMount implements AutoCloseable {
   }
 
   public void unmount() {
-    Tool.of("umount", mountPoint).run();
+    Mounts.unmount(mountPoint, device());
   }
 
   /** Fails unless the file system, which must be unmounted, is free of errors. */
