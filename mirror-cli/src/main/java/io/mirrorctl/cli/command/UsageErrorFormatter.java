@@ -2,6 +2,7 @@ package io.mirrorctl.cli.command;
 
 import com.google.common.collect.ImmutableMap;
 import com.google.common.collect.ImmutableSet;
+import io.mirrorctl.cli.command.base.SizeConverters;
 import io.mirrorctl.cli.command.base.SpellingSuggester;
 import io.mirrorctl.node.answer.ByteSize;
 import java.util.List;
@@ -40,7 +41,7 @@ final class UsageErrorFormatter {
 
   /** Registers converters that report invalid values without Java terminology. */
   static void registerConverters(CommandLine commandLine) {
-    commandLine.registerConverter(ByteSize.class, withPlainErrors(ByteSize::parse));
+    commandLine.registerConverter(ByteSize.class, SizeConverters::size);
     ITypeConverter<Integer> number =
         text -> {
           try {
@@ -51,16 +52,6 @@ final class UsageErrorFormatter {
         };
     commandLine.registerConverter(int.class, number);
     commandLine.registerConverter(Integer.class, number);
-  }
-
-  private static <T> ITypeConverter<T> withPlainErrors(ITypeConverter<T> converter) {
-    return text -> {
-      try {
-        return converter.convert(text);
-      } catch (IllegalArgumentException e) {
-        throw new TypeConversionException(e.getMessage());
-      }
-    };
   }
 
   static String message(ParameterException e) {

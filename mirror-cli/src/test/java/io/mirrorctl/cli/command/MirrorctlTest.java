@@ -116,8 +116,8 @@ class MirrorctlTest {
         "status --sokcet s | unknown option --sokcet; did you mean --socket?",
         "grow v --members two | Invalid value for option '--members': \"two\" is not an integer;"
             + " see mirrorctl grow --help",
-        "grow v --size 12Q | Invalid value for option '--size': \"12Q\" is not a valid size: a number is"
-            + " expected, with an optional suffix (K, M, G or T), or the word max; see mirrorctl grow --help"
+        "grow v --size 12Q | Invalid value for option '--size': \"12Q\" is not a valid size: a number with"
+            + " an optional unit is expected, such as 512M or 1.5G, or the word max; see mirrorctl grow --help"
       })
   void usageErrorsAreReportedWithoutJavaTerms(String line, String sentence) {
     assertThat(Cli.run((Object[]) line.split(" ")).err())

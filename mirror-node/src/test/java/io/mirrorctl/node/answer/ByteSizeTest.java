@@ -19,10 +19,27 @@ class ByteSizeTest {
     "64MiB,67108864",
     "3g,3221225472",
     "8388607T,9223370937343148032",
-    "10B,10"
+    "10B,10",
+    "1GB,1073741824",
+    "1Gi,1073741824",
+    "1.5G,1610612736",
+    "1.5 GiB,1610612736",
+    ".5t,549755813888",
+    "2P,2251799813685248",
+    "1.1K,1127",
+    "1.1M,1155072",
+    "9223372036854775806,9223372036854775806"
   })
   void unitsArePowersOf1024(String text, long bytes) {
     assertThat(ByteSize.parse(text)).isEqualTo(new ByteSize(bytes));
+  }
+
+  @Test
+  void everyFormattedSizeIsAccepted() {
+    for (long bytes = 0; bytes < 5L << 60; bytes += bytes / 3 + 1) {
+      assertThat(ByteSize.parse(ByteSize.format(bytes)).bytes())
+          .isBetween(bytes - bytes / 18, bytes + bytes / 18);
+    }
   }
 
   @Test
@@ -32,7 +49,24 @@ class ByteSizeTest {
   }
 
   @ParameterizedTest
-  @ValueSource(strings = {"", "-1", "1.5G", "G", "1X", "1 0", "9999999999999999999", "0x10"})
+  @ValueSource(
+      strings = {
+        "",
+        "-1",
+        "+1G",
+        "1.5",
+        "1.000",
+        "1,5G",
+        "1e3",
+        "1i",
+        "1G/s",
+        "8E",
+        "G",
+        "1X",
+        "1 0",
+        "9999999999999999999",
+        "0x10"
+      })
   void anInvalidSizeIsRejected(String text) {
     assertThatThrownBy(() -> ByteSize.parse(text))
         .isInstanceOf(IllegalArgumentException.class)

@@ -1,6 +1,7 @@
 package io.mirrorctl.cli.command.array;
 
 import io.mirrorctl.cli.command.base.NodeSubcommand;
+import io.mirrorctl.cli.command.base.SizeConverters;
 import io.mirrorctl.cli.command.iscsi.TargetStatusFormatter;
 import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.cli.output.Console;
@@ -127,6 +128,7 @@ public final class ArrayCommands {
 
       @Option(
           names = "--min",
+          converter = SizeConverters.Rate.class,
           paramLabel = "RATE",
           description =
               "The minimum rate in bytes per second, maintained even while clients are active.")
@@ -134,6 +136,7 @@ public final class ArrayCommands {
 
       @Option(
           names = "--max",
+          converter = SizeConverters.Rate.class,
           paramLabel = "RATE",
           description = "The maximum rate in bytes per second, or max for no limit.")
       private ByteSize max;

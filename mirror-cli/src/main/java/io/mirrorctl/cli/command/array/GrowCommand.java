@@ -1,5 +1,6 @@
 package io.mirrorctl.cli.command.array;
 
+import io.mirrorctl.cli.command.base.SizeConverters;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.node.answer.ByteSize;
@@ -15,6 +16,7 @@ import java.util.OptionalLong;
 import java.util.stream.Stream;
 import org.jspecify.annotations.Nullable;
 import picocli.CommandLine.Command;
+import picocli.CommandLine.ITypeConverter;
 import picocli.CommandLine.Mixin;
 import picocli.CommandLine.Model.CommandSpec;
 import picocli.CommandLine.Option;
@@ -45,9 +47,11 @@ public final class GrowCommand extends ArraySubcommand {
 
   @Option(
       names = "--size",
+      converter = SizeOrIncrement.class,
       paramLabel = "SIZE",
       description =
-          "The new size, or max for all the space on the members. A number without a suffix"
+          "The new size, such as 1.5T, an amount to add, such as +10G, or max for all the"
+              + " space on the members. A number without a suffix"
               + " (K, M, G or T) means bytes, not KiB as in mdadm.")
   private ByteSize size;
 
@@ -90,6 +94,7 @@ public final class GrowCommand extends ArraySubcommand {
 
   @Option(
       names = "--logical-block-size",
+      converter = SizeConverters.SectorBytes.class,
       paramLabel = "N",
       description = {
         "Set the sector size to 512, 1024, 2048 or 4096 bytes, and record it for Linux"
@@ -103,6 +108,7 @@ public final class GrowCommand extends ArraySubcommand {
 
   @Option(
       names = "--sector-size",
+      converter = SizeConverters.SectorBytes.class,
       paramLabel = "N",
       description = {
         "Change or confirm the sector size that clients see: 512, 1024, 2048 or 4096 bytes."
@@ -153,6 +159,14 @@ public final class GrowCommand extends ArraySubcommand {
     off
   }
 
+  /** Converts the value of {@code --size}, without the plus sign that marks an increment. */
+  static final class SizeOrIncrement implements ITypeConverter<ByteSize> {
+    @Override
+    public ByteSize convert(String text) {
+      return SizeConverters.size(text.strip().replaceFirst("^\\+(?=[\\d.])", ""));
+    }
+  }
+
   @Override
   protected ExitCode run(Console console) throws IOException, InterruptedException {
     if (sectorSize != null) {
@@ -180,22 +194,41 @@ public final class GrowCommand extends ArraySubcommand {
     if (assumeClean && size == null) {
       throw usage("--assume-clean requires --size, because it applies only to the added space");
     }
-    if (size != null && size.bytes() == 0) {
-      throw usage("the size of an array cannot be 0 bytes");
-    }
-    if (size != null) {
-      checkNoShrinkWithoutUnit(console);
-    }
+    boolean adds = size != null && typedSize().startsWith("+");
     NodeRequest.Grow grow =
         new NodeRequest.Grow(
             array(),
             members == null ? OptionalInt.empty() : OptionalInt.of(members),
             size == null
                 ? OptionalLong.empty()
-                : OptionalLong.of(size.isMax() ? NodeRequest.Grow.LARGEST : size.bytes()),
-            force,
+                : OptionalLong.of(adds ? increasedSize(console) : absoluteSize(console)),
+            // An increment must not shrink an array that another command has just enlarged.
+            force && !adds,
             assumeClean);
     return change(console, grow);
+  }
+
+  private String typedSize() {
+    return command.findOption("--size").originalStringValues().getLast().strip();
+  }
+
+  private long absoluteSize(Console console) throws IOException, InterruptedException {
+    if (size.bytes() == 0) {
+      throw usage("the size of an array cannot be 0 bytes");
+    }
+    checkNoShrinkWithoutUnit(console);
+    return size.isMax() ? NodeRequest.Grow.LARGEST : size.bytes();
+  }
+
+  private long increasedSize(Console console) throws IOException, InterruptedException {
+    if (size.bytes() < MIN_ARRAY_BYTES) {
+      throw usage("--size %s adds only %s; add at least 4K, as in --size +10G", typedSize(), size);
+    }
+    long current = send(console, new NodeRequest.Detail(array())).sizeBytes();
+    if (size.bytes() >= Long.MAX_VALUE - current) {
+      throw usage("--size %s is too large; the new size must be less than 8 EiB", typedSize());
+    }
+    return current + size.bytes();
   }
 
   /**
@@ -204,7 +237,7 @@ public final class GrowCommand extends ArraySubcommand {
    * probably a mistake, the error message must not suggest {@code --force}.
    */
   private void checkNoShrinkWithoutUnit(Console console) throws IOException, InterruptedException {
-    String typed = command.findOption("--size").originalStringValues().getLast().strip();
+    String typed = typedSize();
     if (!typed.chars().allMatch(Character::isDigit)) {
       return;
     }

@@ -2,6 +2,7 @@ package io.mirrorctl.cli.command.iscsi;
 
 import io.mirrorctl.cli.command.base.NodeRequestCommandGroup;
 import io.mirrorctl.cli.command.base.NodeSubcommand;
+import io.mirrorctl.cli.command.base.SizeConverters;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.NodeRequest;
@@ -140,6 +141,7 @@ public final class TargetCommand extends NodeRequestCommandGroup {
 
     @Option(
         names = "--block-size",
+        converter = SizeConverters.SectorBytes.class,
         paramLabel = "512|4096",
         description =
             "The logical block size in bytes. The default is the size that the LUN last"

@@ -66,6 +66,28 @@ class GrowCommandTest {
   }
 
   @Test
+  void aPlusSignAddsToTheCurrentSize() {
+    run(0, "grow", "m", "--size", "1.5 MiB", "--force");
+    run(0, "grow", "m", "--size", "+1M", "--dry-run");
+    for (String invalid : List.of("+0", "+10", "+max", "++1M", "-1M", "+9223372036854775000")) {
+      run(2, "grow", "m", "--size=" + invalid, "--force");
+    }
+
+    run(0, "grow", "m", "--size", "+0.5Mi", "--force", "--assume-clean");
+
+    assertThat(detail("sizeBytes")).isEqualTo(2 << 20);
+  }
+
+  @Test
+  void ratesAndSectorSizesAcceptUnits() {
+    run(0, "sync", "m", "--min", "1.5 MiB/s", "--max", "1536K");
+    run(2, "sync", "m", "--min", "1.5 MiB/s", "--max", "1535K/s");
+    run(2, "grow", "m", "--logical-block-size", "4G");
+    run(0, "grow", "m", "--logical-block-size", "4K");
+    assertThat(detail("logicalBlockBytes")).isEqualTo(4096);
+  }
+
+  @Test
   void theSectorSizeChangesWithoutTheFieldThatOlderKernelsReject() {
     run(2, "grow", "m", "--sector-size", "0");
     run(2, "grow", "m", "--sector-size", "4096", "--size", "max");

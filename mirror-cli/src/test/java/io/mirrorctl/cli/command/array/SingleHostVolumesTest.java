@@ -65,7 +65,7 @@ class SingleHostVolumesTest {
 
     host.run(0, "grow", "db", "--size=12M", "--dry-run");
     assertThat(host.detail("db").sizeBytes()).isEqualTo(4 * MIB);
-    host.run(0, "grow", "db", "--size=12M");
+    host.run(0, "grow", "db", "--size=+8M");
     restart();
     assertThat(host.detail("db").sizeBytes()).isEqualTo(12 * MIB);
     host.assertContents("db", 7);

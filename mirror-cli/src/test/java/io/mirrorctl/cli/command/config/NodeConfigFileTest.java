@@ -397,7 +397,7 @@ class NodeConfigFileTest {
               - array: scratch
                 lun: 7
                 thick: true
-                block-size: 4096
+                block-size: 4 KiB
             initiators:
               - iqn.2026-01.com.example:host1
               - name: any
