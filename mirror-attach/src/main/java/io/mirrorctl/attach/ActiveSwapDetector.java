@@ -1,5 +1,6 @@
 package io.mirrorctl.attach;
 
+import io.mirrorctl.core.block.MountPoint;
 import java.io.IOException;
 import java.nio.charset.StandardCharsets;
 import java.nio.file.Files;
@@ -35,7 +36,7 @@ final class ActiveSwapDetector {
       return List.of();
     }
     List<Path> paths = new ArrayList<>(BlockDeviceBackend.withPartitions(device));
-    MountPoint.of(device).forEach(mount -> paths.add(mount.path()));
+    BlockDeviceBackend.mounts(device).forEach(mount -> paths.add(mount.path()));
     return swapAreasUnder(table, paths);
   }
 

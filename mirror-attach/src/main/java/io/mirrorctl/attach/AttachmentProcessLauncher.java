@@ -4,6 +4,7 @@ import com.google.common.base.Splitter;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.process.JavaCommandLine;
+import io.mirrorctl.node.host.ExternalProgramRunner;
 import java.io.BufferedReader;
 import java.io.File;
 import java.io.IOException;

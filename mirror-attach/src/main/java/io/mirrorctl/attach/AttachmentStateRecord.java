@@ -3,6 +3,7 @@ package io.mirrorctl.attach;
 import static java.nio.charset.StandardCharsets.ISO_8859_1;
 
 import io.mirrorctl.core.block.LockFile;
+import io.mirrorctl.core.block.MountPoint;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.nbd.ExclusiveClientAttachLock;
 import io.mirrorctl.node.answer.CommandException;
@@ -361,7 +362,7 @@ public record AttachmentStateRecord(
   }
 
   private List<MountPoint> mountPoints() throws IOException {
-    return device.isPresent() ? MountPoint.of(device.get()) : List.of();
+    return device.isPresent() ? BlockDeviceBackend.mounts(device.get()) : List.of();
   }
 
   /**

@@ -3,10 +3,12 @@ package io.mirrorctl.attach;
 import io.mirrorctl.attach.worker.AttachedDeviceGeometry;
 import io.mirrorctl.attach.worker.FuseChannel;
 import io.mirrorctl.attach.worker.NativeFileDescriptor;
+import io.mirrorctl.core.block.MountPoint;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.host.ExternalProgramRunner;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -15,6 +17,7 @@ import java.util.List;
 import java.util.Locale;
 import java.util.Map;
 import java.util.Optional;
+import java.util.function.Predicate;
 import java.util.stream.Collectors;
 import java.util.stream.Stream;
 
@@ -395,10 +398,23 @@ public enum BlockDeviceBackend {
     }
   }
 
+  /**
+   * Returns the mounts of a block device and its partitions, most recent first. The caller must
+   * unmount the file systems in the returned order.
+   */
+  static List<MountPoint> mounts(Path device) throws IOException {
+    Predicate<MountPoint> wanted = _ -> false;
+    for (Path part : withPartitions(device)) {
+      String numbers = Files.readString(sysfsPath(part, "dev")).strip();
+      wanted = wanted.or(mount -> mount.isOn(part, numbers));
+    }
+    return MountPoint.all().stream().filter(wanted).toList().reversed();
+  }
+
   /** Returns the mount points of a device and of devices stacked on it, such as LVM volumes. */
   static List<Path> mountDirectories(Path device) throws IOException {
     List<Path> found = new ArrayList<>();
-    MountPoint.of(device).forEach(mount -> found.add(mount.path()));
+    mounts(device).forEach(mount -> found.add(mount.path()));
     for (Path part : withPartitions(device)) {
       for (Path holder : holders(part)) {
         found.addAll(mountDirectories(holder));

@@ -1,5 +1,6 @@
 package io.mirrorctl.attach;
 
+import io.mirrorctl.core.block.MountPoint;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.answer.CommandException;
 import java.io.IOException;
@@ -61,7 +62,7 @@ public record DeviceRelease(String array, Consumer<String> notes, Env env) {
     if (device.isPresent()) {
       users.addAll(
           OpenFileProcessFinder.findUsers(BlockDeviceBackend.withPartitions(device.get())));
-      for (MountPoint mount : MountPoint.of(device.get())) {
+      for (MountPoint mount : BlockDeviceBackend.mounts(device.get())) {
         // At a path that another file system hides, the search would find the users of that one.
         if (mount.obstacles(MountPoint.all()).stream()
             .noneMatch(other -> mount.path().startsWith(other.path()))) {

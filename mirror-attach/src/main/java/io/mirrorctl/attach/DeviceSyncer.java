@@ -1,7 +1,7 @@
 package io.mirrorctl.attach;
 
-import static java.nio.charset.StandardCharsets.ISO_8859_1;
-
+import io.mirrorctl.core.block.MountPoint;
+import io.mirrorctl.node.host.ExternalProgramRunner;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -56,7 +56,7 @@ final class DeviceSyncer {
     String numbers = Files.readString(BlockDeviceBackend.sysfsPath(device, "dev")).strip();
     Optional<Path> own =
         MountPoint.all().stream()
-            .filter(mount -> isOn(mount, device, numbers))
+            .filter(mount -> mount.isOn(device, numbers))
             .map(MountPoint::path)
             .findFirst();
     if (own.isPresent() || DeviceUnmounter.exclusiveClaim(device).isEmpty()) {
@@ -70,18 +70,12 @@ final class DeviceSyncer {
   private static Optional<Path> findMountOf(ProcessHandle process, Path device, String numbers) {
     Path directory = Path.of("/proc", Long.toString(process.pid()));
     try {
-      return Files.readAllLines(directory.resolve("mountinfo"), ISO_8859_1).stream()
-          .map(MountPoint::parse)
-          .filter(mount -> isOn(mount, device, numbers))
+      return MountPoint.read(directory.resolve("mountinfo")).stream()
+          .filter(mount -> mount.isOn(device, numbers))
           .map(mount -> directory.resolve("root").resolve(Path.of("/").relativize(mount.path())))
           .findFirst();
     } catch (IOException e) {
       return Optional.empty(); // The process has exited.
     }
-  }
-
-  /** Some file systems, such as btrfs, do not report the numbers of their device. */
-  private static boolean isOn(MountPoint mount, Path device, String numbers) {
-    return mount.device().equals(numbers) || mount.source().equals(device.toString());
   }
 }

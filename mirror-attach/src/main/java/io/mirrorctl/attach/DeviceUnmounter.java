@@ -4,10 +4,12 @@ import io.mirrorctl.core.block.DeviceAccess;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.FileDevice;
 import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.MountPoint;
 import io.mirrorctl.core.block.ShellQuoter;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.host.ExternalProgramRunner;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -39,7 +41,7 @@ record DeviceUnmounter(String array, Path disk, Consumer<String> notes) {
    * @throws CommandException if a file system is in use
    */
   void checkUnused() throws IOException {
-    List<MountPoint> mounts = MountPoint.of(disk);
+    List<MountPoint> mounts = BlockDeviceBackend.mounts(disk);
     for (MountPoint mount : mounts) {
       checkUnobstructed(mount, mounts);
       Optional<String> user = OpenFileProcessFinder.describeFirstUserOfMount(mount.path());
@@ -61,7 +63,7 @@ record DeviceUnmounter(String array, Path disk, Consumer<String> notes) {
    *     itself
    */
   void unmount(Env env) throws IOException {
-    List<MountPoint> mounts = MountPoint.of(disk);
+    List<MountPoint> mounts = BlockDeviceBackend.mounts(disk);
     boolean hasFuseMount = mounts.stream().anyMatch(MountPoint::isFuseMount);
     if (!hasFuseMount) {
       awaitDeviceClosed(env);
@@ -105,7 +107,7 @@ record DeviceUnmounter(String array, Path disk, Consumer<String> notes) {
   /** Thaws and unmounts the file systems of a failed device, even if they are in use. */
   void unmountLazily() throws IOException {
     thawUnmounted();
-    for (MountPoint mount : MountPoint.of(disk)) {
+    for (MountPoint mount : BlockDeviceBackend.mounts(disk)) {
       List<MountPoint> all = MountPoint.all();
       if (all.contains(mount)) {
         Optional<MountPoint> obstacle = mount.obstacles(all).stream().findFirst();
@@ -138,7 +140,7 @@ record DeviceUnmounter(String array, Path disk, Consumer<String> notes) {
 
   /** Thaws the mounted file systems, except where another file system is in the way. */
   void thawMounted() throws IOException {
-    for (MountPoint mount : MountPoint.of(disk)) {
+    for (MountPoint mount : BlockDeviceBackend.mounts(disk)) {
       if (mount.obstacles(MountPoint.all()).isEmpty()) {
         thaw(mount);
       }
@@ -166,7 +168,7 @@ record DeviceUnmounter(String array, Path disk, Consumer<String> notes) {
     for (Path part : BlockDeviceBackend.withPartitions(disk)) {
       Optional<String> type = activeFileSystemType(part);
       if (type.isEmpty()
-          || !MountPoint.of(part).isEmpty()
+          || !BlockDeviceBackend.mounts(part).isEmpty()
           || OpenFileProcessFinder.busyReason(part).isPresent()) {
         continue;
       }

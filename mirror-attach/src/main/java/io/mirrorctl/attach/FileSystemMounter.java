@@ -2,6 +2,7 @@ package io.mirrorctl.attach;
 
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.host.ExternalProgramRunner;
 import java.io.IOException;
 import java.nio.file.Path;
 import java.util.List;

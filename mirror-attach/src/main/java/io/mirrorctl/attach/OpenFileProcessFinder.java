@@ -1,13 +1,12 @@
 package io.mirrorctl.attach;
 
-import com.google.common.base.Splitter;
+import io.mirrorctl.core.block.MountPoint;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import java.io.IOException;
 import java.io.InterruptedIOException;
 import java.io.UncheckedIOException;
-import java.nio.charset.StandardCharsets;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
@@ -34,9 +33,6 @@ final class OpenFileProcessFinder {
    * always keeps its own device open.
    */
   private static final String NBD_CLIENT = "nbd-client";
-
-  /** The index of the field in a {@code mountinfo} line that contains the device numbers. */
-  private static final int DEVICE_FIELD = 2;
 
   private OpenFileProcessFinder() {}
 
@@ -146,13 +142,12 @@ final class OpenFileProcessFinder {
   private static boolean hasMounted(long pid, String numbers) {
     Path process = Path.of("/proc", Long.toString(pid));
     Path namespace = Path.of("ns", "mnt");
-    try (Stream<String> mounts =
-        Files.lines(process.resolve("mountinfo"), StandardCharsets.ISO_8859_1)) {
-      return mounts.anyMatch(
-              line -> Splitter.on(' ').splitToList(line).get(DEVICE_FIELD).equals(numbers))
+    try {
+      return MountPoint.read(process.resolve("mountinfo")).stream()
+              .anyMatch(mount -> mount.device().equals(numbers))
           && !Files.readSymbolicLink(process.resolve(namespace))
               .equals(Files.readSymbolicLink(Path.of("/proc/self").resolve(namespace)));
-    } catch (IOException | UncheckedIOException e) {
+    } catch (IOException e) {
       return false; // The process has exited.
     }
   }

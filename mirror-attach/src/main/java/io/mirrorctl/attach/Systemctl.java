@@ -1,5 +1,6 @@
 package io.mirrorctl.attach;
 
+import io.mirrorctl.node.host.ExternalProgramRunner;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;

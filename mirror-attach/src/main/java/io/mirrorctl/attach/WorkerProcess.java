@@ -12,6 +12,7 @@ import io.mirrorctl.attach.worker.UnixSocket;
 import io.mirrorctl.core.env.BackgroundTasks;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.daemon.process.JavaCommandLine;
+import io.mirrorctl.node.host.ExternalProgramRunner;
 import java.io.EOFException;
 import java.io.File;
 import java.io.IOException;

@@ -3,6 +3,8 @@ package io.mirrorctl.attach;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.block.HostPrerequisites;
+import io.mirrorctl.core.block.MountPoint;
+import io.mirrorctl.node.host.ExternalProgramRunner;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -72,7 +74,7 @@ class MountPointTest {
     try {
       ExternalProgramRunner.run("mount", "-t", "tmpfs", disk, mounted.toString());
       try {
-        assertThat(MountPoint.of(Path.of(disk)))
+        assertThat(BlockDeviceBackend.mounts(Path.of(disk)))
             .extracting(MountPoint::path)
             .containsExactly(mounted);
       } finally {

@@ -3,6 +3,7 @@ package io.mirrorctl.attach;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.block.HostPrerequisites;
+import io.mirrorctl.node.host.ExternalProgramRunner;
 import java.io.IOException;
 import java.net.InetAddress;
 import java.net.ServerSocket;

@@ -98,6 +98,9 @@ public final class CoreRules {
                 "core opens no sockets",
                 noClasses()
                     .that()
+                    // It uses a URI, the only way to build a path from arbitrary bytes.
+                    .doNotHaveFullyQualifiedName(core + "block.MountPoint")
+                    .and()
                     .resideInAPackage(core + ".")
                     .should()
                     .dependOnClassesThat(

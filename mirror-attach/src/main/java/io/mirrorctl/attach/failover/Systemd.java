@@ -1,6 +1,6 @@
 package io.mirrorctl.attach.failover;
 
-import io.mirrorctl.attach.ExternalProgramRunner;
+import io.mirrorctl.node.host.ExternalProgramRunner;
 import java.io.IOException;
 import java.util.ArrayList;
 import java.util.HashMap;

@@ -1,10 +1,10 @@
 package io.mirrorctl.attach.failover;
 
 import io.mirrorctl.attach.AttachmentStatus;
-import io.mirrorctl.attach.ExternalProgramRunner.ExitResult;
 import io.mirrorctl.nbd.ExclusiveClientAttachLock.Client;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.host.ExternalProgramRunner.ExitResult;
 import java.io.IOException;
 import java.nio.file.Path;
 import java.time.Instant;

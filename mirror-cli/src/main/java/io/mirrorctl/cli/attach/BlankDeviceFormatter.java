@@ -2,7 +2,6 @@ package io.mirrorctl.cli.attach;
 
 import static com.google.common.base.Preconditions.checkArgument;
 
-import io.mirrorctl.attach.ExternalProgramRunner;
 import io.mirrorctl.cli.host.HostSystem;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.core.block.BlockDevice;
@@ -12,6 +11,7 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.content.ExistingDataDetector;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.host.ExternalProgramRunner;
 import java.io.IOException;
 import java.nio.file.Path;
 import java.util.Optional;

@@ -3,7 +3,6 @@ package io.mirrorctl.cli.attach;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
-import io.mirrorctl.attach.ExternalProgramRunner;
 import io.mirrorctl.cli.command.NodeRig;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.cli.output.ReportFormat;
@@ -11,6 +10,7 @@ import io.mirrorctl.core.block.BlockDevice.Extent;
 import io.mirrorctl.core.block.HostPrerequisites;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.host.ExternalProgramRunner;
 import java.io.IOException;
 import java.io.PrintWriter;
 import java.io.StringWriter;

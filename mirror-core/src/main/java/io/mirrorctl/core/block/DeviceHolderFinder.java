@@ -1,6 +1,5 @@
 package io.mirrorctl.core.block;
 
-import com.google.common.base.Splitter;
 import io.mirrorctl.core.block.FileLockHolderFinder.Holder;
 import java.io.IOException;
 import java.nio.charset.StandardCharsets;
@@ -23,7 +22,6 @@ import java.util.stream.Collectors;
  */
 final class DeviceHolderFinder {
   private static final Path PROC = Path.of("/proc");
-  private static final Splitter FIELDS = Splitter.on(' ').trimResults().omitEmptyStrings();
 
   private DeviceHolderFinder() {}
 
@@ -65,7 +63,7 @@ final class DeviceHolderFinder {
   /** Returns the error message for a block device that could not be opened exclusively. */
   static String deviceInUseMessage(FileStatus device, String name) {
     List<String> uses = new ArrayList<>();
-    for (String mount : mounts(deviceNumber(device))) {
+    for (Path mount : mounts(deviceNumber(device))) {
       uses.add("mounted at " + mount);
     }
     List<String> stackedDevices = holders(device);
@@ -117,16 +115,15 @@ final class DeviceHolderFinder {
     return Optional.empty();
   }
 
-  private static List<String> mounts(String number) {
-    List<String> found = new ArrayList<>();
-    for (String line : readOrEmpty(PROC.resolve("self/mountinfo")).lines().toList()) {
-      List<String> fields = FIELDS.splitToList(line);
-      if (fields.size() > 4 && fields.get(2).equals(number)) {
-        found.add(
-            fields.get(4).replace("\\040", " ").replace("\\011", "\t").replace("\\134", "\\"));
-      }
+  private static List<Path> mounts(String number) {
+    try {
+      return MountPoint.all().stream()
+          .filter(mount -> mount.device().equals(number))
+          .map(MountPoint::path)
+          .toList();
+    } catch (IOException e) {
+      return List.of(); // /proc is not mounted.
     }
-    return found;
   }
 
   static List<String> listNames(Path directory) {

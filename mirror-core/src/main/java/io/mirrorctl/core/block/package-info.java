@@ -28,7 +28,8 @@
  *   <li><b>Directories of files.</b> An {@code OpenDirectory} changes its files through {@code
  *       DirectoryFile}, and {@code BackingDisks} describes the disks that store it.
  *   <li><b>Mutual exclusion.</b> {@code FileLocks} enforces the {@code DeviceAccess}. {@code
- *       DeviceHolderFinder} and {@code FileLockHolderFinder} identify the other users.
+ *       DeviceHolderFinder} and {@code FileLockHolderFinder} identify the other users, and {@code
+ *       MountPoint} reads the mount table.
  *   <li><b>Trim and zeroing.</b> A {@code ThinProvisioningOperations} is a {@code
  *       FileThinProvisioning}, {@code BlockDeviceThinProvisioning} or {@code
  *       DiscardBasedThinProvisioning}. {@code DiskDiscardCapabilities}, {@code ThinVolumeDetector},

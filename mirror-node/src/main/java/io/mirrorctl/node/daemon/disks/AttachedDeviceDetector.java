@@ -3,7 +3,7 @@ package io.mirrorctl.node.daemon.disks;
 import static io.mirrorctl.node.daemon.disks.PersistentDeviceNameResolver.list;
 import static java.nio.charset.StandardCharsets.ISO_8859_1;
 
-import com.google.common.base.Splitter;
+import io.mirrorctl.core.block.MountPoint;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -33,7 +33,7 @@ record AttachedDeviceDetector(Path dev, Path sys, Path attachments, Path mounts)
           Path.of(
               System.getenv().getOrDefault("MIRRORCTL_RUNTIME_DIRECTORY", "/run/mirrorctl"),
               "attach"),
-          Path.of("/proc/self/mounts"));
+          MountPoint.OWN_TABLE);
 
   /** Matches the file behind an attachment's loop device, in any runtime directory or container. */
   private static final Pattern FUSE_FILE = Pattern.compile(".*/attach/[^/]+/disk");
@@ -74,14 +74,25 @@ record AttachedDeviceDetector(Path dev, Path sys, Path attachments, Path mounts)
     entries.forEach(lower -> disks.add(dev.resolve(lower.getFileName()).toString()));
     if (!backingFile.isEmpty()) {
       disks.add(backingFile);
-      for (String line : read(mounts).lines().toList()) {
-        List<String> fields = Splitter.on(' ').splitToList(line);
-        if (backingFile.startsWith(fields.get(1).replace("\\040", " ") + "/")) {
-          disks.add(fields.getFirst());
-        }
-      }
+      disks.addAll(sourcesOfMountsAbove(backingFile));
     }
     return disks;
+  }
+
+  private List<String> sourcesOfMountsAbove(String backingFile) {
+    if (!backingFile.startsWith("/")) {
+      return List.of();
+    }
+    // Unlike the mount table, sysfs does not escape a backslash.
+    Path file = MountPoint.path(backingFile.replace("\\", "\\134"));
+    try {
+      return MountPoint.read(mounts).stream()
+          .filter(mount -> mount.path().getNameCount() > 0 && file.startsWith(mount.path()))
+          .map(MountPoint::source)
+          .toList();
+    } catch (IOException e) {
+      return List.of(); // /proc is not mounted.
+    }
   }
 
   private static Path realPath(Path path) {

@@ -35,13 +35,14 @@ class AttachedDeviceDetectorTest {
     write("dev/dm-0", "");
     link("dev/mapper/lv", "dev/dm-0");
     write("sys/loop1/loop/backing_file", dev + "/loop0");
-    write("sys/loop2/loop/backing_file", "/my data/image");
-    write("sys/loop3/loop/backing_file", "/my database/image");
+    write("sys/loop2/loop/backing_file", "/my dätä\r/image");
+    write("sys/loop3/loop/backing_file", "/my dätä\rbase/image");
     write("sys/loop4/loop/backing_file", "/self/image");
     link("sys/dm-1/slaves/nbd1", "sys/nbd1");
     write(
         "mounts",
-        "%1$s/mapper/lv /my\\040data ext4 rw 0 0\n%1$s/loop4 /self ext4 rw 0 0".formatted(dev));
+        "2 1 253:0 / /my\\040dätä\r rw - ext4 %1$s/mapper/lv rw\n3 1 7:4 / /self rw - ext4 %1$s/loop4 rw"
+            .formatted(dev));
     var detector =
         new AttachedDeviceDetector(
             dev, root.resolve("sys"), root.resolve("attach"), root.resolve("mounts"));

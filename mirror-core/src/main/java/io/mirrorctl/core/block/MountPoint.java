@@ -1,20 +1,19 @@
-package io.mirrorctl.attach;
+package io.mirrorctl.core.block;
 
 import static java.nio.charset.StandardCharsets.ISO_8859_1;
+import static java.nio.charset.StandardCharsets.UTF_8;
 import static java.util.regex.Matcher.quoteReplacement;
 
+import com.google.common.base.Splitter;
 import java.io.IOException;
 import java.net.URI;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.ArrayList;
-import java.util.HashSet;
 import java.util.HexFormat;
 import java.util.List;
 import java.util.Optional;
-import java.util.Set;
 import java.util.regex.Pattern;
-import java.util.stream.Stream;
 
 /**
  * A mount as listed by the kernel.
@@ -24,19 +23,31 @@ import java.util.stream.Stream;
  * @param type the type of the file system
  * @param source the source of the mount
  */
-record MountPoint(int id, int parent, Path path, String device, String type, String source) {
+public record MountPoint(int id, int parent, Path path, String device, String type, String source) {
+  /** The mount table of this process. */
+  public static final Path OWN_TABLE = Path.of("/proc/self/mountinfo");
+
   private static final Pattern ESCAPED = Pattern.compile("\\\\([0-3][0-7]{2})");
 
   /**
    * Returns all mounts that are visible to this process, in the order in which they were mounted.
    */
-  static List<MountPoint> all() throws IOException {
-    try (Stream<String> lines = Files.lines(Path.of("/proc/self/mountinfo"), ISO_8859_1)) {
-      return lines.map(MountPoint::parse).toList();
-    }
+  public static List<MountPoint> all() throws IOException {
+    return read(OWN_TABLE);
   }
 
-  static MountPoint parse(String line) {
+  /** Returns the mounts in the {@code mountinfo} file of any process. */
+  public static List<MountPoint> read(Path table) throws IOException {
+    // Only a line feed ends a line. The kernel does not escape a carriage return in a name.
+    return Splitter.on('\n')
+        .omitEmptyStrings()
+        .splitToStream(Files.readString(table, ISO_8859_1))
+        .map(MountPoint::parse)
+        .toList();
+  }
+
+  /** Parses a line of {@code mountinfo} that has one character for each byte. */
+  public static MountPoint parse(String line) {
     String[] fields = line.split(" ", 6);
     String[] afterSeparator = fields[5].substring(fields[5].indexOf(" - ") + 3).split(" ", 3);
     return new MountPoint(
@@ -45,40 +56,24 @@ record MountPoint(int id, int parent, Path path, String device, String type, Str
         path(fields[4]),
         fields[2],
         afterSeparator[0],
-        afterSeparator[1]);
+        new String(unescape(afterSeparator[1]), UTF_8));
   }
 
   /**
-   * Returns the mounts of a block device and its partitions, most recent first. The caller must
-   * unmount the file systems in the returned order.
+   * Returns whether the file system is on a block device. Some file systems, such as btrfs, have
+   * anonymous device numbers, and are recognized by their source.
+   *
+   * @param numbers the numbers of the block device, as {@code major:minor}
    */
-  static List<MountPoint> of(Path device) throws IOException {
-    Set<String> wanted = new HashSet<>();
-    for (Path part : BlockDeviceBackend.withPartitions(device)) {
-      wanted.add(part.toString());
-      wanted.add(Files.readString(BlockDeviceBackend.sysfsPath(part, "dev")).strip());
-    }
-    return all().stream()
-        .filter(
-            mount -> wanted.contains(mount.hasBlockDeviceNumbers() ? mount.device : mount.source))
-        .toList()
-        .reversed();
-  }
-
-  /**
-   * Returns whether the mount's major and minor numbers identify a block device. If they do not,
-   * the mount has an anonymous device number. Even some disk-based file systems, such as btrfs,
-   * have anonymous device numbers.
-   */
-  private boolean hasBlockDeviceNumbers() {
-    return !device.startsWith("0:");
+  public boolean isOn(Path blockDevice, String numbers) {
+    return device.startsWith("0:") ? source.equals(blockDevice.toString()) : device.equals(numbers);
   }
 
   /**
    * Returns whether this is a FUSE mount, such as NTFS. With FUSE, a user-space program keeps the
    * device open until the file system is unmounted.
    */
-  boolean isFuseMount() {
+  public boolean isFuseMount() {
     return type.startsWith("fuse");
   }
 
@@ -86,7 +81,7 @@ record MountPoint(int id, int parent, Path path, String device, String type, Str
    * Returns the mounts that must be removed before this one can be unmounted: those that are
    * mounted on it or inside it, and those that hide a directory on the way to it.
    */
-  List<MountPoint> obstacles(List<MountPoint> all) {
+  public List<MountPoint> obstacles(List<MountPoint> all) {
     List<MountPoint> found = new ArrayList<>();
     all.stream().filter(other -> other.parent == id && other.id != id).forEach(found::add);
     Optional<MountPoint> step = Optional.of(this);
@@ -109,7 +104,7 @@ record MountPoint(int id, int parent, Path path, String device, String type, Str
         && !other.path.equals(path);
   }
 
-  static boolean exists(Path path) throws IOException {
+  public static boolean exists(Path path) throws IOException {
     return all().stream().anyMatch(mount -> mount.path.equals(path));
   }
 
@@ -117,14 +112,19 @@ record MountPoint(int id, int parent, Path path, String device, String type, Str
    * Converts an escaped field of the mount table to a path. A file name may contain bytes that are
    * not valid text, so the path is built from a URL, which can encode any byte.
    */
-  static Path path(String field) {
-    String name =
-        ESCAPED.matcher(field).replaceAll(match -> quoteReplacement(character(match.group(1))));
+  public static Path path(String field) {
     var url = new StringBuilder("file://");
-    for (byte octet : name.getBytes(ISO_8859_1)) {
+    for (byte octet : unescape(field)) {
       url.append(octet == '/' ? "/" : "%" + HexFormat.of().toHexDigits(octet));
     }
     return Path.of(URI.create(url.toString()));
+  }
+
+  private static byte[] unescape(String field) {
+    return ESCAPED
+        .matcher(field)
+        .replaceAll(match -> quoteReplacement(character(match.group(1))))
+        .getBytes(ISO_8859_1);
   }
 
   private static String character(String octal) {
