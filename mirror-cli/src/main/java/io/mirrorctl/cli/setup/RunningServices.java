@@ -8,6 +8,7 @@ import io.mirrorctl.nbd.client.NbdClientConfig;
 import io.mirrorctl.nbd.client.PlainClientQuery;
 import io.mirrorctl.node.answer.ReportedState.OfMember;
 import io.mirrorctl.node.daemon.ArraySummary;
+import io.mirrorctl.node.daemon.AutostartNames;
 import io.mirrorctl.node.daemon.HostShutdownReadiness;
 import io.mirrorctl.node.daemon.KnownServerAddresses;
 import io.mirrorctl.node.daemon.NodeRequest;
@@ -63,7 +64,7 @@ interface RunningServices {
 
     @Override
     public Set<String> stoppedArrays() throws IOException, InterruptedException {
-      NodeRequest.Autostart.Names autostart = node.call(new NodeRequest.Autostart());
+      AutostartNames autostart = node.call(new NodeRequest.Autostart());
       Set<String> names = new TreeSet<>(autostart.configured());
       names.addAll(autostart.remembered());
       node.status().forEach(array -> names.remove(array.name()));

@@ -7,6 +7,7 @@ import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.answer.ReportedState.OfMember;
 import io.mirrorctl.node.daemon.ArrayDetail;
+import io.mirrorctl.node.daemon.AutostartNames;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.PoolOverview;
 import io.mirrorctl.node.daemon.SnapshotDetail;
@@ -205,7 +206,7 @@ record ServiceRemovalGuard(HostSystem host, HostNetwork network, NodeClient node
   private Set<String> knownArrays() throws IOException, InterruptedException {
     Set<String> names = new TreeSet<>();
     node.status().forEach(array -> names.add(array.name()));
-    NodeRequest.Autostart.Names autostart = node.call(new NodeRequest.Autostart());
+    AutostartNames autostart = node.call(new NodeRequest.Autostart());
     names.addAll(autostart.configured());
     names.addAll(autostart.remembered());
     return names;

@@ -8,6 +8,7 @@ import io.mirrorctl.node.answer.ReportedState.OfMember;
 import io.mirrorctl.node.cluster.ClusterMembers;
 import io.mirrorctl.node.daemon.ArrayDetail;
 import io.mirrorctl.node.daemon.ArraySummary;
+import io.mirrorctl.node.daemon.AutostartNames;
 import io.mirrorctl.node.daemon.Health;
 import io.mirrorctl.node.daemon.HostShutdownReadiness;
 import io.mirrorctl.node.daemon.KnownServerAddresses;
@@ -111,7 +112,7 @@ record NodeSurvey(
         arrays.put(summary.name(), array(detail, known.sharedArrays().contains(summary.name())));
       }
     }
-    NodeRequest.Autostart.Names autostart = node.call(new NodeRequest.Autostart());
+    AutostartNames autostart = node.call(new NodeRequest.Autostart());
     return new NodeSurvey(
         health.node(),
         ready,

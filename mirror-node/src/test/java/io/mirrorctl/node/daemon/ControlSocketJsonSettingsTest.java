@@ -16,48 +16,48 @@ class ControlSocketJsonSettingsTest {
   void releasedRequestsKeepTheirNames() {
     assertThat(byWireName(NodeRequest.class))
         .containsEntry("assemble", NodeRequest.Assemble.class)
-        .containsEntry("scan", NodeRequest.Scan.class)
-        .containsEntry("stop", NodeRequest.Stop.class)
-        .containsEntry("detail", NodeRequest.Detail.class)
-        .containsEntry("status", NodeRequest.Status.class)
-        .containsEntry("add", NodeRequest.Add.class)
-        .containsEntry("confirm", NodeRequest.Confirm.class)
-        .containsEntry("fail", NodeRequest.Fail.class)
-        .containsEntry("remove", NodeRequest.Remove.class)
-        .containsEntry("re-add", NodeRequest.ReAdd.class)
-        .containsEntry("replace", NodeRequest.Replace.class)
-        .containsEntry("grow", NodeRequest.Grow.class)
-        .containsEntry("change-bitmap", NodeRequest.ChangeBitmap.class)
-        .containsEntry("change-blocks", NodeRequest.ChangeLogicalBlocks.class)
-        .containsEntry("change-checksums", NodeRequest.ChangeChecksums.class)
-        .containsEntry("scrub", NodeRequest.Scrub.class)
-        .containsEntry("sync", NodeRequest.Sync.class)
-        .containsEntry("wait", NodeRequest.Wait.class)
-        .containsEntry("monitor", NodeRequest.Monitor.class)
+        .containsEntry("scan", ArrayRequests.Scan.class)
+        .containsEntry("stop", ArrayRequests.Stop.class)
+        .containsEntry("detail", ArrayRequests.Detail.class)
+        .containsEntry("status", ArrayRequests.Status.class)
+        .containsEntry("add", MemberRequests.Add.class)
+        .containsEntry("confirm", MemberRequests.Confirm.class)
+        .containsEntry("fail", MemberRequests.Fail.class)
+        .containsEntry("remove", MemberRequests.Remove.class)
+        .containsEntry("re-add", MemberRequests.ReAdd.class)
+        .containsEntry("replace", MemberRequests.Replace.class)
+        .containsEntry("grow", LayoutRequests.Grow.class)
+        .containsEntry("change-bitmap", LayoutRequests.ChangeBitmap.class)
+        .containsEntry("change-blocks", LayoutRequests.ChangeLogicalBlocks.class)
+        .containsEntry("change-checksums", IntegrityRequests.ChangeChecksums.class)
+        .containsEntry("scrub", IntegrityRequests.Scrub.class)
+        .containsEntry("sync", IntegrityRequests.Sync.class)
+        .containsEntry("wait", ArrayRequests.Wait.class)
+        .containsEntry("monitor", MonitoringRequests.Monitor.class)
         .containsEntry("dry-run", NodeRequest.DryRun.class)
-        .containsEntry("config", NodeRequest.Config.class)
-        .containsEntry("members", NodeRequest.Members.class)
-        .containsEntry("away-nodes", NodeRequest.AwayNodes.class)
-        .containsEntry("fencing", NodeRequest.Fencing.class)
-        .containsEntry("quorum", NodeRequest.Quorum.class)
-        .containsEntry("locks", NodeRequest.Locks.class)
-        .containsEntry("why", NodeRequest.Why.class)
-        .containsEntry("eject", NodeRequest.Eject.class)
-        .containsEntry("regroup", NodeRequest.Regroup.class)
-        .containsEntry("require-fencing", NodeRequest.RequireFencing.class)
-        .containsEntry("unreachable", NodeRequest.Unreachable.class)
-        .containsEntry("set-quorum-owner", NodeRequest.SetQuorumOwner.class)
-        .containsEntry("leave", NodeRequest.Leave.class)
-        .containsEntry("targets", NodeRequest.Targets.class)
-        .containsEntry("change-target", NodeRequest.ChangeTarget.class)
-        .containsEntry("heads", NodeRequest.Heads.class)
-        .containsEntry("failover", NodeRequest.Failover.class)
-        .containsEntry("failback", NodeRequest.Failback.class)
-        .containsEntry("prefer", NodeRequest.Prefer.class)
-        .containsEntry("renew-lun", NodeRequest.RenewLun.class)
-        .containsEntry("forget-head", NodeRequest.ForgetHead.class)
-        .containsEntry("nbd-addresses", NodeRequest.NbdAddresses.class)
-        .containsEntry("disk-io", NodeRequest.DiskIo.class);
+        .containsEntry("config", MonitoringRequests.Config.class)
+        .containsEntry("members", ClusterRequests.Members.class)
+        .containsEntry("away-nodes", ClusterRequests.AwayNodes.class)
+        .containsEntry("fencing", ClusterRequests.Fencing.class)
+        .containsEntry("quorum", ClusterRequests.Quorum.class)
+        .containsEntry("locks", ClusterRequests.Locks.class)
+        .containsEntry("why", MonitoringRequests.Why.class)
+        .containsEntry("eject", ClusterRequests.Eject.class)
+        .containsEntry("regroup", ClusterRequests.Regroup.class)
+        .containsEntry("require-fencing", ClusterRequests.RequireFencing.class)
+        .containsEntry("unreachable", ClusterRequests.Unreachable.class)
+        .containsEntry("set-quorum-owner", ClusterRequests.SetQuorumOwner.class)
+        .containsEntry("leave", ClusterRequests.Leave.class)
+        .containsEntry("targets", IscsiRequests.Targets.class)
+        .containsEntry("change-target", IscsiRequests.ChangeTarget.class)
+        .containsEntry("heads", IscsiRequests.Heads.class)
+        .containsEntry("failover", IscsiRequests.Failover.class)
+        .containsEntry("failback", IscsiRequests.Failback.class)
+        .containsEntry("prefer", IscsiRequests.Prefer.class)
+        .containsEntry("renew-lun", IscsiRequests.RenewLun.class)
+        .containsEntry("forget-head", IscsiRequests.ForgetHead.class)
+        .containsEntry("nbd-addresses", MonitoringRequests.NbdAddresses.class)
+        .containsEntry("disk-io", MonitoringRequests.DiskIo.class);
   }
 
   @Test
@@ -75,15 +75,15 @@ class ControlSocketJsonSettingsTest {
   void everyKindOfRequestIsWrittenAndReadUnderItsName() {
     Map<NodeRequest<?>, String> examples =
         Map.of(
-            new NodeRequest.Stop("vol"),
+            new ArrayRequests.Stop("vol"),
                 """
                 {"do":"stop","array":"vol"}\
                 """,
-            new NodeRequest.Status(),
+            new ArrayRequests.Status(),
                 """
                 {"do":"status"}\
                 """,
-            new NodeRequest.DryRun(new NodeRequest.Eject("n2", true)),
+            new NodeRequest.DryRun(new ClusterRequests.Eject("n2", true)),
                 """
                 {"do":"dry-run","change":{"do":"eject","node":"n2","fenced":true}}\
                 """);

@@ -8,6 +8,7 @@ import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.node.answer.ByteSize;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.ArrayDetail;
+import io.mirrorctl.node.daemon.AutostartNames;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.ShortDiskNames;
 import io.mirrorctl.node.daemon.SnapshotName;
@@ -191,8 +192,7 @@ public final class ArrayCommands {
       } else {
         var _ = send(console, new NodeRequest.Stop(name));
       }
-      Optional<NodeRequest.Autostart.Names> autostart =
-          sendIfSupported(new NodeRequest.Autostart());
+      Optional<AutostartNames> autostart = sendIfSupported(new NodeRequest.Autostart());
       if (autostart.isPresent() && autostart.get().configured().contains(name)) {
         console.note(
             "%s starts again when the node restarts, because the node's configuration lists it",

@@ -7,6 +7,7 @@ import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.core.block.ShellQuoter;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.daemon.AutostartNames;
 import io.mirrorctl.node.daemon.KnownServerAddresses;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.control.NodeClient;
@@ -28,7 +29,7 @@ record StartAfterCreateOption(NodeClient node, String name, KnownServerAddresses
   static StartAfterCreateOption prepare(NodeClient node, String name, Console console)
       throws IOException, InterruptedException {
     try (var _ = WaitReasonPrinter.start(console, node)) {
-      NodeRequest.Autostart.Names autostart = node.call(new NodeRequest.Autostart());
+      AutostartNames autostart = node.call(new NodeRequest.Autostart());
       if (autostart.configured().contains(name)) {
         throw new CommandException(
             ExitCode.FAILED,

@@ -10,6 +10,7 @@ import io.mirrorctl.core.format.MdUuid;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.ArraySummary;
+import io.mirrorctl.node.daemon.AutostartNames;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.control.NodeClient;
 import io.mirrorctl.node.daemon.disks.DiskOpener;
@@ -138,8 +139,7 @@ public final class ProtectDisksCommand extends Subcommand {
 
   private static List<UUID> startedArrays(NodeClient node)
       throws IOException, InterruptedException {
-    Optional<NodeRequest.Autostart.Names> autostart =
-        callIfPossible(node, new NodeRequest.Autostart());
+    Optional<AutostartNames> autostart = callIfPossible(node, new NodeRequest.Autostart());
     if (autostart.isEmpty()) {
       return List.of();
     }

@@ -9,6 +9,7 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.HostName;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.daemon.AlertRecordChange;
 import io.mirrorctl.node.daemon.AlertView;
 import io.mirrorctl.node.daemon.NodeEvent;
 import io.mirrorctl.node.daemon.NodeRequest;
@@ -117,7 +118,7 @@ final class AlertSender implements AutoCloseable {
   }
 
   /** Returns the node's view, or empty if the node does not supply it in time. */
-  private Optional<AlertView> query(Optional<NodeRequest.Alerts.Replacement> replacement)
+  private Optional<AlertView> query(Optional<AlertRecordChange> replacement)
       throws InterruptedException {
     var call =
         new FutureTask<>(() -> node.call(new NodeRequest.Alerts(settings.group(), replacement)));
@@ -142,7 +143,7 @@ final class AlertSender implements AutoCloseable {
   private final class NodePort implements IncidentTracker.Port {
     @Override
     public boolean replace(String expected, String text) throws InterruptedException {
-      return query(Optional.of(NodeRequest.Alerts.Replacement.of(expected, text)))
+      return query(Optional.of(AlertRecordChange.of(expected, text)))
           .flatMap(AlertView::record)
           .equals(Optional.of(text));
     }

@@ -7,9 +7,9 @@ import io.mirrorctl.cli.command.Cli;
 import io.mirrorctl.cli.command.NodeRig;
 import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.node.daemon.AlertRecordChange;
 import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.NodeRequest;
-import io.mirrorctl.node.daemon.NodeRequest.Alerts.Replacement;
 import io.mirrorctl.node.daemon.ScanConfig;
 import io.mirrorctl.node.daemon.process.NodeDaemon;
 import java.io.IOException;
@@ -84,7 +84,7 @@ class MonitorAlertsTest {
     String group = AlertSender.group(List.of("hook"));
     for (String text : List.of("first", "second")) {
       try (NodeDaemon node = NodeDaemon.start(config, Env.system())) {
-        var request = new NodeRequest.Alerts(group, Optional.of(Replacement.of("", text)));
+        var request = new NodeRequest.Alerts(group, Optional.of(AlertRecordChange.of("", text)));
         assertThat(node.execute(request).record()).hasValue("first");
       }
     }

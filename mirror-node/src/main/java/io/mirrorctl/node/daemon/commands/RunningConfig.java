@@ -5,6 +5,7 @@ import io.mirrorctl.core.format.MdUuid;
 import io.mirrorctl.dlm.reconcile.ArrayReconciler;
 import io.mirrorctl.dlm.reconcile.ArrayState;
 import io.mirrorctl.net.Endpoint;
+import io.mirrorctl.node.daemon.AutostartNames;
 import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.PoolConfig;
@@ -37,7 +38,7 @@ import java.util.function.Supplier;
 record RunningConfig(
     NodeConfig config,
     RunningArrayRegistry arrays,
-    Supplier<NodeRequest.Autostart.Names> autostart,
+    Supplier<AutostartNames> autostart,
     IscsiFrontEnd iscsi,
     Supplier<List<Endpoint>> nbdEndpoints) {
   private static final String NBD = "nbd";
@@ -86,7 +87,7 @@ record RunningConfig(
    */
   private List<WantedArray> wanted(Set<String> patterns) {
     List<WantedArray> all = new ArrayList<>();
-    NodeRequest.Autostart.Names names = autostart.get();
+    AutostartNames names = autostart.get();
     Set<String> omitted = Sets.difference(names.remembered(), names.configured());
     for (RunningArray array : arrays.all()) {
       if (omitted.contains(array.name())) {

@@ -7,6 +7,7 @@ import io.mirrorctl.node.cluster.OfflineNode;
 import io.mirrorctl.node.daemon.ArrayPlacement;
 import io.mirrorctl.node.daemon.ArrayPlacement.Peer;
 import io.mirrorctl.node.daemon.ArrayPlacement.State;
+import io.mirrorctl.node.daemon.AutostartNames;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.Problem;
 import io.mirrorctl.node.daemon.ProblemCode;
@@ -81,7 +82,7 @@ public record ArrayPlacementFinder(
 
   /** Returns whether the array is shared, or may be and is not running here. */
   private boolean isShared(String name) {
-    NodeRequest.Autostart.Names autostart = remembered.autostart();
+    AutostartNames autostart = remembered.autostart();
     return remembered.sharedNames().contains(name)
         || (!arrays.isRunning(name)
             && autostart.configured().contains(name)

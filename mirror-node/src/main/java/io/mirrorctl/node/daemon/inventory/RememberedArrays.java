@@ -8,6 +8,7 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.dlm.reconcile.DesiredArray;
 import io.mirrorctl.node.cluster.ClusterMembership;
+import io.mirrorctl.node.daemon.AutostartNames;
 import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.WantedArray;
@@ -120,8 +121,8 @@ public final class RememberedArrays implements Closeable {
   }
 
   /** Returns the names of the arrays that this node will assemble at its next start. */
-  public NodeRequest.Autostart.Names autostart() {
-    return new NodeRequest.Autostart.Names(
+  public AutostartNames autostart() {
+    return new AutostartNames(
         configured, Sets.union(recordsByName.keySet(), volumeNames()).immutableCopy());
   }
 

@@ -4,9 +4,9 @@ import io.mirrorctl.core.block.DiskPathCheckCache;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.cluster.ClusterSnapshot;
+import io.mirrorctl.node.daemon.AutostartNames;
 import io.mirrorctl.node.daemon.Health;
 import io.mirrorctl.node.daemon.NodeConfig;
-import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.Problem;
 import io.mirrorctl.node.daemon.ProblemCode;
 import io.mirrorctl.node.daemon.arrays.NotRunningArray;
@@ -151,7 +151,7 @@ public final class NodeStatusPublisher implements HttpEndpoint.Source, AutoClose
     if (!remembered.isLoaded()) {
       return List.of("node %s has not read its remembered arrays yet".formatted(config.name()));
     }
-    NodeRequest.Autostart.Names autostart = remembered.autostart();
+    AutostartNames autostart = remembered.autostart();
     Stream<String> missing =
         Stream.concat(autostart.configured().stream(), autostart.remembered().stream())
             .distinct()

@@ -1,0 +1,43 @@
+package io.mirrorctl.node.daemon;
+
+import static java.util.Objects.requireNonNull;
+
+import com.fasterxml.jackson.annotation.JsonTypeName;
+import io.mirrorctl.node.daemon.NodeRequest.Query;
+import java.util.List;
+import java.util.Optional;
+
+/** The requests that describe pools and their contents. See {@link NodeRequest}. */
+interface PoolRequests {
+
+  /** Reports the pools and volumes. Nodes of earlier releases reject this request. */
+  @JsonTypeName("pools")
+  record Pools() implements Query<PoolOverview> {}
+
+  /**
+   * Lists the current snapshots, the oldest first. Nodes of earlier releases reject this request.
+   */
+  @JsonTypeName("snapshots")
+  record Snapshots() implements Query<List<SnapshotDetail>> {}
+
+  /** Describes the snapshot {@code array@name}. Nodes of earlier releases reject this request. */
+  @JsonTypeName("snapshot-detail")
+  record Snapshot(String array, String name) implements Query<SnapshotDetail> {
+    public Snapshot {
+      var _ = new SnapshotName(array, name);
+    }
+  }
+
+  /**
+   * Returns the path or URL of a file in a pool. Nodes of earlier releases reject this request.
+   *
+   * @param name {@code HOST:POOL/FILE}, or {@code HOST:POOL} for the array's member in that pool
+   */
+  @JsonTypeName("locate")
+  record Locate(Optional<String> array, String name) implements Query<String> {
+    public Locate {
+      array.ifPresent(ArrayNameValidator::check);
+      requireNonNull(name, "no name given");
+    }
+  }
+}
