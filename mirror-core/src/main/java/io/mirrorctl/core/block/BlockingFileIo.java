@@ -1,6 +1,5 @@
 package io.mirrorctl.core.block;
 
-import com.google.errorprone.annotations.concurrent.GuardedBy;
 import java.lang.foreign.MemorySegment;
 import java.nio.ByteBuffer;
 import java.util.function.LongSupplier;
@@ -23,24 +22,27 @@ final class BlockingFileIo {
   private final String name;
   private final DeviceFileHandle file;
   private final LongSupplier sizeBytes;
+  private final FlushFailureTracker flushFailures;
 
   /** Whether this file is currently assumed to support RWF_DSYNC. */
   private volatile boolean supportsDsync;
 
   private final Object syncLock = new Object();
 
-  @GuardedBy("syncLock")
-  private DeviceException syncFailure;
-
   /**
    * Creates an instance for an open file.
    *
    * @param sizeBytes supplies the last known size of the device
    */
-  BlockingFileIo(String name, DeviceFileHandle file, LongSupplier sizeBytes) {
+  BlockingFileIo(
+      String name,
+      DeviceFileHandle file,
+      LongSupplier sizeBytes,
+      FlushFailureTracker flushFailures) {
     this.name = name;
     this.file = file;
     this.sizeBytes = sizeBytes;
+    this.flushFailures = flushFailures;
     this.supportsDsync = file.durableWrites();
   }
 
@@ -74,9 +76,8 @@ final class BlockingFileIo {
   }
 
   /**
-   * Flushes the file. If the file uses the page cache, the kernel reports a lost write only once,
-   * to a single caller of fdatasync. For such a file, this method therefore serializes flushes, and
-   * fails every flush after the first failure.
+   * Flushes the file. Without direct I/O, flushes are serialized, because the file may be on a file
+   * system that reports a lost write only to a single caller of fdatasync.
    */
   void sync(int fd) throws DeviceException {
     if (file.direct()) {
@@ -84,20 +85,8 @@ final class BlockingFileIo {
       return;
     }
     synchronized (syncLock) {
-      if (syncFailure != null) {
-        throw new DeviceException(
-            syncFailure.failure(),
-            ("an earlier flush of %s failed, and it is not known which writes were lost:"
-                    + " reopen the disk")
-                .formatted(name),
-            syncFailure);
-      }
-      try {
-        checkSync(Libc.fdatasync(fd));
-      } catch (DeviceException e) {
-        syncFailure = e;
-        throw e;
-      }
+      flushFailures.check();
+      checkSync(Libc.fdatasync(fd));
     }
   }
 
@@ -163,7 +152,9 @@ final class BlockingFileIo {
       }
       done += transferred;
     }
-    if (durable && !useDsync) {
+    if (useDsync) {
+      flushFailures.check();
+    } else if (durable) {
       sync(fd);
     }
   }
@@ -198,8 +189,11 @@ final class BlockingFileIo {
 
   private void checkSync(int result) throws DeviceException {
     if (result < 0) {
-      throw Errno.exception(result, "fdatasync of " + name);
+      DeviceException failure = Errno.exception(result, "fdatasync of " + name);
+      flushFailures.onFailure(failure);
+      throw failure;
     }
+    flushFailures.check();
   }
 
   void checkResult(long result, String call, long length, long offset) throws DeviceException {

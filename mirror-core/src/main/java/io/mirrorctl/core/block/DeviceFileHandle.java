@@ -205,6 +205,21 @@ record DeviceFileHandle(
         system.isLocal());
   }
 
+  /** Returns the block size that a {@link PartialWriteLock} needs, or 0 if the file needs none. */
+  int copyOnWriteBlockBytes(String name) throws DeviceException {
+    if (!direct
+        || !status.isRegularFile()
+        || !local
+        || FileSystem.of(Libc.fileSystemMagic(descriptor)) != FileSystem.XFS) {
+      return 0;
+    }
+    long bytes = Libc.fileSystemBlockBytes(descriptor);
+    if (bytes < 0) {
+      throw Errno.exception(bytes, "fstatfs of " + name);
+    }
+    return (int) bytes;
+  }
+
   /** Returns whether the kernel can use this buffer for I/O without a copy. */
   boolean canUseDirectly(ByteBuffer buffer) {
     return buffer.isDirect() && buffer.alignmentOffset(buffer.position(), memoryAlign) == 0;

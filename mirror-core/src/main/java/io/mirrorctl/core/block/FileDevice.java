@@ -18,15 +18,15 @@ import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.function.Consumer;
-import java.util.function.Supplier;
 
 /**
  * A regular file or block device on this host.
  *
  * <p>I/O is direct and bypasses the page cache, so that a node reads what other hosts have written.
  * If the file system does not support direct I/O, the device uses the page cache; see {@link
- * #direct}. With the page cache, one failed flush makes all later flushes fail, because the kernel
- * drops the data that it could not write.
+ * #direct}. With the page cache, one failed flush makes all later flushes and durable writes fail,
+ * because the kernel drops the data that it could not write. The same applies to every file on a
+ * local file system, which may use the page cache even for direct I/O.
  *
  * <p>Buffers: suitably aligned direct buffers, including all buffers from {@link AlignedBuffers},
  * are used without copying. Other buffers are copied. A buffer's position is unchanged when a
@@ -63,6 +63,8 @@ public final class FileDevice implements KernelDisk {
   private final DevicePathVerifier pathVerifier;
   private final BlockingPolicy blockingPolicy;
   private final BlockingFileIo io;
+  private final PartialWriteLock partialWriteLock;
+  private final FlushFailureTracker flushFailures;
   private final BlockSizes sizes;
   private final ThinProvisioningOperations provisioning;
   private final boolean readOnly;
@@ -77,7 +79,7 @@ public final class FileDevice implements KernelDisk {
 
   private volatile Consumer<DiskCalls> closeHook = _ -> {};
 
-  private FileDevice(Path path, DeviceFileHandle file, DeviceAccess access) {
+  private FileDevice(Path path, DeviceFileHandle file, DeviceAccess access) throws DeviceException {
     this.name = path.toString();
     this.file = file;
     this.descriptor =
@@ -85,6 +87,7 @@ public final class FileDevice implements KernelDisk {
           @Override
           void close(int number) {
             closeHook.accept((request, argument) -> Libc.ioctl(number, request, argument));
+            flushFailures.close();
             super.close(number);
           }
         };
@@ -93,7 +96,7 @@ public final class FileDevice implements KernelDisk {
         new BlockSizes(file.minBlockBytes(), file.preferredBlockBytes(), MAX_REQUEST_BYTES);
     this.sizeBytes = new AtomicLong(file.sizeBytes());
     this.truncationDetector = new TruncationDetector(name, file, sizeBytes::get);
-    this.io = new BlockingFileIo(name, file, sizeBytes::get);
+    this.partialWriteLock = new PartialWriteLock(file.copyOnWriteBlockBytes(name));
     this.readOnly = access instanceof DeviceAccess.ReadOnly;
     this.pathVerifier = new DevicePathVerifier(path, file, readOnly);
     this.inMemory = pathVerifier.isInMemory();
@@ -111,6 +114,9 @@ public final class FileDevice implements KernelDisk {
       found.add(DeviceFeature.SHARED_FLUSH);
     }
     this.features = Sets.immutableEnumSet(found);
+    // The tracker opens a descriptor, so no step that can fail may follow it.
+    this.flushFailures = new FlushFailureTracker(name, file, readOnly);
+    this.io = new BlockingFileIo(name, file, sizeBytes::get, flushFailures);
   }
 
   /**
@@ -136,7 +142,7 @@ public final class FileDevice implements KernelDisk {
     DeviceFileHandle file = DeviceFileHandle.open(path, access, direct);
     try {
       return new FileDevice(path, file, access);
-    } catch (RuntimeException | Error e) {
+    } catch (DeviceException | RuntimeException | Error e) {
       Libc.close(file.descriptor());
       throw e;
     }
@@ -208,7 +214,7 @@ public final class FileDevice implements KernelDisk {
   @Override
   public void write(long offset, ByteBuffer from, Set<WriteOption> options) throws IOException {
     int fd = beginWrite("write", offset, from.remaining(), MAX_REQUEST_BYTES);
-    try {
+    try (var _ = partialWriteLock.acquire(offset, from.remaining())) {
       io.write(fd, from, offset, options.contains(WriteOption.DURABLE));
     } finally {
       descriptor.leave();
@@ -243,6 +249,14 @@ public final class FileDevice implements KernelDisk {
       descriptor.leave();
       return false;
     }
+    PartialWriteLock.Hold hold =
+        transfer.isWrite()
+            ? partialWriteLock.tryAcquire(offset, bytes)
+            : PartialWriteLock.NOT_NEEDED;
+    if (hold == null) {
+      descriptor.leave();
+      return false;
+    }
     int flags = mayBlock ? 0 : AioBatch.RWF_NOWAIT;
     if (transfer.isDurable()) {
       flags |= AioBatch.RWF_DSYNC;
@@ -258,28 +272,29 @@ public final class FileDevice implements KernelDisk {
                 blocker,
                 transfer::mayBegin,
                 result -> {
-                  boolean truncated = !transfer.isWrite() && !truncationDetector.isIntact(fd);
+                  hold.close();
+                  Transfer.Outcome outcome = outcome(transfer, fd, offset, bytes, result);
                   descriptor.leave();
                   if (!mayBlock) {
                     blockingPolicy.recordNonBlockingResult(transfer, result);
                   }
-                  String call = transfer.isWrite() ? "write" : "read";
-                  if (truncated) {
-                    transfer.ended(new Transfer.Failed(truncationDetector.failure()));
-                  } else if (result == bytes) {
-                    transfer.ended(Transfer.Outcome.DONE);
-                  } else {
-                    transfer.ended(outcome(result, () -> io.describe(call, bytes, offset)));
-                  }
+                  transfer.ended(outcome);
                 });
     if (!added) {
+      hold.close();
       descriptor.leave();
     }
     return added;
   }
 
-  /** Returns the outcome of a transfer that did not complete fully. */
-  private static Transfer.Outcome outcome(int result, Supplier<String> operation) {
+  /** Returns the outcome of a read or write, given its result from the kernel. */
+  private Transfer.Outcome outcome(Transfer transfer, int fd, long offset, int bytes, int result) {
+    if (!transfer.isWrite() && !truncationDetector.isIntact(fd)) {
+      return new Transfer.Failed(truncationDetector.failure());
+    }
+    if (result == bytes) {
+      return transfer.isDurable() ? flushFailures.confirmDurable() : Transfer.Outcome.DONE;
+    }
     // Older kernels return EINVAL for unknown flags.
     if (result >= 0
         || Errno.EAGAIN.is(result)
@@ -288,7 +303,8 @@ public final class FileDevice implements KernelDisk {
         || Errno.EINVAL.is(result)) {
       return Transfer.Outcome.UNFINISHED;
     }
-    return new Transfer.Failed(Errno.exception(result, operation.get()));
+    String call = transfer.isWrite() ? "write" : "read";
+    return new Transfer.Failed(Errno.exception(result, io.describe(call, bytes, offset)));
   }
 
   @Override
@@ -319,8 +335,13 @@ public final class FileDevice implements KernelDisk {
             fd,
             flush::mayBegin,
             result -> {
+              Transfer.Outcome outcome =
+                  result == 0 ? flushFailures.confirmDurable() : outcomeOfFlush(result, name);
+              if (outcome instanceof Transfer.Failed(DeviceException cause)) {
+                flushFailures.onFailure(cause);
+              }
               descriptor.leave();
-              flush.ended(outcomeOfFlush(result, name));
+              flush.ended(outcome);
             });
     if (!added) {
       descriptor.leave();
@@ -329,14 +350,11 @@ public final class FileDevice implements KernelDisk {
   }
 
   /**
-   * Returns the outcome of a flush. Retrying a flush is allowed only if the flush never started.
-   * The kernel reports a write error only once, so the retry of a failed flush would wrongly
-   * succeed.
+   * Returns the outcome of a flush that did not succeed. Retrying a flush is allowed only if the
+   * flush never started. The kernel reports a write error only once, so the retry of a failed flush
+   * would wrongly succeed.
    */
   static Transfer.Outcome outcomeOfFlush(int result, String name) {
-    if (result == 0) {
-      return Transfer.Outcome.DONE;
-    }
     return Errno.EAGAIN.is(result)
         ? Transfer.Outcome.UNFINISHED
         : new Transfer.Failed(Errno.exception(result, "fdatasync of " + name));

@@ -47,6 +47,8 @@ final class Libc {
   static final short LOCK_WRITE = 1;
   static final short LOCK_NONE = 2;
 
+  private static final int SYNC_FILE_RANGE_WAIT_BEFORE = 1;
+
   private static final int MADV_DONTNEED = 4;
   private static final int MFD_CLOEXEC = 0x1;
   private static final int RWF_DSYNC = 0x2;
@@ -89,6 +91,8 @@ final class Libc {
   private static final MethodHandle FLOCK = downcall("flock", FunctionDescriptor.of(INT, INT, INT));
   private static final MethodHandle FALLOCATE =
       downcall("fallocate", FunctionDescriptor.of(INT, INT, INT, LONG, LONG));
+  private static final MethodHandle SYNC_FILE_RANGE =
+      downcall("sync_file_range", FunctionDescriptor.of(INT, INT, LONG, LONG, INT));
   private static final MethodHandle FTRUNCATE =
       downcall("ftruncate", FunctionDescriptor.of(INT, INT, LONG));
   private static final MethodHandle LSEEK =
@@ -204,11 +208,33 @@ final class Libc {
 
   /** Returns the magic number of the file system that contains the file. */
   static long fileSystemMagic(int fd) {
+    return statfsField(fd, 0);
+  }
+
+  /** Returns the block size of the file system that contains the file. */
+  static long fileSystemBlockBytes(int fd) {
+    return statfsField(fd, 8);
+  }
+
+  private static long statfsField(int fd, int offset) {
     try (Arena arena = Arena.ofConfined()) {
       MemorySegment into = arena.allocate(256, 8);
       int result = retryOnEintr("fstatfs", errno -> (int) FSTATFS.invokeExact(errno, fd, into));
-      return result == 0 ? into.get(LONG, 0) : result;
+      return result == 0 ? into.get(LONG, offset) : result;
     }
+  }
+
+  /**
+   * Returns and clears the writeback error that this open file has not reported yet, or returns 0.
+   * The call does not block, because it waits for a range in which no file has data.
+   */
+  static int takeWritebackError(int fd) {
+    return retryOnEintr(
+        "sync_file_range",
+        errno ->
+            (int)
+                SYNC_FILE_RANGE.invokeExact(
+                    errno, fd, Long.MAX_VALUE - 1, 1L, SYNC_FILE_RANGE_WAIT_BEFORE));
   }
 
   /** Reads into native memory. Returns the number of bytes read, or 0 at the end of the file. */

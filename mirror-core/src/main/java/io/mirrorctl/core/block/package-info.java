@@ -24,7 +24,8 @@
  *       describes the file, {@code TruncationDetector} detects truncation, and {@code
  *       SparseFileSpaceUsage} describes the file's space. {@code Holes} finds the next data. {@code
  *       DevicePathVerifier} checks that the path still leads to the file, and {@code
- *       DiskPathCheckCache} holds the result.
+ *       DiskPathCheckCache} holds the result. {@code PartialWriteLock} and {@code
+ *       FlushFailureTracker} handle writes that pass through the page cache.
  *   <li><b>Directories of files.</b> An {@code OpenDirectory} changes its files through {@code
  *       DirectoryFile}, and {@code BackingDisks} describes the disks that store it.
  *   <li><b>Mutual exclusion.</b> {@code FileLocks} enforces the {@code DeviceAccess}. {@code

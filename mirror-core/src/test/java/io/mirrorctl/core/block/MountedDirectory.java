@@ -41,8 +41,12 @@ public record MountedDirectory(Path path, LoopDevice loopDevice) implements Clos
 
   /** Mounts a tmpfs of 256 KiB, which a test can {@linkplain #fill fill} quickly. */
   public static MountedDirectory small(Path directory) throws Exception {
+    return tmpfs(directory, "256k");
+  }
+
+  static MountedDirectory tmpfs(Path directory, String size) throws Exception {
     HostPrerequisites.requireRoot();
-    HostCommands.run("mount", "-t", "tmpfs", "-o", "size=256k", "none", directory.toString());
+    HostCommands.run("mount", "-t", "tmpfs", "-o", "size=" + size, "none", directory.toString());
     return new MountedDirectory(directory, null);
   }
 

@@ -23,6 +23,12 @@ public final class MountedImage implements Closeable {
 
   /** Formats an image in the given directory, and mounts it on a subdirectory. */
   public static MountedImage create(Path root, String type, int sectorBytes) throws IOException {
+    return create(root, type, sectorBytes, 4096);
+  }
+
+  /** Works like {@link #create(Path, String, int)}, with the given file system block size. */
+  public static MountedImage create(Path root, String type, int sectorBytes, int blockBytes)
+      throws IOException {
     HostPrerequisites.requirePrograms("mkfs." + type, "xfs_io");
     Path image = root.resolve("image");
     HostCommands.run("truncate", "-s", type.equals("xfs") ? "300M" : "64M", image.toString());
@@ -31,9 +37,9 @@ public final class MountedImage implements Closeable {
     try {
       String device = disk.device().toString();
       if (type.equals("xfs")) {
-        HostCommands.run("mkfs.xfs", "-q", device);
+        HostCommands.run("mkfs.xfs", "-q", "-b", "size=" + blockBytes, device);
       } else {
-        HostCommands.run("mkfs.ext4", "-q", "-b", "4096", device);
+        HostCommands.run("mkfs.ext4", "-q", "-b", Integer.toString(blockBytes), device);
       }
       disk.mount();
       return disk;
