@@ -46,7 +46,7 @@ public final class AttachmentDetacher {
       AttachmentStateRecord.tryLock(name).orElseThrow(this::ownedByUnknownProcess).close();
     }
     // The unit stays active without a process, so it has to be stopped explicitly.
-    boolean hasUnit = Systemctl.isUnitActive(name);
+    boolean hasUnit = AttachmentUnits.isUnitActive(name);
     if (!force) {
       unmountIfUnused(served);
     }
@@ -58,7 +58,7 @@ public final class AttachmentDetacher {
       }
     } finally {
       if (hasUnit && !AttachmentStateRecord.exists(name)) {
-        Systemctl.stopUnitOf(name);
+        AttachmentUnits.stopUnitOf(name);
       }
     }
   }

@@ -198,9 +198,9 @@ public final class AttachmentService {
     try {
       // In this order, the checks spare a unit that is attaching the array again.
       if (attachment.owner() == AttachmentOwner.UNIT
-          && Systemctl.isUnitActive(array)
+          && AttachmentUnits.isUnitActive(array)
           && !AttachmentStateRecord.exists(array)) {
-        Systemctl.stopUnitOf(array);
+        AttachmentUnits.stopUnitOf(array);
       }
     } catch (IOException e) {
       LOG.log(Level.WARNING, "{0}: cannot stop the unit of the array: {1}", array, e.getMessage());
@@ -220,7 +220,7 @@ public final class AttachmentService {
   static void reattach(String array, AttachmentOwner owner) {
     try {
       if (owner == AttachmentOwner.UNIT) {
-        Systemctl.restartUnitOf(array);
+        AttachmentUnits.restartUnitOf(array);
       }
     } catch (IOException e) {
       LOG.log(Level.WARNING, "{0}: cannot attach the array again: {1}", array, e.getMessage());

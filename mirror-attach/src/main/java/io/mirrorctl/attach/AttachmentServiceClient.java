@@ -7,7 +7,7 @@ import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
-import io.mirrorctl.node.host.ExternalProgramRunner;
+import io.mirrorctl.node.host.Systemd;
 import java.io.IOException;
 import java.net.UnixDomainSocketAddress;
 import java.nio.channels.SocketChannel;
@@ -43,11 +43,11 @@ public final class AttachmentServiceClient {
    * that sees the same files and networks, or a service that was started without systemd.
    */
   public static boolean isAvailable() throws IOException {
-    if (!Systemctl.managesAttachments()) {
+    if (!AttachmentUnits.managesAttachments()) {
       return Files.isDirectory(AttachmentStateRecord.SERVICE_DIRECTORY);
     }
     return sharesNamespacesWithSystemd()
-        && Systemctl.property(AttachmentService.UNIT, "LoadState").equals("loaded");
+        && AttachmentUnits.property(AttachmentService.UNIT, "LoadState").equals("loaded");
   }
 
   private static boolean sharesNamespacesWithSystemd() {
@@ -84,9 +84,9 @@ public final class AttachmentServiceClient {
       } else if (env.millis() > deadline) {
         throw notRunning();
       } else {
-        if (Systemctl.managesAttachments()) {
+        if (AttachmentUnits.managesAttachments()) {
           // If this start fails, systemd keeps trying.
-          var _ = ExternalProgramRunner.runUnchecked("systemctl", "start", AttachmentService.UNIT);
+          var _ = Systemd.LOCAL.tryRun("start", AttachmentService.UNIT);
         }
         env.sleep(RETRY_INTERVAL);
       }

@@ -350,7 +350,7 @@ public final class BlockDeviceAttachment implements Closeable {
         // A signal that was sent to both the server and this process may reach this process later.
         progress.pause();
         synced &= sync();
-        hostStopping = Systemctl.isHostStopping();
+        hostStopping = AttachmentUnits.isHostStopping();
         // After a downgrade, no unit stops the attachments of the service.
         if (hostStopping && host.isService() && device.record().mounts().isEmpty()) {
           close();

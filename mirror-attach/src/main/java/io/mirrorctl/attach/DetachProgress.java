@@ -94,7 +94,8 @@ final class DetachProgress {
    */
   BooleanSupplier newDetachCheck() {
     BooleanSupplier writing = newWritebackCheck();
-    return () -> writing.getAsBoolean() || (!obstacle.isEmpty() && !Systemctl.isHostStopping());
+    return () ->
+        writing.getAsBoolean() || (!obstacle.isEmpty() && !AttachmentUnits.isHostStopping());
   }
 
   /**

@@ -3,8 +3,8 @@ package io.mirrorctl.cli.setup;
 import com.google.common.reflect.Reflection;
 import io.mirrorctl.cli.command.Mirrorctl;
 import io.mirrorctl.cli.host.HostSystem;
-import io.mirrorctl.cli.host.HostSystem.ProgramRunner;
 import java.io.IOException;
+import java.lang.reflect.InvocationHandler;
 import java.net.InetAddress;
 import java.nio.file.Path;
 import java.util.Arrays;
@@ -19,15 +19,22 @@ public final class SetupInDirectory {
   private SetupInDirectory() {}
 
   /** Takes the host's root directory, whose name is that of the host, and the command line. */
-  public static void main(String[] arguments) {
+  public static void main(String[] arguments) throws ReflectiveOperationException {
     Path root = Path.of(arguments[0]);
     var network = new Network(root.getFileName().toString());
-    // A lambda would fit only one release, because the method's result type has changed.
-    ProgramRunner programs =
-        Reflection.newProxy(ProgramRunner.class, (_, _, call) -> systemctl((List<?>) call[0]));
+    // A lambda would fit only one release, because the interface for running programs has changed.
+    Class<?> type = HostSystem.class.getMethod("programs").getReturnType();
+    Object programs =
+        Reflection.newProxy(
+            type,
+            (proxy, method, call) ->
+                method.isDefault()
+                    ? InvocationHandler.invokeDefault(proxy, method, call)
+                    : systemctl((List<?>) call[0]));
+    HostSystem host = HostSystem.class.getConstructor(Path.class, type).newInstance(root, programs);
     System.exit(
         Mirrorctl.commandLineFor("detach")
-            .addSubcommand(new SetupCommand(new HostSystem(root, programs), network))
+            .addSubcommand(new SetupCommand(host, network))
             .execute(Arrays.copyOfRange(arguments, 1, arguments.length)));
   }
 

@@ -10,6 +10,7 @@ import io.mirrorctl.nbd.failover.FailoverLease;
 import io.mirrorctl.nbd.failover.FailoverLease.Checkpoint;
 import io.mirrorctl.nbd.failover.FailoverLeases;
 import io.mirrorctl.nbd.failover.FailoverReply;
+import io.mirrorctl.node.host.Systemd;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.time.Duration;

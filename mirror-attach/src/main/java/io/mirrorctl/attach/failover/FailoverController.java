@@ -12,6 +12,8 @@ import io.mirrorctl.nbd.failover.FailoverHost;
 import io.mirrorctl.nbd.failover.FailoverLease;
 import io.mirrorctl.nbd.failover.FailoverLease.Checkpoint;
 import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.host.Systemd;
+import io.mirrorctl.node.host.SystemdUnit;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.time.Duration;
@@ -214,7 +216,7 @@ final class FailoverController implements FailoverHost {
       return false;
     }
     Snapshot now = units.snapshot();
-    if (now.isDown() && now.services().stream().anyMatch(Systemd.Unit::hasProcesses)) {
+    if (now.isDown() && now.services().stream().anyMatch(SystemdUnit::hasProcesses)) {
       units.kill();
       return false;
     }

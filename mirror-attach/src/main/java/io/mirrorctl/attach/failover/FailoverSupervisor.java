@@ -10,6 +10,7 @@ import io.mirrorctl.core.env.HostName;
 import io.mirrorctl.core.env.Loop;
 import io.mirrorctl.nbd.client.FailoverClient;
 import io.mirrorctl.nbd.failover.FailoverLeases;
+import io.mirrorctl.node.host.Systemd;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.nio.file.Files;

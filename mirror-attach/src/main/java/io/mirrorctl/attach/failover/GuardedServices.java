@@ -2,7 +2,8 @@ package io.mirrorctl.attach.failover;
 
 import com.google.common.base.Ticker;
 import io.mirrorctl.attach.failover.FailoverDirectory.File;
-import io.mirrorctl.attach.failover.Systemd.Unit;
+import io.mirrorctl.node.host.Systemd;
+import io.mirrorctl.node.host.SystemdUnit;
 import java.io.IOException;
 import java.time.Duration;
 import java.util.ArrayDeque;
@@ -30,10 +31,10 @@ final class GuardedServices {
   static final Duration RESTART_WINDOW = Duration.ofMinutes(5);
 
   /** The states of the units at one time. */
-  record Snapshot(List<Unit> services, Unit guard, Unit mount) {
+  record Snapshot(List<SystemdUnit> services, SystemdUnit guard, SystemdUnit mount) {
     /** Returns whether the guard and the services have no processes and no jobs left. */
     boolean isDown() {
-      return guard.isDown() && services.stream().allMatch(Unit::isDown);
+      return guard.isDown() && services.stream().allMatch(SystemdUnit::isDown);
     }
 
     /** Returns whether the guard has ended although nothing is stopping the mount. */
@@ -111,7 +112,7 @@ final class GuardedServices {
     List<String> names = new ArrayList<>(config.boundUnits());
     names.add(guard());
     names.add(config.mountUnit());
-    List<Unit> units = systemd.show(names, "TasksCurrent", "TriggeredBy");
+    List<SystemdUnit> units = systemd.show(names, "TasksCurrent", "TriggeredBy");
     int count = config.boundUnits().size();
     return new Snapshot(units.subList(0, count), units.get(count), units.get(count + 1));
   }
@@ -160,7 +161,7 @@ final class GuardedServices {
     return snapshot.guard().isActive()
         && snapshot.services().stream()
             .filter(unit -> config.units().contains(unit.name()))
-            .allMatch(Unit::isActive);
+            .allMatch(SystemdUnit::isActive);
   }
 
   /**
@@ -171,7 +172,7 @@ final class GuardedServices {
     if (!snapshot.guard().isActive() || snapshot.guard().hasJob()) {
       return Optional.empty();
     }
-    for (Unit unit : snapshot.services()) {
+    for (SystemdUnit unit : snapshot.services()) {
       if (isOccasionalJob(unit)) {
         continue;
       }
@@ -187,7 +188,7 @@ final class GuardedServices {
   }
 
   /** A failed backup that a timer has started is no reason to move the other services. */
-  private boolean isOccasionalJob(Unit unit) {
+  private boolean isOccasionalJob(SystemdUnit unit) {
     return !config.units().contains(unit.name())
         && unit.units("TriggeredBy").stream().anyMatch(name -> name.matches(".*\\.(timer|path)"));
   }
@@ -196,7 +197,7 @@ final class GuardedServices {
     return "%1$s %2$s; see journalctl -u %1$s".formatted(unit, problem);
   }
 
-  private int recentRestarts(Unit unit) {
+  private int recentRestarts(SystemdUnit unit) {
     long now = clock.read();
     Deque<Long> times = restartTimes.computeIfAbsent(unit.name(), _ -> new ArrayDeque<>());
     for (int seen = restartCounts.getOrDefault(unit.name(), unit.restarts());

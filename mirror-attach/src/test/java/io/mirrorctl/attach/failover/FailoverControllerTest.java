@@ -17,6 +17,7 @@ import io.mirrorctl.nbd.ExclusiveClientAttachLock.Client;
 import io.mirrorctl.nbd.NbdClientTls;
 import io.mirrorctl.nbd.failover.FailoverLease.Checkpoint;
 import io.mirrorctl.nbd.failover.FailoverLease.Phase;
+import io.mirrorctl.node.host.Systemd;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -68,7 +69,9 @@ class FailoverControllerTest {
             return now;
           }
         };
-    controller = new FailoverController(CONFIG, files, host, host, new Log(), clock, Env.system());
+    controller =
+        new FailoverController(
+            CONFIG, files, host, new Systemd(host), new Log(), clock, Env.system());
   }
 
   @AfterEach

@@ -5,6 +5,7 @@ import io.mirrorctl.nbd.ExclusiveClientAttachLock.Client;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.host.ExternalProgramRunner.ExitResult;
+import io.mirrorctl.node.host.HostPrograms;
 import java.io.IOException;
 import java.nio.file.Path;
 import java.time.Instant;
@@ -22,7 +23,7 @@ import java.util.stream.Collectors;
  * A model of the units and the device of one array, which records what is done to them. The
  * scenarios of {@code packaging/try-cluster} run the same cases with a real systemd.
  */
-final class ModelHost implements Systemd, HeldDevice {
+final class ModelHost implements HostPrograms, HeldDevice {
   static final String MOUNT = "data.mount";
   static final String GUARD = "mirrorctl-guard@vol.service";
   static final List<String> SERVICES = List.of("db.service", "web.service");
@@ -76,12 +77,16 @@ final class ModelHost implements Systemd, HeldDevice {
   }
 
   @Override
-  public synchronized ExitResult systemctl(List<String> arguments) {
+  public String run(List<String> command) throws IOException {
+    return systemctl(command.subList(1, command.size())).checkedOutput(command);
+  }
+
+  private synchronized ExitResult systemctl(List<String> arguments) {
     List<String> units = arguments.subList(arguments.indexOf("--") + 1, arguments.size());
     switch (arguments.getFirst()) {
       case "is-system-running" -> {
         queries++;
-        return new ExitResult(0, stopping ? "stopping" : "running");
+        return new ExitResult(stopping ? 1 : 0, stopping ? "stopping" : "running");
       }
       case "show" -> {
         queries++;

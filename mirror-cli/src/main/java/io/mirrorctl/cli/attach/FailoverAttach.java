@@ -5,7 +5,6 @@ import io.mirrorctl.attach.AttachmentStateRecord;
 import io.mirrorctl.attach.BlockDeviceBackend;
 import io.mirrorctl.attach.failover.FailoverConfig;
 import io.mirrorctl.attach.failover.ServiceAddress;
-import io.mirrorctl.attach.failover.Systemd;
 import io.mirrorctl.cli.host.HostSystem;
 import io.mirrorctl.cli.host.SystemdUnitEscaper;
 import io.mirrorctl.cli.output.CommandOutputReport;
@@ -78,7 +77,7 @@ record FailoverAttach(
     checkHost(boot);
     Optional<FailoverConfig> installed = units.config();
     FailoverUnitCheck.Result services =
-        new FailoverUnitCheck(Systemd.LOCAL, directory)
+        new FailoverUnitCheck(host.systemd(), directory)
             .run(options.units(), installed.map(FailoverConfig::boundUnits).orElse(List.of()));
     var check = new FailoverClusterCheck(array, nodes, socket, console, env);
     UUID uuid = check.run(options.isForced());
@@ -123,7 +122,7 @@ record FailoverAttach(
       throw new CommandException(
           ExitCode.FAILED, "--failover requires systemd, which is not running on this host");
     }
-    if (!host.succeeds("systemctl", "cat", FailoverConfig.candidateUnit(array))) {
+    if (!host.systemd().isInstalled(FailoverConfig.candidateUnit(array))) {
       throw new CommandException(
           ExitCode.FAILED,
           "--failover requires the unit mirrorctl-failover@.service; install the units from the directory systemd of this release");

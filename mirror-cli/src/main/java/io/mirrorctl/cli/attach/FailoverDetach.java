@@ -39,10 +39,10 @@ record FailoverDetach(HostSystem host, String array, Consumer<String> notes, Env
       if (current.get().compareTo(wanted) < 0) {
         files.write(File.REQUEST, wanted.name());
       }
-      host.run("systemctl", "start", "--no-block", "mirrorctl-attachments.service");
+      host.systemd().run("start", "--no-block", "mirrorctl-attachments.service");
       awaitDeparture(files);
     }
-    host.run("systemctl", "stop", FailoverConfig.candidateUnit(array));
+    host.systemd().run("stop", FailoverConfig.candidateUnit(array));
   }
 
   private void awaitDeparture(FailoverDirectory files) throws IOException, InterruptedException {

@@ -1,10 +1,10 @@
 package io.mirrorctl.cli.attach;
 
-import io.mirrorctl.attach.failover.Systemd;
-import io.mirrorctl.attach.failover.Systemd.Unit;
 import io.mirrorctl.core.block.ShellQuoter;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.host.Systemd;
+import io.mirrorctl.node.host.SystemdUnit;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -42,17 +42,17 @@ record FailoverUnitCheck(Systemd systemd, Path directory) {
    */
   Result run(List<String> names, List<String> managed) throws IOException {
     // Otherwise, systemd would not know of a change in a file such as PostgreSQL's start.conf.
-    var _ = systemd.systemctl(List.of("daemon-reload"));
+    var _ = systemd.tryRun("daemon-reload");
     Set<String> listed = new LinkedHashSet<>();
     Set<String> bound = new LinkedHashSet<>();
-    for (Unit unit : systemd.show(names, PROPERTIES)) {
+    for (SystemdUnit unit : systemd.show(names, PROPERTIES)) {
       listed.add(unit.name());
       bound.add(unit.name());
       bound.addAll(unit.units("Triggers"));
       unit.units("ConsistsOf").stream().filter(one -> one.endsWith(".service")).forEach(bound::add);
     }
     List<String> problems = new ArrayList<>();
-    for (Unit unit : systemd.show(List.copyOf(bound), PROPERTIES)) {
+    for (SystemdUnit unit : systemd.show(List.copyOf(bound), PROPERTIES)) {
       if (!unit.get("LoadState").equals("loaded")) {
         problems.add(notLoaded(unit));
         continue;
@@ -69,7 +69,7 @@ record FailoverUnitCheck(Systemd systemd, Path directory) {
       if (!unit.isDown() && !managed.contains(unit.name())) {
         problems.add("%s is running; run systemctl stop %s".formatted(unit.name(), quoted(unit)));
       }
-      for (Unit trigger : systemd.show(unit.units("TriggeredBy"), PROPERTIES)) {
+      for (SystemdUnit trigger : systemd.show(unit.units("TriggeredBy"), PROPERTIES)) {
         if (!bound.contains(trigger.name()) && (isEnabled(trigger) || !trigger.isDown())) {
           problems.add(
               "%s starts %s on every host; run systemctl disable --now %3$s, and add --start %3$s if it is needed"
@@ -83,7 +83,7 @@ record FailoverUnitCheck(Systemd systemd, Path directory) {
     return new Result(List.copyOf(listed), List.copyOf(bound));
   }
 
-  private static String notLoaded(Unit unit) {
+  private static String notLoaded(SystemdUnit unit) {
     return switch (unit.get("LoadState")) {
       case "not-found" ->
           "this host has no unit %s; install the service, or correct the name"
@@ -94,7 +94,7 @@ record FailoverUnitCheck(Systemd systemd, Path directory) {
     };
   }
 
-  private static void checkDisabled(Unit unit, List<String> problems) {
+  private static void checkDisabled(SystemdUnit unit, List<String> problems) {
     if (isEnabled(unit)) {
       Matcher postgresql = DEBIAN_POSTGRESQL.matcher(unit.name());
       boolean generated = unit.get("UnitFileState").equals("enabled-runtime");
@@ -109,7 +109,7 @@ record FailoverUnitCheck(Systemd systemd, Path directory) {
     }
   }
 
-  private static boolean isEnabled(Unit unit) {
+  private static boolean isEnabled(SystemdUnit unit) {
     return unit.get("UnitFileState").startsWith("enabled");
   }
 
@@ -117,7 +117,7 @@ record FailoverUnitCheck(Systemd systemd, Path directory) {
   private void checkAssertions(String unit, List<String> problems) throws IOException {
     String instance = unit.replaceFirst("^[^@]*@?", "").replaceFirst("\\.[a-z]+$", "");
     List<String> paths = new ArrayList<>();
-    for (String line : systemd.systemctl(List.of("cat", "--", unit)).output().lines().toList()) {
+    for (String line : systemd.definition(unit).lines().toList()) {
       if (line.equals("AssertPathExists=")) {
         paths.clear();
       } else if (line.startsWith("AssertPathExists=/")) {
@@ -147,7 +147,7 @@ record FailoverUnitCheck(Systemd systemd, Path directory) {
     return Files.notExists(path);
   }
 
-  private static String quoted(Unit unit) {
+  private static String quoted(SystemdUnit unit) {
     return ShellQuoter.quote(unit.name());
   }
 }

@@ -184,12 +184,12 @@ record FailoverUnits(HostSystem host, String array) {
 
   /** Makes this host a candidate, now and at every boot. */
   void enable() throws IOException {
-    host.run("systemctl", "enable", "--now", FailoverConfig.candidateUnit(array));
+    host.systemd().run("enable", "--now", FailoverConfig.candidateUnit(array));
   }
 
   /** Reverses {@link #write} and {@link #enable}. This host must not hold the array. */
   void remove(Consumer<String> notes) throws IOException {
-    host.run("systemctl", "disable", "--now", FailoverConfig.candidateUnit(array));
+    host.systemd().run("disable", "--now", FailoverConfig.candidateUnit(array));
     for (String file : installedUnitFiles()) {
       Optional<String> where =
           host.read(file).orElse("").lines().filter(line -> line.startsWith("Where=")).findFirst();
@@ -208,7 +208,7 @@ record FailoverUnits(HostSystem host, String array) {
     delete(FailoverConfig.file(array), notes);
     new FailoverDirectory(host.path(FailoverDirectory.of(array).path().toString()))
         .delete(FailoverDirectory.File.NODES);
-    host.run("systemctl", "daemon-reload");
+    host.systemd().run("daemon-reload");
   }
 
   private void delete(String file, Consumer<String> notes) throws IOException {

@@ -144,9 +144,9 @@ record SystemdMountConfig(HostSystem host, String array) {
         notes.accept("wrote " + file.getKey());
       }
     }
-    List<String> command = new ArrayList<>(List.of("systemctl", "enable", "--now", service()));
+    List<String> command = new ArrayList<>(List.of("enable", "--now", service()));
     plan.directory().map(SystemdUnitEscaper::mountUnit).ifPresent(command::add);
-    host.programs().run(command);
+    host.systemd().run(command.toArray(String[]::new));
   }
 
   void protect(Path directory, Consumer<String> notes) {
@@ -164,8 +164,8 @@ record SystemdMountConfig(HostSystem host, String array) {
     return Files.isSymbolicLink(host.path(UNIT_DIRECTORY + "multi-user.target.wants/" + service()));
   }
 
-  boolean isRunning() {
-    return host.succeeds("systemctl", "is-active", service());
+  boolean isRunning() throws IOException {
+    return host.systemd().isActive(service());
   }
 
   boolean exists() throws IOException {
@@ -174,10 +174,10 @@ record SystemdMountConfig(HostSystem host, String array) {
 
   /** Reverses {@link #install}. The array must be detached. */
   void remove(Consumer<String> notes) throws IOException {
-    host.run("systemctl", "disable", "--now", service());
+    host.systemd().run("disable", "--now", service());
     for (String file : installedFiles()) {
       if (file.startsWith(UNIT_DIRECTORY)) {
-        host.run("systemctl", "disable", file.substring(UNIT_DIRECTORY.length()));
+        host.systemd().run("disable", file.substring(UNIT_DIRECTORY.length()));
         host.read(file)
             .orElse("")
             .lines()
@@ -188,7 +188,7 @@ record SystemdMountConfig(HostSystem host, String array) {
       SizeLimitedFileIo.delete(host.path(file));
       notes.accept("removed " + file);
     }
-    host.run("systemctl", "daemon-reload");
+    host.systemd().run("daemon-reload");
   }
 
   void unprotect(String directory, Consumer<String> notes) {

@@ -3,6 +3,8 @@ package io.mirrorctl.cli.host;
 import static java.nio.charset.StandardCharsets.UTF_8;
 
 import io.mirrorctl.core.block.SizeLimitedFileIo;
+import io.mirrorctl.node.host.HostPrograms;
+import io.mirrorctl.node.host.Systemd;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.NoSuchFileException;
@@ -10,7 +12,6 @@ import java.nio.file.Path;
 import java.nio.file.attribute.PosixFilePermissions;
 import java.util.List;
 import java.util.Optional;
-import java.util.stream.Stream;
 
 /**
  * The host system that a command configures.
@@ -18,27 +19,16 @@ import java.util.stream.Stream;
  * @param root the root directory of the host's files
  * @param programs runs programs on the host
  */
-public record HostSystem(Path root, ProgramRunner programs) {
+public record HostSystem(Path root, HostPrograms programs) {
   /** The path of the file that records what {@code mirrorctl setup} has installed. */
   public static final String SETUP_STATE = "/etc/mirrorctl/setup.json";
 
   /** The directory in which the services store their state. */
   public static final String STATE_DIRECTORY = "/var/lib/mirrorctl";
 
-  /** A runner for external programs. */
-  @FunctionalInterface
-  public interface ProgramRunner {
-    /**
-     * Runs a program to completion, and returns its output.
-     *
-     * @throws IOException with the program's output, if it fails
-     */
-    String run(List<String> command) throws IOException;
-  }
-
   /** Returns the running system. */
   public static HostSystem local() {
-    return new HostSystem(Path.of("/"), HostSystem::execute);
+    return new HostSystem(Path.of("/"), HostPrograms.LOCAL);
   }
 
   /** Resolves an absolute path against the directory that serves as this host's root. */
@@ -47,26 +37,26 @@ public record HostSystem(Path root, ProgramRunner programs) {
   }
 
   public boolean runsSystemd() {
-    return Files.isDirectory(path("/run/systemd/system"));
+    return Systemd.runs(root);
   }
 
+  public Systemd systemd() {
+    return new Systemd(programs);
+  }
+
+  /** Runs an action, however long it takes. */
   public void run(String... command) throws IOException {
-    var _ = output(command);
+    var _ = programs.run(List.of(command));
   }
 
-  /** Runs a program, and returns what it has written to standard output and standard error. */
-  public String output(String... command) throws IOException {
-    return programs.run(List.of(command));
+  /** Runs a query with a timeout, and returns its standard output and standard error. */
+  public String query(String... command) throws IOException {
+    return programs.query(List.of(command));
   }
 
-  /** Runs a query such as {@code systemctl is-active}, and returns whether its exit status is 0. */
-  public boolean succeeds(String... command) {
-    try {
-      run(command);
-      return true;
-    } catch (IOException e) {
-      return false;
-    }
+  /** Runs a query with a timeout, and returns whether its exit status is 0. */
+  public boolean succeeds(String... command) throws IOException {
+    return programs.succeeds(List.of(command));
   }
 
   /** Returns the text of a file, or empty if the file does not exist. */
@@ -97,22 +87,5 @@ public record HostSystem(Path root, ProgramRunner programs) {
         staged, PosixFilePermissions.asFileAttribute(PosixFilePermissions.fromString("rw-------")));
     Files.setPosixFilePermissions(staged, PosixFilePermissions.fromString(mode));
     SizeLimitedFileIo.replace(target, text.getBytes(UTF_8));
-  }
-
-  private static String execute(List<String> command) throws IOException {
-    // Run the program through env, which searches the extended PATH. Java would search the original
-    // PATH.
-    var builder = new ProcessBuilder(Stream.concat(Stream.of("env"), command.stream()).toList());
-    builder
-        .environment()
-        .merge("PATH", "/usr/sbin:/usr/bin:/sbin:/bin", (own, more) -> own + ":" + more);
-    Process process = builder.redirectErrorStream(true).start();
-    process.getOutputStream().close();
-    String output = new String(process.getInputStream().readAllBytes(), UTF_8);
-    if (process.onExit().join().exitValue() != 0) {
-      throw new IOException(
-          "%s failed: %s".formatted(String.join(" ", command), output.strip().replace('\n', ' ')));
-    }
-    return output;
   }
 }

@@ -88,7 +88,7 @@ public record MdadmAutoAssemblyExclusion(HostSystem host, Consumer<String> notes
         return true;
       }
       var running =
-          new MdadmConfigText(hasMdadm() ? host.output("mdadm", "--detail", "--scan") : "");
+          new MdadmConfigText(hasMdadm() ? host.query("mdadm", "--detail", "--scan") : "");
       if (running.lists(array)) {
         notes.accept(
             ("Linux md is running the array %s, so mdadm's configuration was not changed; if the"
@@ -291,6 +291,6 @@ public record MdadmAutoAssemblyExclusion(HostSystem host, Consumer<String> notes
 
   private void startUnit() throws IOException {
     // A run that is in progress might miss the latest change, so another one must follow it.
-    host.run("systemctl", "restart", "--no-block", UNIT);
+    host.systemd().run("restart", "--no-block", UNIT);
   }
 }

@@ -3,7 +3,6 @@ package io.mirrorctl.cli.setup;
 import static java.util.Objects.requireNonNull;
 
 import com.google.common.collect.Iterables;
-import com.google.common.collect.ObjectArrays;
 import com.google.common.collect.Sets;
 import io.mirrorctl.cli.host.HostSystem;
 import io.mirrorctl.core.block.SizeLimitedFileIo;
@@ -16,6 +15,7 @@ import java.io.IOException;
 import java.nio.file.DirectoryStream;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.time.Duration;
 import java.util.HashMap;
 import java.util.LinkedHashMap;
 import java.util.List;
@@ -32,7 +32,7 @@ import java.util.function.Consumer;
  */
 final class HostConfigInstaller {
   private static final String ENABLED_UNITS = "/etc/systemd/system/multi-user.target.wants";
-  private static final String START_TIMEOUT = "5m";
+  private static final Duration START_TIMEOUT = Duration.ofMinutes(5);
   private static final String SERVER_ID_FILE = "/myid";
 
   /**
@@ -193,7 +193,7 @@ final class HostConfigInstaller {
     } catch (IOException _) {
       // A file system that stays mounted harms nothing, and the services must start again.
     }
-    if (!dryRun && host.succeeds("systemctl", "is-active", unit)) {
+    if (!dryRun && host.systemd().isActive(unit)) {
       steps.accept(new Step(Step.BUSY, unit));
     }
   }
@@ -207,7 +207,7 @@ final class HostConfigInstaller {
     removeExcept(List.of(), Set.of());
     if (!dryRun && host.runsSystemd()) {
       // systemd stops this unit too once no other unit needs it, but asynchronously.
-      boolean _ = host.succeeds("systemctl", "stop", "mirrorctl-shutdown.service");
+      boolean _ = host.systemd().tryRun("stop", "mirrorctl-shutdown.service");
     }
     if (!dryRun) {
       SizeLimitedFileIo.delete(host.path(HostSystem.SETUP_STATE));
@@ -319,11 +319,11 @@ final class HostConfigInstaller {
 
   private void activate(String unit, boolean changed, boolean wait) throws IOException {
     try {
-      if (!host.succeeds("systemctl", "is-enabled", unit)) {
+      if (!host.systemd().isEnabled(unit)) {
         steps.accept(new Step("enable", unit));
         systemctl("enable", unit);
       }
-      boolean active = host.succeeds("systemctl", "is-active", unit);
+      boolean active = host.systemd().isActive(unit);
       if (changed || !active) {
         steps.accept(new Step(active ? "restart" : "start", unit));
         String verb = changed ? "restart" : "start";
@@ -340,11 +340,7 @@ final class HostConfigInstaller {
 
   private void systemctl(String... arguments) throws IOException {
     if (!dryRun) {
-      host.run(
-          ObjectArrays.concat(
-              new String[] {"timeout", "--verbose", START_TIMEOUT, "systemctl"},
-              arguments,
-              String.class));
+      host.systemd().runWithin(START_TIMEOUT, arguments);
     }
   }
 }

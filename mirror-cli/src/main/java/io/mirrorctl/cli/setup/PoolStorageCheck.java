@@ -67,7 +67,7 @@ record PoolStorageCheck(HostSystem host) {
   }
 
   void checkDisk(Path disk) throws IOException {
-    String number = host.output("lsblk", "-dnro", "MAJ:MIN", disk.toString()).strip();
+    String number = host.query("lsblk", "-dnro", "MAJ:MIN", disk.toString()).strip();
     checkLocal(disk, host.path("/sys/dev/block/" + number));
   }
 
@@ -75,7 +75,7 @@ record PoolStorageCheck(HostSystem host) {
     JsonNode mounts =
         JsonMapper.shared()
             .readTree(
-                host.output(
+                host.query(
                     "findmnt", "-J", "-o", "FSTYPE,MAJ:MIN,TARGET,OPTIONS", "-T", path.toString()))
             .path("filesystems");
     JsonNode top = mounts.path(mounts.size() - 1); // It hides the others at its mount point.

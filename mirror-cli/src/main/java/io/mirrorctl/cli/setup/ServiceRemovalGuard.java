@@ -58,7 +58,7 @@ record ServiceRemovalGuard(HostSystem host, HostNetwork network, NodeClient node
       return;
     }
     // A node that still waits for ZooKeeper would never reply.
-    if (!host.succeeds("systemctl", "is-active", HostConfigFileGenerator.NODE_UNIT)) {
+    if (!host.systemd().isActive(HostConfigFileGenerator.NODE_UNIT)) {
       checkUnreachable(
           settings,
           disks,
@@ -97,7 +97,7 @@ record ServiceRemovalGuard(HostSystem host, HostNetwork network, NodeClient node
     if (pools.isEmpty()) {
       return;
     }
-    boolean nodeRuns = host.succeeds("systemctl", "is-active", HostConfigFileGenerator.NODE_UNIT);
+    boolean nodeRuns = host.systemd().isActive(HostConfigFileGenerator.NODE_UNIT);
     PoolOverview overview = nodeRuns ? node.call(new NodeRequest.Pools()) : PoolOverview.NONE;
     for (HostPools.Entry pool : pools) {
       String label = settings.name() + ":" + pool.name();
@@ -131,7 +131,7 @@ record ServiceRemovalGuard(HostSystem host, HostNetwork network, NodeClient node
     if (pools.isEmpty()) {
       return;
     }
-    boolean nodeRuns = host.succeeds("systemctl", "is-active", HostConfigFileGenerator.NODE_UNIT);
+    boolean nodeRuns = host.systemd().isActive(HostConfigFileGenerator.NODE_UNIT);
     PoolOverview overview = nodeRuns ? node.call(new NodeRequest.Pools()) : PoolOverview.NONE;
     List<String> labels = new ArrayList<>();
     boolean hasImages = false;

@@ -129,11 +129,12 @@ final class TlsRollout {
     if (!host.runsSystemd()) {
       return; // The operator restarts the services.
     }
-    List<String> diskUnits =
-        running.served().stream()
-            .map(HostConfigFileGenerator::diskUnit)
-            .filter(unit -> host.succeeds("systemctl", "is-active", unit))
-            .toList();
+    List<String> diskUnits = new ArrayList<>();
+    for (String unit : running.served().stream().map(HostConfigFileGenerator::diskUnit).toList()) {
+      if (host.systemd().isActive(unit)) {
+        diskUnits.add(unit);
+      }
+    }
     require("the services of this host cannot be restarted safely", () -> risks(diskUnits));
     if (!isNodeStopped()) {
       redundant.addAll(services.redundantArrays());
@@ -249,7 +250,8 @@ final class TlsRollout {
    *
    * @param askOthers whether to query the other hosts, which refuse a host that has just joined
    */
-  List<String> advice(HostSetupSettings settings, boolean askOthers) throws InterruptedException {
+  List<String> advice(HostSetupSettings settings, boolean askOthers)
+      throws IOException, InterruptedException {
     ClusterDefinition cluster = settings.cluster().orElseThrow();
     String own =
         (cluster.tls()
@@ -298,8 +300,7 @@ final class TlsRollout {
   }
 
   /** A node that still waits for ZooKeeper counts as stopped, because it would never reply. */
-  private boolean isNodeStopped() {
-    return host.runsSystemd()
-        && !host.succeeds("systemctl", "is-active", HostConfigFileGenerator.NODE_UNIT);
+  private boolean isNodeStopped() throws IOException {
+    return host.runsSystemd() && !host.systemd().isActive(HostConfigFileGenerator.NODE_UNIT);
   }
 }

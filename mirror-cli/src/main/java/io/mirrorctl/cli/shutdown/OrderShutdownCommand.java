@@ -141,9 +141,7 @@ public final class OrderShutdownCommand extends Subcommand {
 
   private boolean isShutdownCancelled() {
     try {
-      // The exit status of systemctl is not 0 in most states.
-      return RUNNING_STATES.contains(
-          host.output("sh", "-c", "systemctl is-system-running || true").strip());
+      return RUNNING_STATES.contains(host.systemd().hostState());
     } catch (IOException e) {
       return false;
     }

@@ -12,6 +12,7 @@ import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.ServiceKind;
 import io.mirrorctl.node.daemon.control.NodeClient;
 import io.mirrorctl.node.daemon.versions.HostService;
+import io.mirrorctl.node.host.SystemdUnit;
 import java.io.IOException;
 import java.nio.file.Path;
 import java.time.Duration;
@@ -142,9 +143,9 @@ final class HostUpgrade {
     if (!host.runsSystemd()) {
       return;
     }
-    List<SystemdUnit> units = SystemdUnit.all(host);
+    List<SystemdUnit> units = ServiceUnits.all(host);
     for (SystemdUnit unit : units) {
-      if (!unit.isDown()) {
+      if (!unit.isInactive()) {
         installation.checkLauncher(unit);
       }
     }
@@ -152,7 +153,7 @@ final class HostUpgrade {
     if (units.stream().anyMatch(unit -> unit.get("NeedDaemonReload").equals("yes"))) {
       steps.accept(new Step("reload", "systemd"));
       if (!dryRun) {
-        host.run("systemctl", "daemon-reload");
+        host.systemd().run("daemon-reload");
       }
     }
   }
@@ -167,8 +168,8 @@ final class HostUpgrade {
     }
     if (!servers.isEmpty() || !attachments.reloadable().isEmpty()) {
       // A reload does not read these files, so a fault would appear only at the next boot.
-      for (SystemdUnit unit : SystemdUnit.all(host)) {
-        if (unit.name().startsWith("mirrorctl-attach@") && !unit.isDown()) {
+      for (SystemdUnit unit : ServiceUnits.all(host)) {
+        if (unit.name().startsWith("mirrorctl-attach@") && !unit.isInactive()) {
           settings.checkEnvironmentFiles(unit);
         }
       }
@@ -176,7 +177,7 @@ final class HostUpgrade {
   }
 
   private boolean isServerUnit(SystemdUnit unit) {
-    return unit.command(host).orElse(List.of()).stream()
+    return ServiceUnits.command(host, unit).orElse(List.of()).stream()
         .anyMatch(Set.of("node", "serve-disk", "zookeeper")::contains);
   }
 
@@ -278,11 +279,11 @@ final class HostUpgrade {
       return;
     }
     startedShutdownService = true;
-    SystemdUnit unit = SystemdUnit.named(host, SHUTDOWN_UNIT);
-    if (unit.isDown() && !unit.hasJob() && unit.get("LoadState").equals("loaded")) {
+    SystemdUnit unit = ServiceUnits.named(host, SHUTDOWN_UNIT);
+    if (unit.isInactive() && !unit.hasJob() && unit.get("LoadState").equals("loaded")) {
       steps.accept(new Step("start", SHUTDOWN_UNIT));
       if (!dryRun) {
-        host.run("systemctl", "start", "--no-block", SHUTDOWN_UNIT);
+        host.systemd().run("start", "--no-block", SHUTDOWN_UNIT);
       }
     }
   }
@@ -311,7 +312,7 @@ final class HostUpgrade {
   /** Returns the outdated services in the order of their restarts, except those that stop. */
   private List<Outdated> outdated() throws IOException {
     List<HostService> services = processes.scan();
-    List<SystemdUnit> units = SystemdUnit.all(host);
+    List<SystemdUnit> units = ServiceUnits.all(host);
     return services.stream()
         .filter(service -> !service.runsInstalled() && ORDER.contains(service.kind()))
         .sorted(
@@ -323,7 +324,7 @@ final class HostUpgrade {
                 units.stream()
                     .filter(unit -> service.unit().equals(Optional.of(unit.name())))
                     .findAny()))
-        .filter(one -> one.unit().filter(unit -> unit.isStopping() || unit.isDown()).isEmpty())
+        .filter(one -> one.unit().filter(unit -> unit.isStopping() || unit.isInactive()).isEmpty())
         .toList();
   }
 }

@@ -4,6 +4,7 @@ import io.mirrorctl.cli.host.HostSystem;
 import io.mirrorctl.core.block.ShellQuoter;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.host.SystemdUnit;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -24,7 +25,7 @@ record InstallationCheck(HostSystem host, Path home) {
 
   /** Checks that this program is the installed one, which the unit would run after a restart. */
   void checkLauncher(SystemdUnit unit) throws IOException {
-    if (!unit.command(host).map(List::getFirst).equals(Optional.of(LAUNCHER))) {
+    if (!ServiceUnits.command(host, unit).map(List::getFirst).equals(Optional.of(LAUNCHER))) {
       return;
     }
     Path link = host.path(LAUNCHER);

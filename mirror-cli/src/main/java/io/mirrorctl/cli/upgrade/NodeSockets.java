@@ -8,6 +8,7 @@ import io.mirrorctl.cli.command.config.NodeConfigFile;
 import io.mirrorctl.cli.host.HostSystem;
 import io.mirrorctl.node.daemon.control.ControlSocketFile;
 import io.mirrorctl.node.daemon.control.NodeClient;
+import io.mirrorctl.node.host.SystemdUnit;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.util.ArrayList;
@@ -23,10 +24,10 @@ final class NodeSockets {
   /** Returns a client for each node that runs or is enabled. */
   static List<NodeClient> find(HostSystem host, Subcommand.Root root) throws IOException {
     Set<String> sockets = new LinkedHashSet<>();
-    for (SystemdUnit unit : SystemdUnit.all(host)) {
-      List<String> command = unit.command(host).orElse(List.of());
+    for (SystemdUnit unit : ServiceUnits.all(host)) {
+      List<String> command = ServiceUnits.command(host, unit).orElse(List.of());
       if ((unit.name().startsWith("mirrorctl@") || command.contains("node"))
-          && (!unit.isDown() || unit.get("UnitFileState").startsWith("enabled"))) {
+          && (!unit.isInactive() || unit.get("UnitFileState").startsWith("enabled"))) {
         sockets.add(
             value(command, "--socket")
                 .or(() -> value(configured(host, root, command), "--socket"))

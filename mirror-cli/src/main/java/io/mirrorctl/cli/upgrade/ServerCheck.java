@@ -4,6 +4,7 @@ import io.mirrorctl.cli.host.EnvironmentFileChecker;
 import io.mirrorctl.cli.host.HostSystem;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.host.SystemdUnit;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.util.ArrayList;
@@ -28,7 +29,7 @@ record ServerCheck(HostSystem host, Consumer<String> notes) {
    */
   void check(SystemdUnit unit) throws IOException {
     checkEnvironmentFiles(unit);
-    Optional<List<String>> command = unit.command(host);
+    Optional<List<String>> command = ServiceUnits.command(host, unit);
     if (command.isEmpty()) {
       notes.accept(
           "the settings of %s cannot be checked, because a script starts the program"

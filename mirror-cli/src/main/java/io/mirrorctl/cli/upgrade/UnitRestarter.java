@@ -7,6 +7,7 @@ import com.google.common.primitives.Longs;
 import io.mirrorctl.cli.host.HostSystem;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.host.SystemdUnit;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.time.Duration;
@@ -38,7 +39,7 @@ record UnitRestarter(HostSystem host, HostProcesses processes, Optional<Duration
     if (words.size() != 3) {
       return Optional.empty();
     }
-    SystemdUnit unit = SystemdUnit.named(host, words.getFirst());
+    SystemdUnit unit = ServiceUnits.named(host, words.getFirst());
     String enablement = unit.get("UnitFileState");
     boolean cameBack = unit.activeSince() > requireNonNullElse(Longs.tryParse(words.getLast()), 0L);
     boolean stopped = unit.isStopping() || unit.get("ActiveState").equals("inactive");
@@ -62,7 +63,7 @@ record UnitRestarter(HostSystem host, HostProcesses processes, Optional<Duration
     host.write(
         RECORD, "%s %s %s".formatted(unit.name(), unit.get("UnitFileState"), unit.activeSince()));
     // By default, systemd would also restart the units that require this one, such as a mount.
-    host.run("systemctl", "restart", "--no-block", "--job-mode=ignore-requirements", unit.name());
+    host.systemd().run("restart", "--no-block", "--job-mode=ignore-requirements", unit.name());
     await(unit.name());
   }
 
@@ -71,7 +72,7 @@ record UnitRestarter(HostSystem host, HostProcesses processes, Optional<Duration
     long begun = processes.millis();
     long stopped = begun;
     while (true) {
-      SystemdUnit unit = SystemdUnit.named(host, name);
+      SystemdUnit unit = ServiceUnits.named(host, name);
       if (!unit.hasJob() && unit.isActive()) {
         clear();
         return;
@@ -79,7 +80,7 @@ record UnitRestarter(HostSystem host, HostProcesses processes, Optional<Duration
       boolean crashes =
           unit.get("SubState").equals("auto-restart")
               && unit.number("NRestarts") >= MAX_AUTOMATIC_RESTARTS;
-      if (!unit.hasJob() && (unit.isDown() || crashes)) {
+      if (!unit.hasJob() && (unit.isInactive() || crashes)) {
         throw failure(name, "has failed to start");
       }
       long now = processes.millis();

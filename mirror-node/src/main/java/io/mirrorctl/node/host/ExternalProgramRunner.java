@@ -40,16 +40,27 @@ public final class ExternalProgramRunner {
 
   /** The exit status of a program, and its standard output and standard error, stripped. */
   public record ExitResult(int status, String output) {
-    /**
-     * Returns the output of the command that had this result.
-     *
-     * @throws IOException if the command has failed; the message contains its output
-     */
-    public String checkedOutput(List<String> command) throws IOException {
+    /** Returns the output of the command that had this result, if it has succeeded. */
+    public String checkedOutput(List<String> command) throws ProgramFailedException {
       if (status != 0) {
-        throw new IOException(
-            "%s failed: %s".formatted(String.join(" ", command), output.replace('\n', ' ')));
+        throw new ProgramFailedException(command, output);
       }
+      return output;
+    }
+  }
+
+  /** Reports an exit status other than 0. The message contains the program's output. */
+  public static final class ProgramFailedException extends IOException {
+    private static final long serialVersionUID = 1L;
+
+    private final String output;
+
+    ProgramFailedException(List<String> command, String output) {
+      super("%s failed: %s".formatted(String.join(" ", command), output.replace('\n', ' ')));
+      this.output = output;
+    }
+
+    String output() {
       return output;
     }
   }

@@ -122,8 +122,7 @@ public final class ProtectDisksCommand extends Subcommand {
     // Only a running server proves that a kernel name still refers to the exported disk.
     if (configured.isEmpty()
         || (host.runsSystemd()
-            && !host.succeeds(
-                "systemctl", "is-active", "mirrorctl-disk@%s.service".formatted(name)))) {
+            && !host.systemd().isActive("mirrorctl-disk@%s.service".formatted(name)))) {
       return List.of();
     }
     var locator = new ExportedDiskLocator(StateDirectory.forServices(host), Env.system());

@@ -1,25 +1,21 @@
 package io.mirrorctl.attach;
 
-import io.mirrorctl.node.host.ExternalProgramRunner;
+import io.mirrorctl.node.host.Systemd;
 import java.io.IOException;
-import java.nio.file.Files;
 import java.nio.file.Path;
 
 /** Queries and controls the systemd units of this host's attachments. */
-final class Systemctl {
-  private Systemctl() {}
+final class AttachmentUnits {
+  private AttachmentUnits() {}
 
   /** Returns whether systemd runs this host, and its units use the current runtime directory. */
   static boolean managesAttachments() {
-    return AttachmentStateRecord.usesDefaultDirectory()
-        && Files.isDirectory(Path.of("/run/systemd/system"));
+    return AttachmentStateRecord.usesDefaultDirectory() && Systemd.runs(Path.of("/"));
   }
 
   static boolean isHostStopping() {
     try {
-      return ExternalProgramRunner.runUnchecked("systemctl", "is-system-running")
-          .output()
-          .equals("stopping");
+      return Systemd.LOCAL.isHostStopping();
     } catch (IOException e) {
       return false; // This host does not use systemd.
     }
@@ -32,12 +28,7 @@ final class Systemctl {
 
   /** Returns a property of a unit, or an empty string if systemd does not manage attachments. */
   static String property(String unit, String name) throws IOException {
-    if (!managesAttachments()) {
-      return "";
-    }
-    ExternalProgramRunner.ExitResult result =
-        ExternalProgramRunner.runUnchecked("systemctl", "show", "--value", "-p", name, unit);
-    return result.status() == 0 ? result.output() : "";
+    return managesAttachments() ? Systemd.LOCAL.property(unit, name) : "";
   }
 
   /** Returns whether the unit of an array has started, and is not stopping. */
@@ -50,13 +41,13 @@ final class Systemctl {
    * depend on it are left alone, as they are when the process of a unit exits.
    */
   static void stopUnitOf(String array) throws IOException {
-    ExternalProgramRunner.run("systemctl", "stop", "--job-mode=ignore-dependencies", unitOf(array));
+    Systemd.LOCAL.run("stop", "--job-mode=ignore-dependencies", unitOf(array));
   }
 
   /** Makes the unit of an array attach the array again, unless the unit has been stopped. */
   static void restartUnitOf(String array) throws IOException {
     if (isUnitActive(array)) {
-      ExternalProgramRunner.run("systemctl", "try-restart", "--no-block", unitOf(array));
+      Systemd.LOCAL.run("try-restart", "--no-block", unitOf(array));
     }
   }
 }
