@@ -1,10 +1,14 @@
 package io.mirrorctl.it;
 
 import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import io.mirrorctl.core.TestTimeout;
+import io.mirrorctl.core.array.NewArray;
 import io.mirrorctl.core.block.HostPrerequisites;
 import io.mirrorctl.core.format.BitmapKind;
+import io.mirrorctl.core.pool.MountedImage;
+import io.mirrorctl.node.MirrorNode;
 import java.io.IOException;
 import java.io.UncheckedIOException;
 import java.nio.ByteBuffer;
@@ -115,6 +119,48 @@ class AttachIT {
       Tool.Output second = mirrorctl("attach", "v", "--nbd", nbd(array.node())).runUnchecked();
       assertThat(second.status()).isEqualTo(1);
       assertThat(second.err()).contains("v: this host has already attached the array");
+      mirrorctl("detach", "v").run();
+    }
+  }
+
+  @Test
+  void anXfsCloneMountsBesideAnAttachmentButNotBesideAnotherKindOfDevice() throws Exception {
+    HostPrerequisites.requirePrograms("nbdcopy");
+    Path beside = Files.createDirectory(directory.resolve("beside"));
+    Path socket = directory.resolve("nbd");
+    try (MountedImage image = MountedImage.create(directory, "xfs", 512);
+        MirrorNode node = MirrorNode.local("n")) {
+      Files.writeString(image.directory().resolve("report"), "kept");
+      image.unmount();
+      String nbd = "unix:" + socket;
+      var _ = node.serveNbd(nbd);
+      for (String array : List.of("v", "m")) {
+        List<Path> disks =
+            TestArrayCreator.files(Files.createDirectory(directory.resolve(array)), 320 << 20, 2);
+        var _ =
+            node.create(
+                NewArray.of(array, disks.getFirst().toString(), disks.getLast().toString())
+                    .withAssumeClean());
+        Tool.of(
+                "nbdcopy",
+                "--destination-is-zero",
+                image.device(),
+                "nbd+unix:///%s?socket=%s".formatted(array, socket))
+            .run();
+      }
+
+      image.mount();
+      Tool.Output refused =
+          mirrorctl("attach", "v", "--nbd", nbd, "--at", mountPoint).runUnchecked();
+      assertThat(refused.status()).isEqualTo(1);
+      assertThat(refused.err()).contains(image.device().toString(), "-o nouuid");
+      image.unmount();
+
+      mirrorctl("attach", "v", "--nbd", nbd, "--at", mountPoint).run();
+      assertThatThrownBy(image::mount).isInstanceOf(IOException.class);
+      mirrorctl("attach", "m", "--nbd", nbd, "--at", beside, "--mkfs", "xfs").run();
+      assertThat(beside.resolve("report")).hasContent("kept");
+      mirrorctl("detach", "m").run();
       mirrorctl("detach", "v").run();
     }
   }

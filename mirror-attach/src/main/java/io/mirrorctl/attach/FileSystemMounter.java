@@ -29,6 +29,12 @@ public final class FileSystemMounter {
    *     and the file system is not a cluster file system
    */
   static void mount(BlockDeviceAttachment.Request request, Path device) throws IOException {
+    mount(request, device, request.mountPoint().orElseThrow());
+  }
+
+  /** Mounts a device at the given directory, with the other settings of a request. */
+  public static void mount(BlockDeviceAttachment.Request request, Path device, Path directory)
+      throws IOException {
     boolean shared = request.sharing().isPresent();
     if (shared) {
       // udev has probably read the device, and another host may have written to it since.
@@ -41,14 +47,24 @@ public final class FileSystemMounter {
           "%s was not mounted, because it holds %s, which is not a cluster file system and is corrupted if two hosts mount it. --shared --at accepts only OCFS2 and GFS2. To mount it on one host at a time, omit --shared, or use --failover"
               .formatted(request.array(), type));
     }
+    String options = request.mountOptions().isEmpty() ? "defaults" : request.mountOptions();
+    try {
+      runMount(shared ? CLUSTER_TYPES : "auto", options, device, directory);
+    } catch (ExternalProgramRunner.ProgramFailedException e) {
+      // The first attempt keeps the check, because only then does XFS also refuse later duplicates.
+      if (!type.equals(XfsUuidCheck.TYPE)
+          || XfsUuidCheck.isDisabledIn(options)
+          || !XfsUuidCheck.mayDisable(request.array(), device)) {
+        throw e;
+      }
+      runMount(type, XfsUuidCheck.disabledIn(options), device, directory);
+    }
+  }
+
+  private static void runMount(String types, String options, Path device, Path directory)
+      throws IOException {
     ExternalProgramRunner.run(
-        "mount",
-        "-t",
-        shared ? CLUSTER_TYPES : "auto",
-        "-o",
-        request.mountOptions().isEmpty() ? "defaults" : request.mountOptions(),
-        device.toString(),
-        request.mountPoint().orElseThrow().toString());
+        "mount", "-t", types, "-o", options, device.toString(), directory.toString());
   }
 
   /**

@@ -5,6 +5,7 @@ import io.mirrorctl.attach.AttachmentStateRecord;
 import io.mirrorctl.attach.BlockDeviceAttachment;
 import io.mirrorctl.attach.BlockDeviceBackend;
 import io.mirrorctl.attach.BlockDeviceBackendSelector;
+import io.mirrorctl.attach.FileSystemMounter;
 import io.mirrorctl.attach.SharedAttachOptions;
 import io.mirrorctl.cli.command.base.DiskSubcommand;
 import io.mirrorctl.cli.command.base.DurationOptionParser;
@@ -12,6 +13,7 @@ import io.mirrorctl.cli.command.config.NodeConfigFile;
 import io.mirrorctl.cli.host.HostSystem;
 import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.cli.output.Console;
+import io.mirrorctl.core.block.MountPoint;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.nbd.NbdClientTls;
 import io.mirrorctl.nbd.SharedAccess;
@@ -19,7 +21,6 @@ import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.control.ControlSocketFile;
 import io.mirrorctl.node.daemon.control.NodeClient;
-import io.mirrorctl.node.host.ExternalProgramRunner;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -178,15 +179,15 @@ public final class AttachCommand extends DiskSubcommand {
                     () -> boot.plan(serviceOptions(), directory, mountOptions.orElse(""))))
             : Optional.empty();
     if (plan.isPresent() && boot.check(plan.get()) && boot.isRunning()) {
-      boot.install(plan.get(), notes);
+      boot.enable(plan.get());
       return printAttached(array, directory, console);
     }
     if (plan.isPresent()) {
-      runTrial(array, directory, fileSystem, console);
-      boot.install(plan.get(), notes);
+      Optional<String> type = runTrial(array, directory, fileSystem, console);
+      boot.install(plan.get(), type, notes);
     } else {
       checkAvailable(array, directory);
-      attach(array, directory, fileSystem, false, console);
+      var _ = attach(array, directory, fileSystem, false, console);
     }
     return foreground ? ExitCode.DONE : printAttached(array, directory, console);
   }
@@ -229,8 +230,10 @@ public final class AttachCommand extends DiskSubcommand {
    * Attaches and detaches the array, to report errors that a service would retry forever. The file
    * system is mounted in a temporary directory, because systemd would start the services that the
    * real mount point wants, and they would then lose their files.
+   *
+   * @return the type of the file system, if one was mounted
    */
-  private void runTrial(
+  private Optional<String> runTrial(
       String array,
       Optional<Path> directory,
       Optional<BlankDeviceFormatter> fileSystem,
@@ -238,13 +241,12 @@ public final class AttachCommand extends DiskSubcommand {
       throws IOException, InterruptedException {
     checkAvailable(array, directory);
     if (directory.isEmpty()) {
-      attach(array, directory, fileSystem, true, console);
-      return;
+      return attach(array, directory, fileSystem, true, console);
     }
     Files.createDirectories(directory.get());
     Path temporary = Files.createTempDirectory(Path.of("/run"), "mirrorctl-trial-");
     try {
-      attach(array, Optional.of(temporary), fileSystem, true, console);
+      return attach(array, Optional.of(temporary), fileSystem, true, console);
     } finally {
       // This fails, and deletes nothing, if the file system is still mounted.
       boolean _ = temporary.toFile().delete();
@@ -255,8 +257,9 @@ public final class AttachCommand extends DiskSubcommand {
    * Attaches the array, and formats and mounts it as requested.
    *
    * @param trial whether to detach it again
+   * @return the type of the file system, if one was mounted in the background
    */
-  private void attach(
+  private Optional<String> attach(
       String array,
       Optional<Path> directory,
       Optional<BlankDeviceFormatter> fileSystem,
@@ -284,7 +287,7 @@ public final class AttachCommand extends DiskSubcommand {
     var starter = new AttachmentStarter(node(), notes, Env.system());
     if (foreground) {
       starter.startInForeground(request, console);
-      return;
+      return Optional.empty();
     }
     starter.startInBackground(request);
     boolean keep = false;
@@ -296,15 +299,14 @@ public final class AttachCommand extends DiskSubcommand {
           fileSystem.get().apply(array, device, usage, console);
         }
         if (directory.isPresent()) {
-          ExternalProgramRunner.run(
-              "mount",
-              "-o",
-              mountOptions.orElse("defaults"),
-              device.toString(),
-              directory.get().toString());
+          FileSystemMounter.mount(request, device, directory.get());
         }
       }
       keep = !trial;
+      return MountPoint.all().stream()
+          .filter(mount -> directory.equals(Optional.of(mount.path())))
+          .map(MountPoint::type)
+          .findFirst();
     } finally {
       if (!keep) {
         AttachmentStateRecord.find(array).orElseThrow().detach(false, notes, Env.system());

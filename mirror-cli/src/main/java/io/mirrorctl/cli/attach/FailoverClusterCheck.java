@@ -1,6 +1,6 @@
 package io.mirrorctl.cli.attach;
 
-import com.google.common.base.Splitter;
+import io.mirrorctl.attach.XfsUuidCheck;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.MdUuid;
@@ -76,10 +76,7 @@ record FailoverClusterCheck(
    * program still used its discarded mount.
    */
   String mountOptions(String requested) throws IOException {
-    if (!holdsXfs() || Splitter.on(',').splitToList(requested).contains("nouuid")) {
-      return requested;
-    }
-    return requested.isEmpty() ? "nouuid" : requested + ",nouuid";
+    return holdsXfs() ? XfsUuidCheck.disabledIn(requested) : requested;
   }
 
   private boolean holdsXfs() throws IOException {

@@ -2,6 +2,7 @@ package io.mirrorctl.cli.attach;
 
 import com.google.common.collect.Iterables;
 import io.mirrorctl.attach.FileSystemMounter;
+import io.mirrorctl.attach.XfsUuidCheck;
 import io.mirrorctl.cli.host.HostSystem;
 import io.mirrorctl.cli.host.SystemdUnitEscaper;
 import io.mirrorctl.core.block.SizeLimitedFileIo;
@@ -11,13 +12,13 @@ import java.io.IOException;
 import java.nio.file.DirectoryStream;
 import java.nio.file.Files;
 import java.nio.file.Path;
-import java.nio.file.attribute.PosixFilePermissions;
 import java.util.ArrayList;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.function.Consumer;
+import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 
 /**
@@ -33,7 +34,25 @@ record SystemdMountConfig(HostSystem host, String array) {
   private static final String UNIT_DIRECTORY = "/etc/systemd/system/";
 
   /** A planned installation: the contents of each file, keyed by path, and the mount point. */
-  record Plan(Map<String, String> files, Optional<Path> directory) {}
+  record Plan(Map<String, String> files, Optional<Path> directory) {
+    private static final Pattern OPTIONS = Pattern.compile("(?md)(?<=^Options=).*");
+
+    /** Returns the plan for XFS, where a clone and its original may be mounted in any order. */
+    private Plan forXfs() {
+      Map<String, String> changed = new LinkedHashMap<>(files);
+      changed.replaceAll((_, text) ->
+          OPTIONS
+              .matcher(text)
+              .replaceAll(
+                  options -> Matcher.quoteReplacement(XfsUuidCheck.disabledIn(options.group()))));
+      return new Plan(changed, directory);
+    }
+
+    /** Returns whether a file has the planned text for any type of file system. */
+    private boolean accepts(String file, String text) {
+      return text.equals(files.get(file)) || text.equals(forXfs().files.get(file));
+    }
+  }
 
   private String service() {
     return "mirrorctl-attach@" + array + ".service";
@@ -102,7 +121,7 @@ record SystemdMountConfig(HostSystem host, String array) {
     }
     List<String> installed = installedFiles();
     for (String file : Iterables.concat(installed, plan.files().keySet())) {
-      if (host.read(file).filter(text -> !text.equals(plan.files().get(file))).isPresent()) {
+      if (host.read(file).filter(text -> !plan.accepts(file, text)).isPresent()) {
         throw new CommandException(
             ExitCode.PROTECTED,
             "%s exists with other settings, so it was not overwritten; %s"
@@ -133,17 +152,27 @@ record SystemdMountConfig(HostSystem host, String array) {
     return host.read("/etc/fstab").orElse("").lines().anyMatch(line -> line.matches(entry));
   }
 
-  /** Installs and starts the units. The array must not already have been attached manually. */
-  void install(Plan plan, Consumer<String> notes) throws IOException {
+  /**
+   * Installs and starts the units. The array must not already have been attached manually.
+   *
+   * @param type the type of the file system, if the plan mounts one
+   */
+  void install(Plan plan, Optional<String> type, Consumer<String> notes) throws IOException {
     if (!check(plan)) {
       plan.directory().ifPresent(directory -> protect(directory, notes));
-      for (Map.Entry<String, String> file : plan.files().entrySet()) {
-        host.write(file.getKey(), file.getValue());
-        Files.setPosixFilePermissions(
-            host.path(file.getKey()), PosixFilePermissions.fromString("rw-r--r--"));
+    }
+    Plan adapted = type.equals(Optional.of(XfsUuidCheck.TYPE)) ? plan.forXfs() : plan;
+    for (Map.Entry<String, String> file : adapted.files().entrySet()) {
+      if (!host.read(file.getKey()).equals(Optional.of(file.getValue()))) {
+        host.write(file.getKey(), file.getValue(), "rw-r--r--");
         notes.accept("wrote " + file.getKey());
       }
     }
+    enable(plan);
+  }
+
+  /** Starts the installed units, now and at every boot. */
+  void enable(Plan plan) throws IOException {
     List<String> command = new ArrayList<>(List.of("enable", "--now", service()));
     plan.directory().map(SystemdUnitEscaper::mountUnit).ifPresent(command::add);
     host.systemd().run(command.toArray(String[]::new));
