@@ -1,6 +1,7 @@
 package io.mirrorctl.node.host;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
+import static java.util.Objects.requireNonNull;
 
 import com.google.common.base.Splitter;
 import com.google.common.util.concurrent.Uninterruptibles;
@@ -131,7 +132,7 @@ public final class ExternalProgramRunner {
     var result = new FutureTask<>(() -> collect(process));
     Env.system().ioOrHere().execute(result);
     try {
-      return Uninterruptibles.getUninterruptibly(result, timeout);
+      return requireNonNull(Uninterruptibles.getUninterruptibly(result, timeout));
     } catch (ExecutionException e) {
       throw new IOException("cannot read the output of " + command.getFirst(), e);
     } catch (TimeoutException e) {
