@@ -1,12 +1,11 @@
 package io.mirrorctl.node.image;
 
+import io.mirrorctl.core.block.StandardOutputSync;
 import java.io.FileDescriptor;
 import java.io.FileOutputStream;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.nio.channels.FileChannel;
-import java.nio.file.Files;
-import java.nio.file.Path;
 
 /** An export to standard output, on which holes are written as zeroes. */
 public final class ExportStream implements ExportTarget {
@@ -36,10 +35,7 @@ public final class ExportStream implements ExportTarget {
   public void finish(long sizeBytes) throws IOException {
     advanceTo(sizeBytes);
     try {
-      // Some file systems report a full disk only now.
-      if (Files.isRegularFile(Path.of("/proc/self/fd/1"))) {
-        out.force(false);
-      }
+      StandardOutputSync.sync();
     } catch (IOException e) {
       throw failure(e);
     }
