@@ -5,6 +5,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import io.mirrorctl.core.block.HostPrerequisites;
+import io.mirrorctl.core.block.LoopDevice;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.pool.MountedImage;
 import io.mirrorctl.node.MirrorNode;
@@ -106,8 +107,26 @@ class ExportIT {
           assertThat(inShell("\"$@\"", small.resolve("db.img")).status()).isEqualTo(1);
           assertThat(list(small)).isEmpty();
           assertThat(inShell("\"$@\" >" + small.resolve("db.img"), "-").status()).isEqualTo(1);
+
+          // The page cache of a device accepts the image, and only a flush reports the error.
+          Tool.of("truncate", "-s", "8M", small.resolve("db.img")).run();
+          try (LoopDevice full = LoopDevice.over(small.resolve("db.img"), 512)) {
+            assertThat(inShell("\"$@\" >" + full.path(), "-").status()).isEqualTo(1);
+          }
         } finally {
-          Tool.of("umount", small).run();
+          Tool.of("umount", "--lazy", small).run();
+        }
+
+        // The file has other data than the snapshot of the same name.
+        for (String source : List.of("db@a", "db@a.img")) {
+          Files.write(directory.resolve(source), data);
+          String volume = source.replace('@', '-');
+          String create =
+              "\"${@:1:$#-4}\" create %s --members=1 --from=%s \"${@: -1}\""
+                  .formatted(volume, source);
+          assertThat(inShell(create, "-").status()).isZero();
+          assertThat(node.detail(volume).sizeBytes())
+              .isEqualTo(source.equals("db@a") ? image.length : data.length);
         }
       }
     }

@@ -317,15 +317,28 @@ public final class MirrorNode implements Closeable {
   }
 
   /**
-   * Creates a volume from a raw image, like {@link #cloneSnapshot}. Its size is rounded up to a
-   * multiple of 4096 with zeroes.
+   * Creates a volume from a block device or an image, like {@link #cloneSnapshot}. An image may be
+   * raw, qcow2, VMDK, VHD, VHDX or VDI, and compressed with gzip, xz, zstd or bzip2; the host's
+   * programs decode it. The volume keeps the sector size that the source shows, and its size is
+   * rounded up to a multiple of 4096 with zeroes. The notes of {@code create --from} are logged.
    *
-   * @throws IOException if the name exists, or if the file is a pipe or has a format such as qcow2
+   * @throws IOException if the name exists, or if the source is in use, truncated or not a disk
    */
   public VolumeCopy.Filled importVolume(Path file, VolumeCopy.Target volume) throws IOException {
-    try (ImportFile image = ImportFile.open(file, false)) {
-      return node.execute(
-          new VolumeCopy.Import(volume, image.sizeBytes()), EmbeddedCopyClient.importing(image));
+    return importVolume(file, volume, false);
+  }
+
+  /**
+   * Creates a volume like {@link #importVolume(Path, VolumeCopy.Target)}.
+   *
+   * @param force whether to copy the bytes without decoding, even if the source would be refused
+   */
+  public VolumeCopy.Filled importVolume(Path file, VolumeCopy.Target volume, boolean force)
+      throws IOException {
+    System.Logger log = System.getLogger(MirrorNode.class.getName());
+    try (ImportFile image =
+        ImportFile.open(file, force, note -> log.log(System.Logger.Level.INFO, note))) {
+      return node.execute(image.request(volume), EmbeddedCopyClient.importing(image));
     }
   }
 

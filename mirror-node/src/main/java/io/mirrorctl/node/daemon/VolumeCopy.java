@@ -21,7 +21,7 @@ public sealed interface VolumeCopy<A> extends NodeRequest.OfVolumes<A> {
    *
    * @param sizeBytes a size that is at least that of the source, or 0 for the size of the source
    * @param members the number of copies. If fewer pools can take one, the volume starts degraded
-   * @param sectorBytes 512 or 4096, or 0 for that of the snapshot or, in an import, for 512
+   * @param sectorBytes 512 or 4096, or 0 for that of the source; an image that shows none gets 512
    * @param pools the pool of each copy, or an empty list to choose the pools automatically
    * @param coherent whether the requests of different nodes are serialized
    */

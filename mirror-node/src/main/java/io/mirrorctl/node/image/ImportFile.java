@@ -2,30 +2,26 @@ package io.mirrorctl.node.image;
 
 import static io.mirrorctl.core.format.ChecksumArea.BLOCK_BYTES;
 
-import com.google.common.io.Closer;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.block.BlockDevice;
-import io.mirrorctl.core.block.DeviceAccess;
-import io.mirrorctl.core.block.FileDevice;
-import io.mirrorctl.core.block.ShellQuoter;
 import io.mirrorctl.core.copy.DataFinder;
 import io.mirrorctl.core.copy.ImageSink;
 import io.mirrorctl.core.copy.ImageSource;
-import io.mirrorctl.core.format.content.ImageFormatDetector;
+import io.mirrorctl.core.format.BlankDiskScanner;
 import io.mirrorctl.core.pool.ImageFileName;
 import io.mirrorctl.core.pool.MemberFileName;
+import io.mirrorctl.node.daemon.VolumeCopy;
 import java.io.Closeable;
 import java.io.IOException;
 import java.nio.ByteBuffer;
-import java.nio.channels.FileChannel;
 import java.nio.file.Files;
 import java.nio.file.Path;
-import java.util.List;
 import java.util.Optional;
+import java.util.OptionalInt;
 
 /**
- * A raw image in a regular file or on a block device, which an import reads. Its holes are skipped,
- * and its last block is filled up with zeroes.
+ * The source of an import: a block device, or a file with a raw, compressed or virtual machine
+ * image. Its holes are skipped, and its last block is filled up with zeroes.
  *
  * <p>Threading: one thread at a time.
  */
@@ -34,148 +30,194 @@ public final class ImportFile implements ImageSource, Closeable {
   private static final int BLOCK_DEVICE = 0x6000;
   private static final int REGULAR_FILE = 0x8000;
 
+  /**
+   * A disk in a file.
+   *
+   * @param view has the size of the disk, and at least the data at both of its ends
+   */
+  private record Disk(BlockDevice view, ImageSource data) {
+    static Disk of(BlockDevice device) {
+      return new Disk(device, sink -> copy(device, sink));
+    }
+  }
+
   private final Path path;
-  private final Closer open = Closer.create();
-  private final FileChannel file;
-  private final long sizeBytes;
-  private final List<Object> version;
+  private final SourceFiles files;
+  private final ImportListener listener;
+  private final Disk disk;
+  private final DiskCheck check;
 
-  /** The same file, for the queries that a channel lacks; empty if it is shorter than a block. */
-  private Optional<BlockDevice> device = Optional.empty();
-
-  private ImportFile(Path path) throws IOException {
+  private ImportFile(Path path, boolean force, SourceFiles files, ImportListener listener)
+      throws IOException {
     this.path = path;
-    version = version(path);
-    file = open.register(FileChannel.open(path));
-    sizeBytes = file.size();
+    this.files = files;
+    this.listener = listener;
+    boolean device = isBlockDevice(path);
+    RawFile file = files.openImage(force);
+    if (file.sizeBytes() == 0) {
+      throw ArrayException.failed("%s is empty; name a disk image".formatted(path));
+    }
+    // A guest may have written any header to its disk, so a device is never decoded.
+    Optional<Disk> decoded =
+        force || device || objectionToName().isPresent() ? Optional.empty() : decode(file);
+    disk = decoded.orElseGet(() -> Disk.of(file));
+    OptionalInt sectorBytes =
+        device && file.device().isPresent()
+            ? OptionalInt.of(file.device().get().blockSizes().minimum())
+            : OptionalInt.empty();
+    check =
+        new DiskCheck(
+            disk.view(),
+            decoded.isPresent() ? "the content of " + path : path.toString(),
+            sectorBytes);
+    judge(force, decoded.isPresent());
   }
 
   /**
-   * Opens an image.
+   * Opens and checks a source.
    *
-   * @param anyFormat whether a file that looks like another format is accepted as a raw image
-   * @throws ArrayException if the file is a pipe, is empty or is not a raw image
+   * @param force whether the bytes are taken as they are, without decoding and despite objections
+   * @throws ArrayException if the source is a pipe, in use, incomplete or not a disk
    */
-  public static ImportFile open(Path path, boolean anyFormat) throws IOException {
-    int type = (int) Files.getAttribute(path, "unix:mode") & TYPE_MASK;
-    if (type != REGULAR_FILE && type != BLOCK_DEVICE) {
-      throw ArrayException.failed(
-          Files.isDirectory(path)
-              ? "%s is a directory; name a raw image".formatted(path)
-              : "%s is neither a file nor a block device, so an image that is cut short would go unnoticed; save the image to a file first"
-                  .formatted(path));
-    }
-    var image = new ImportFile(path);
+  public static ImportFile open(Path path, boolean force, ImportListener listener)
+      throws IOException {
+    var files = new SourceFiles(path, listener);
     try {
-      image.check(anyFormat);
-      return image;
+      return new ImportFile(path, force, files, listener);
     } catch (IOException | RuntimeException e) {
-      image.close();
+      files.close();
       throw e;
     }
   }
 
-  private void check(boolean anyFormat) throws IOException {
-    if (sizeBytes == 0) {
-      throw ArrayException.failed("%s is empty; name a raw image".formatted(path));
-    }
-    if (sizeBytes >= BLOCK_BYTES) {
-      device = Optional.of(open.register(FileDevice.open(path, new DeviceAccess.ReadOnly())));
-    }
-    Optional<String> otherFormat = anyFormat ? Optional.empty() : otherFormat();
-    if (otherFormat.isPresent()) {
+  private static boolean isBlockDevice(Path path) throws IOException {
+    int type = (int) Files.getAttribute(path, "unix:mode") & TYPE_MASK;
+    if (type != REGULAR_FILE && type != BLOCK_DEVICE) {
       throw ArrayException.failed(
-          "%s is not a raw image, but %s. If the volume should hold exactly these bytes, add --force"
-              .formatted(path, otherFormat.get()));
+          Files.isDirectory(path)
+              ? "%s is a directory; name a disk image".formatted(path)
+              : "%s is neither a file nor a block device, so an image that is cut short would go unnoticed; save the image to a file first"
+                  .formatted(path));
+    }
+    return type == BLOCK_DEVICE;
+  }
+
+  /** Returns the disk in a compressed file or a container, or empty for any other file. */
+  private Optional<Disk> decode(RawFile file) throws IOException {
+    Optional<RawFile> fixed = fixedVhd(file);
+    Optional<FileFormat> format = FileFormat.of(file);
+    if (fixed.isPresent() || format.isEmpty()) {
+      return fixed.map(Disk::of);
+    }
+    return switch (format.get().kind) {
+      case CONTAINER -> Optional.of(Disk.of(QemuDisk.open(file, files)));
+      case COMPRESSED -> Optional.of(decompress(new CompressedImage(file, format.get(), files)));
+      case WRAPPER, OTHER -> Optional.empty();
+    };
+  }
+
+  private Disk decompress(CompressedImage image) throws IOException {
+    RawFile content = image.scan(listener);
+    if (FileFormat.of(content).isPresent()) {
+      return Disk.of(QemuDisk.open(content, files));
+    }
+    RawFile raw = fixedVhd(content).orElse(content);
+    return new Disk(raw, sink -> image.transferTo(sink, raw.sizeBytes()));
+  }
+
+  private Optional<RawFile> fixedVhd(RawFile file) throws IOException {
+    Optional<RawFile> fixed = VirtualDiskChecks.fixedVhd(file);
+    // Only the name distinguishes a fixed VHD that has lost its end from a raw image.
+    if (fixed.isEmpty()
+        && FileFormat.of(file).isEmpty()
+        && path.toString().matches("(?is).*\\.(vhd|vpc)(\\.(gz|xz|zst|bz2))?")) {
+      throw ArrayException.failed(
+          "%s is truncated or damaged: it has no valid VHD footer; download or copy it again, or rename it if it is a raw image"
+              .formatted(file.name()));
+    }
+    return fixed;
+  }
+
+  private void judge(boolean force, boolean decoded) throws IOException {
+    Optional<String> objection = objectionToName();
+    if (objection.isEmpty()) {
+      objection = check.objection();
+    }
+    if (objection.isEmpty()) {
+      if (!check.isRecognized()) {
+        listener.note(
+            "%s contains no known partition table or file system, so check that it is the complete disk that you meant"
+                .formatted(path));
+      }
+    } else if (force) {
+      listener.note(
+          "--force copies the bytes unchanged, and overrides this error: " + objection.get());
+    } else {
+      throw ArrayException.failed(
+          "%s. If the volume should hold exactly these bytes, %s"
+              .formatted(
+                  objection.get(),
+                  decoded
+                      ? "unpack them to a raw file, and import that with --force"
+                      : "add --force"));
     }
   }
 
-  /** Returns what the file is instead of a raw image, and how to obtain one. */
-  private Optional<String> otherFormat() throws IOException {
+  private Optional<String> objectionToName() {
     String name = String.valueOf(path.getFileName());
     if (name.matches(".*\\.[0-9a-f]{8}\\.partial")
         || ImageFileName.tryParse(name).filter(ImageFileName::temporary).isPresent()) {
-      return Optional.of("the incomplete file of an export or a snapshot; use a finished image");
-    }
-    if (MemberFileName.tryParse(name).isPresent()) {
       return Optional.of(
-          "the member of a volume, which begins with metadata; clone a snapshot of that volume, or adopt the file with mirrorctl assemble VOLUME --remember");
+          path + " is the incomplete file of an export or a snapshot; use a finished image");
     }
-    ByteBuffer head = ByteBuffer.allocate(BLOCK_BYTES);
-    read(0, head);
-    Optional<String> compressor = ImageFormatDetector.findCompressor(head);
-    if (compressor.isPresent()) {
-      return compressor.map("a compressed file; decompress it with %s -d first"::formatted);
-    }
-    Optional<String> diskImage =
-        device.isPresent() ? ImageFormatDetector.findDiskImage(device.get()) : Optional.empty();
-    return diskImage.map(format ->
-        "%s; convert it first with qemu-img convert -O raw %s raw.img"
-            .formatted(format, ShellQuoter.quote(path.toString())));
+    return MemberFileName.tryParse(name)
+        .map(_ ->
+            path
+                + " is the member of a volume, which begins with metadata; clone a snapshot of that volume, or adopt the file with mirrorctl assemble VOLUME --remember");
   }
 
-  /** Returns the size of the file. */
-  public long sizeBytes() {
-    return sizeBytes;
+  /**
+   * Returns the request for a volume with the disk's geometry, and reports any deviation from it.
+   */
+  public VolumeCopy.Import request(VolumeCopy.Target volume) {
+    return new VolumeCopy.Import(check.fit(volume, listener), disk.view().sizeBytes());
   }
 
   /**
    * {@inheritDoc}
    *
-   * @throws ArrayException if the file has changed since it was opened
+   * @throws ArrayException if a file has changed since it was opened
    */
   @Override
   public void transferTo(ImageSink sink) throws IOException {
-    long end = Math.ceilDiv(sizeBytes, BLOCK_BYTES) * BLOCK_BYTES;
-    Optional<DataFinder> finder =
-        device.map(one -> new DataFinder(one, sizeBytes / BLOCK_BYTES * BLOCK_BYTES));
+    disk.data().transferTo(sink);
+    files.checkUnchanged();
+  }
+
+  private static void copy(BlockDevice device, ImageSink sink) throws IOException {
+    long size = device.sizeBytes();
+    long end = Math.ceilDiv(size, BLOCK_BYTES) * BLOCK_BYTES;
+    var finder = new DataFinder(device, size / BLOCK_BYTES * BLOCK_BYTES);
     ByteBuffer piece = ByteBuffer.allocateDirect(ImageSink.MAX_PIECE_BYTES);
     for (long offset = 0, next; offset < end; offset = next) {
-      next = finder.isPresent() ? finder.get().skipHole(offset) : offset;
-      if (next > offset) {
-        sink.advanceTo(next);
-      } else {
-        long limit = Math.min(end, offset + ImageSink.MAX_PIECE_BYTES);
-        next = finder.isPresent() ? finder.get().endOfData(offset, limit) : limit;
-        read(offset, piece.clear().limit((int) (next - offset)));
-        sink.accept(offset, piece);
+      next = finder.skipHole(offset);
+      if (next == offset) {
+        next = finder.endOfData(offset, Math.min(end, offset + ImageSink.MAX_PIECE_BYTES));
+        int length = (int) (Math.min(next, size) - offset);
+        piece.clear().limit((int) (next - offset));
+        device.read(offset, piece.slice(0, length));
+        piece.put(length, new byte[piece.limit() - length]);
+        if (!BlankDiskScanner.isZero(piece)) {
+          sink.accept(offset, piece);
+          continue;
+        }
       }
+      sink.advanceTo(next);
     }
-    if (file.size() != sizeBytes || !version(path).equals(version)) {
-      throw changed();
-    }
-  }
-
-  /** Fills a buffer, with zeroes after the end of the file, and leaves its position unchanged. */
-  private void read(long offset, ByteBuffer into) throws IOException {
-    int length = (int) Math.min(into.remaining(), sizeBytes - offset);
-    ByteBuffer data = into.slice(0, length);
-    while (data.hasRemaining()) {
-      int count;
-      try {
-        count = file.read(data, offset + data.position());
-      } catch (IOException e) {
-        throw new IOException("%s cannot be read: %s".formatted(path, e.getMessage()), e);
-      }
-      if (count < 0) {
-        throw changed();
-      }
-    }
-    into.put(length, new byte[into.remaining() - length]);
-  }
-
-  private static List<Object> version(Path path) throws IOException {
-    return List.of(Files.getAttribute(path, "unix:ino"), Files.getLastModifiedTime(path));
-  }
-
-  private ArrayException changed() {
-    return ArrayException.failed(
-        "%s changed while it was being read, so no volume was created; repeat the command when nothing writes to the file"
-            .formatted(path));
   }
 
   @Override
   public void close() throws IOException {
-    open.close();
+    files.close();
   }
 }

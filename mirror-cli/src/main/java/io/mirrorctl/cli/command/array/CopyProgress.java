@@ -48,8 +48,14 @@ final class CopyProgress implements AutoCloseable {
 
   @Override
   public void close() {
+    endLine();
+  }
+
+  /** Ends the display, so that other output can follow. */
+  void endLine() {
     if (display != null) {
       display.close();
+      display = null;
     }
   }
 }

@@ -51,7 +51,7 @@ import picocli.CommandLine.Parameters;
       "Create a volume in pools, or a RAID1 array on disks.",
       "Without disks, the node creates a volume of --size bytes in its pools. The volume reads as"
           + " zeroes, has checksums, and starts on all nodes, now and after a reboot.",
-      "With --from, the volume gets the data of a snapshot or a raw image. An existing name is"
+      "With --from, the volume gets the data of a snapshot or a disk image. An existing name is"
           + " refused, and an interrupted command leaves no volume. If too few pools can take a"
           + " copy, the volume starts degraded. The remaining rules apply to arrays on disks.",
       "Disks that contain data are refused with exit status 4, unless you specify" + " --force.",
@@ -110,9 +110,10 @@ public final class CreateCommand extends DiskSubcommand {
       names = "--from",
       paramLabel = "SOURCE",
       description =
-          "Fill the volume from the snapshot VOLUME@NAME, or from a file with a raw image. Write"
-              + " ./a@b for a file whose name contains @. The volume has the size of the source,"
-              + " unless --size is larger.")
+          "Fill the volume from the snapshot VOLUME@NAME, an unused block device, or an image:"
+              + " raw, qcow2, VMDK, VHD, VHDX or VDI, which may be compressed with gzip, xz, zstd or"
+              + " bzip2. If both a snapshot and a file are named a@b, write ./a@b for the file. The"
+              + " volume has the size of the source, unless --size is larger.")
   private @Nullable String source;
 
   @Option(
@@ -126,7 +127,7 @@ public final class CreateCommand extends DiskSubcommand {
       paramLabel = "N",
       description =
           "The sector size of a volume: 512 or 4096. Default: 512, unless a chosen pool is on a"
-              + " disk with 4096-byte sectors. A clone keeps the sector size of its snapshot.")
+              + " disk with 4096-byte sectors. With --from, the default is that of the source.")
   private @Nullable Integer sectorSize;
 
   @Option(
@@ -222,7 +223,8 @@ public final class CreateCommand extends DiskSubcommand {
       description =
           "Overwrite disks that contain data, which destroys that data. For a clustered"
               + " array, also accept NBD servers that do not guarantee that all nodes see the same"
-              + " data. With --from, accept a file that does not look like a raw image.")
+              + " data. With --from, copy the bytes of the source without decoding them, even"
+              + " if it is in use, truncated or not a disk.")
   private boolean force;
 
   @Option(
@@ -343,7 +345,7 @@ public final class CreateCommand extends DiskSubcommand {
     VolumeCopy.Target target =
         parseArgument(
             () -> new VolumeCopy.Target(name, bytes, members, sectorBytes, pools, coherent));
-    if (SnapshotName.isSnapshot(from)) {
+    if (creation.meansSnapshot(from)) {
       creation.cloneSnapshot(
           new VolumeCopy.Clone(target, parseArgument(() -> SnapshotName.parse(from))));
     } else {

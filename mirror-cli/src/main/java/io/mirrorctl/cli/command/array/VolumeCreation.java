@@ -9,11 +9,16 @@ import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.PoolOverview;
+import io.mirrorctl.node.daemon.SnapshotDetail;
+import io.mirrorctl.node.daemon.SnapshotName;
 import io.mirrorctl.node.daemon.VolumeChange;
 import io.mirrorctl.node.daemon.VolumeCopy;
 import io.mirrorctl.node.daemon.control.NodeClient;
 import io.mirrorctl.node.image.ImportFile;
+import io.mirrorctl.node.image.ImportListener;
 import java.io.IOException;
+import java.io.InterruptedIOException;
+import java.nio.file.Files;
 import java.nio.file.Path;
 
 /** Implements {@code create} without disks: the local node creates a volume in its pools. */
@@ -55,12 +60,12 @@ record VolumeCreation(NodeClient node, String name, boolean dryRun, Console cons
     print(clone, request.snapshot().toString());
   }
 
-  void importImage(VolumeCopy.Target target, Path file, boolean anyFormat)
+  void importImage(VolumeCopy.Target target, Path file, boolean force)
       throws IOException, InterruptedException {
     VolumeCopy.Filled volume;
-    try (ImportFile image = ImportFile.open(file, anyFormat);
+    try (ImportFile image = open(target, file, force);
         var progress = new CopyProgress(console, "import")) {
-      var request = new VolumeCopy.Import(target, image.sizeBytes());
+      VolumeCopy.Import request = image.request(target);
       if (dryRun) {
         preview(request);
         return;
@@ -69,6 +74,57 @@ record VolumeCreation(NodeClient node, String name, boolean dryRun, Console cons
       volume = call(() -> node.upload(request, sink -> image.transferTo(progress.following(sink))));
     }
     print(volume, file.toString());
+  }
+
+  private ImportFile open(VolumeCopy.Target target, Path file, boolean force) throws IOException {
+    try (var progress = new CopyProgress(console, "check")) {
+      return ImportFile.open(
+          file,
+          force,
+          new ImportListener() {
+            @Override
+            public void note(String text) {
+              progress.endLine();
+              console.note("%s", text);
+            }
+
+            @Override
+            public void checking(long doneBytes, long totalBytes) throws IOException {
+              if (doneBytes == 0) {
+                checkTarget(target);
+              }
+              progress.update(new VolumeCopy.Progress(doneBytes, totalBytes));
+            }
+          });
+    }
+  }
+
+  /** Reports a missing node or an existing name before the user waits for a decompressor. */
+  private void checkTarget(VolumeCopy.Target target) throws IOException {
+    try {
+      // The geometry is not known yet, and every pool can provide this one.
+      var _ = send(new NodeRequest.DryRun(new VolumeCopy.Import(target.withSectorSize(4096), 1)));
+    } catch (InterruptedException _) {
+      Thread.currentThread().interrupt();
+      throw new InterruptedIOException("the import was interrupted");
+    }
+  }
+
+  /** Returns whether a source means a snapshot. An existing snapshot wins over a file. */
+  boolean meansSnapshot(String source) throws IOException, InterruptedException {
+    if (!SnapshotName.isSnapshot(source) || !Files.exists(Path.of(source))) {
+      return SnapshotName.isSnapshot(source);
+    }
+    boolean exists =
+        send(new NodeRequest.Snapshots()).stream()
+            .filter(one -> !one.state().equals(SnapshotDetail.DELETING))
+            .anyMatch(
+                one -> source.equals(one.name()) || source.equals(one.volume() + "@" + one.uuid()));
+    if (exists) {
+      console.note(
+          "using the snapshot %s; for the file with that name, write ./%s", source, source);
+    }
+    return exists;
   }
 
   private void print(VolumeCopy.Filled filled, String source)

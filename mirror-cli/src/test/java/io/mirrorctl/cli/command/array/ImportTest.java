@@ -103,7 +103,7 @@ class ImportTest {
   }
 
   @Test
-  void onlyRawImagesInFilesAreAccepted() throws Exception {
+  void onlyCompleteImagesInFilesAreAccepted() throws Exception {
     Path pipe = directory.resolve("pipe");
     assertThat(new ProcessBuilder("mkfifo", pipe.toString()).start().waitFor()).isZero();
     for (Path source :
@@ -116,9 +116,9 @@ class ImportTest {
     host.run(2, "create", "db", "--from", "-");
     host.run(2, "create", "db", "--from", "db@");
     Files.write(file, Arrays.copyOf(HexFormat.of().parseHex("28b52ffd"), 100));
-    assertThat(host.run(1, "create", "db", "--from", file).err()).contains("zstd -d");
+    assertThat(host.run(1, "create", "db", "--from", file).err()).contains("zstd");
     Files.write(file, Arrays.copyOf(HexFormat.of().parseHex("514649fb00000003"), 196_616));
-    assertThat(host.run(1, "create", "db", "--from", file).err()).contains("qemu-img convert");
+    host.run(1, "create", "db", "--from", file);
     host.run(2, "create", "db", directory.resolve("disk"), "--from", file);
     host.run(0, "create", "db", "--from", file, "--force", "--dry-run");
     assertThat(host.files("a")).isEmpty();

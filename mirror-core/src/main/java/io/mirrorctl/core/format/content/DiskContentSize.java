@@ -57,7 +57,7 @@ public record DiskContentSize(String kind, long sectors) {
    * Returns the end of the last MBR partition in sectors, or 0 if there is none. Logical partitions
    * need no check, because an extended partition contains them.
    */
-  private static long mbrEnd(AlignedReader reader, int blockBytes) throws IOException {
+  static long mbrEnd(AlignedReader reader, int blockBytes) throws IOException {
     ByteBuffer table = PartitionTables.readMbr(reader);
     if (!PartitionTables.isMbr(table)) {
       return 0;

@@ -25,7 +25,9 @@ final class RecordedVolumeSizeReader {
   static long read(AlignedReader reader) throws IOException {
     ByteBuffer head = ByteBuffer.allocate(2 * EXT_OFFSET).order(ByteOrder.LITTLE_ENDIAN);
     head.put(reader.read(0, head.capacity())).clear();
-    if (head.getShort(EXT_OFFSET + 0x38) == EXT_MAGIC) {
+    // The magic number is so short that it also occurs in other data, unlike a valid block size.
+    if (head.getShort(EXT_OFFSET + 0x38) == EXT_MAGIC
+        && (head.getInt(EXT_OFFSET + 0x18) >>> 3) == 0) {
       return extSectors(head);
     }
     if (head.getLong(SectorRange.SECTOR_BYTES) == LVM_MAGIC) {
