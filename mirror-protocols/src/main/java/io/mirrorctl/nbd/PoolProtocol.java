@@ -47,6 +47,7 @@ public final class PoolProtocol {
     request.node().ifPresent(n -> text.line("node", n.cluster(), n.node(), n.incarnation()));
     switch (request.operation()) {
       case PoolRequest.Status _ -> text.line("operation", "status");
+      case PoolRequest.CombinedChecksums _ -> text.line("operation", "combined-checksums");
       case PoolRequest.Create(var file, var size) -> writeSized(text, "create", file, size);
       case PoolRequest.Extend(var file, var size) -> writeSized(text, "extend", file, size);
       case PoolRequest.Rename(var from, var to) -> {
@@ -130,6 +131,7 @@ public final class PoolProtocol {
   private static PoolRequest.Operation readOperation(TextRecordReader lines) {
     return switch (lines.value("operation")) {
       case "status" -> new PoolRequest.Status();
+      case "combined-checksums" -> new PoolRequest.CombinedChecksums();
       case "create" -> new PoolRequest.Create(file(lines, "file"), size(lines));
       case "extend" -> new PoolRequest.Extend(file(lines, "file"), size(lines));
       case "rename" -> new PoolRequest.Rename(file(lines, "file"), file(lines, "to"));

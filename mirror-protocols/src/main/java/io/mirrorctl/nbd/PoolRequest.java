@@ -14,7 +14,8 @@ import java.util.UUID;
  * A request to the server of a pool.
  *
  * @param pool the UUID of the pool that the client expects
- * @param node the client's identity; a client without one may only query the status
+ * @param node the client's identity; a client without one may only query the status and the support
+ *     for checksums
  */
 public record PoolRequest(UUID pool, Optional<NodeIdentity> node, Operation operation) {
   /** What the server is asked to do. */
@@ -22,6 +23,9 @@ public record PoolRequest(UUID pool, Optional<NodeIdentity> node, Operation oper
 
   /** The operation {@link Pool#status}. */
   public record Status() implements Operation {}
+
+  /** Asks whether the server supports combined checksums. Earlier releases reject it as invalid. */
+  public record CombinedChecksums() implements Operation {}
 
   /** The operation {@link Pool#create}. */
   public record Create(MemberFileName file, MemberFileSize size) implements Operation {}

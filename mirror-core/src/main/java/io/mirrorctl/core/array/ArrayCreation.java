@@ -21,6 +21,7 @@ import io.mirrorctl.core.format.BitmapHeader;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.format.ChecksumArea;
 import io.mirrorctl.core.format.ChecksumCodec;
+import io.mirrorctl.core.format.ChecksumKind;
 import io.mirrorctl.core.format.MemberLayout;
 import io.mirrorctl.core.format.OwnershipClaimArea;
 import io.mirrorctl.core.format.Superblock;
@@ -264,6 +265,8 @@ public final class ArrayCreation {
   /** The smallest sector size to record in the superblock extension, or 0. */
   private final int minSectorBytes;
 
+  private final ChecksumKind checksumKind;
+
   private final Env env;
 
   private ArrayCreation(
@@ -273,7 +276,9 @@ public final class ArrayCreation {
       ImmutableList<MemberLayout> layouts,
       boolean neverWritten,
       int minSectorBytes,
+      ChecksumKind checksumKind,
       Env env) {
+    this.checksumKind = checksumKind;
     this.minSectorBytes = minSectorBytes;
     this.request = request;
     this.setUuid = setUuid;
@@ -310,21 +315,41 @@ public final class ArrayCreation {
       layout = layout(request, smallest, layout.size() / unit * unit, smallestDisk);
     }
     return new ArrayCreation(
-        request, env.randomUuid(), disks, layoutsOf(disks, layout), neverWritten, 0, env);
+        request,
+        env.randomUuid(),
+        disks,
+        layoutsOf(disks, layout),
+        neverWritten,
+        0,
+        ChecksumKind.UNDECIDED,
+        env);
   }
 
   /**
    * Plans an array with the given layout on new files that are known to be equal.
    *
-   * @param blank whether the files contain only zeroes
+   * @param filled the kind of the checksums that the files contain, or empty if they contain only
+   *     zeroes
    */
   static ArrayCreation onNewFiles(
-      Request request, UUID uuid, MemberLayout layout, boolean blank, int minSectorBytes, Env env)
+      Request request,
+      UUID uuid,
+      MemberLayout layout,
+      Optional<ChecksumKind> filled,
+      int minSectorBytes,
+      Env env)
       throws ArrayException {
     checkRequest(request);
     ImmutableList<BlockDevice> disks = ImmutableList.copyOf(request.members());
     return new ArrayCreation(
-        request, uuid, disks, layoutsOf(disks, layout), blank, minSectorBytes, env);
+        request,
+        uuid,
+        disks,
+        layoutsOf(disks, layout),
+        filled.isEmpty(),
+        minSectorBytes,
+        filled.orElse(ChecksumKind.UNDECIDED),
+        env);
   }
 
   private static void checkRequest(Request request) throws ArrayException {
@@ -519,7 +544,7 @@ public final class ArrayCreation {
     var area = new ChecksumArea(bytes, layout.slots(), ChecksumArea.MAX_VALUES_PER_PAGE);
     ByteBuffer label = ByteBuffer.allocate(ChecksumArea.BLOCK_BYTES);
     ChecksumCodec.encodeLabel(
-        label, setUuid, new ChecksumCodec.Label(area, reads == Checksums.Verify.ALL));
+        label, setUuid, new ChecksumCodec.Label(area, reads == Checksums.Verify.ALL, checksumKind));
     disk.write(
         layout.dataOffset() * SectorRange.SECTOR_BYTES + ChecksumArea.labelOffset(bytes),
         label,

@@ -3,6 +3,8 @@ package io.mirrorctl.core.array;
 import com.google.common.collect.ImmutableMap;
 import io.mirrorctl.core.array.internal.integrity.ArrayChecksumManager;
 import io.mirrorctl.core.array.internal.integrity.BackgroundChecksumUpdater;
+import io.mirrorctl.core.array.internal.integrity.ChecksumConversion;
+import io.mirrorctl.core.format.ChecksumKind;
 import java.io.IOException;
 import java.util.Optional;
 
@@ -51,6 +53,21 @@ public final class Checksums {
   /** Returns whether the array has checksums. */
   public boolean isEnabled() {
     return checksums.isEnabled();
+  }
+
+  /** Returns the kind of the checksums, or empty if the array has none. */
+  public Optional<ChecksumKind> kind() {
+    return checksums.subsystem().map(active -> active.table().kind());
+  }
+
+  /**
+   * Begins to convert the checksums to the combined kind.
+   *
+   * @throws ArrayException if the array has no checksums or is degraded, or if a node or a pool
+   *     server runs an earlier release
+   */
+  public ChecksumConversion beginConversion() throws IOException {
+    return checksums.beginConversion();
   }
 
   /** Returns the status of the checksums, or empty if the array has no checksums. */

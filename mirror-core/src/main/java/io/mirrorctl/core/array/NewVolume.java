@@ -5,6 +5,7 @@ import static com.google.common.base.Preconditions.checkArgument;
 import io.mirrorctl.core.array.internal.member.DiskSizeCompatibilityChecker;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.format.ChecksumKind;
 import io.mirrorctl.core.format.SuperblockArrayName;
 import io.mirrorctl.core.format.VolumeLayout;
 import java.io.IOException;
@@ -44,7 +45,7 @@ public record NewVolume(
    *     caller guarantees that they read as zeroes and that no array has ever used them
    */
   public void write(List<? extends BlockDevice> members, Env env) throws IOException {
-    write(members, members.size(), true, env);
+    write(members, members.size(), Optional.empty(), env);
   }
 
   /**
@@ -52,13 +53,16 @@ public record NewVolume(
    * array does not get the mark of one that was never written.
    *
    * @param raidDisks the number of roles, of which those without a file are vacant
+   * @param kind the kind of the checksums in the files
    */
-  public void writeFilled(List<? extends BlockDevice> members, int raidDisks, Env env)
+  public void writeFilled(
+      List<? extends BlockDevice> members, int raidDisks, ChecksumKind kind, Env env)
       throws IOException {
-    write(members, raidDisks, false, env);
+    write(members, raidDisks, Optional.of(kind), env);
   }
 
-  private void write(List<? extends BlockDevice> members, int raidDisks, boolean blank, Env env)
+  private void write(
+      List<? extends BlockDevice> members, int raidDisks, Optional<ChecksumKind> filled, Env env)
       throws IOException {
     for (BlockDevice member : members) {
       DiskSizeCompatibilityChecker.checkLogicalBlockSize(member, sectorBytes);
@@ -75,6 +79,6 @@ public record NewVolume(
             .withChecksums(Checksums.Verify.CACHED)
             .on(members, cluster)
             .withRaidDisks(raidDisks);
-    ArrayCreation.onNewFiles(request, uuid, layout.member(), blank, sectorBytes, env).write();
+    ArrayCreation.onNewFiles(request, uuid, layout.member(), filled, sectorBytes, env).write();
   }
 }

@@ -1,6 +1,7 @@
 package io.mirrorctl.core.array;
 
 import com.google.common.collect.ImmutableList;
+import com.google.common.collect.Maps;
 import io.mirrorctl.core.array.internal.integrity.ArrayChecksumManager;
 import io.mirrorctl.core.array.internal.integrity.ChecksumIoInterceptor;
 import io.mirrorctl.core.array.internal.integrity.ChecksumSubsystem;
@@ -37,8 +38,9 @@ import java.util.TreeMap;
 /**
  * The scrubber of an array, which compares a range across all in-sync members and verifies the
  * range's checksums. On request, the scrubber repairs the differences. It also computes a checksum
- * for each block that has no checksum and is identical on all members. The range is locked during
- * the comparison, so the comparison never sees a partial write.
+ * for each block that has no checksum and is identical on all members, and converts the checksums
+ * of a converting array. The range is locked during the comparison, so the comparison never sees a
+ * partial write.
  *
  * <p>Threading: thread-safe.
  */
@@ -278,12 +280,21 @@ public final class Scrubbing {
     BlockChecksums expected =
         subsystem == null ? BlockChecksums.EMPTY : subsystem.lookup().expected(range);
     try (MemberRangeBuffers copies = reader.read(range, !expected.contradictsZeroes())) {
-      BlockChecksums common = subsystem == null ? BlockChecksums.EMPTY : copies.commonChecksums();
+      BlockChecksums common =
+          subsystem == null
+              ? BlockChecksums.EMPTY
+              : copies.commonChecksums(subsystem.table().kind());
+      boolean isAsExpected =
+          expected.isEmpty() || (copies.areEqual() && !expected.contradicts(common));
       ChecksumVerifier.Evaluation evaluation =
-          expected.isEmpty() || (copies.areEqual() && !expected.contradicts(common))
+          isAsExpected || (copies.areEqual() && copies.mismatches(expected).isEmpty())
               ? new ChecksumVerifier.Evaluation(BlockChecksums.EMPTY, new TreeMap<>())
               : subsystem.verifier().evaluate(copies);
-      List<Mismatch> found = compare(copies, evaluation.wrong());
+      List<Mismatch> found =
+          compare(
+              copies,
+              Maps.filterKeys(
+                  evaluation.wrong(), block -> !copies.isAmbiguous(block, evaluation.values())));
       List<Mismatch> remaining = found;
       if (!evaluation.wrong().isEmpty()
           && (correction instanceof Correction.Mend
@@ -311,6 +322,9 @@ public final class Scrubbing {
           checksums.damage().findings().damaged().ranges().forEach(common::clear);
         }
         checksums.updater().recordComputed(subsystem, range, common, expected);
+        if (!isAsExpected) {
+          checksums.updater().replaceWeakValues(subsystem, copies, expected);
+        }
       }
       return found;
     }

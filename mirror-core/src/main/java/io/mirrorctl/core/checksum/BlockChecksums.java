@@ -3,14 +3,16 @@ package io.mirrorctl.core.checksum;
 import static io.mirrorctl.core.format.ChecksumArea.BLOCK_BYTES;
 
 import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.format.ChecksumKind;
 import java.nio.ByteBuffer;
+import java.util.ArrayList;
 import java.util.Arrays;
-import java.util.zip.CRC32C;
+import java.util.List;
 
 /**
- * The checksums of a run of adjacent blocks of an array. A block's checksum value is its CRC-32C,
- * or 1 if the CRC is 0. Blocks are numbered from the start of the array. An instance holds no
- * checksums for blocks outside its run.
+ * The checksums of a run of adjacent blocks of an array. {@link ChecksumFunction} defines their
+ * values. Blocks are numbered from the start of the array. An instance holds no checksums for
+ * blocks outside its run.
  *
  * <p>Threading: one thread at a time.
  */
@@ -21,7 +23,8 @@ public final class BlockChecksums {
   /** An instance that covers no blocks. */
   public static final BlockChecksums EMPTY = new BlockChecksums(0, 0);
 
-  private static final int ZERO_BLOCK_CHECKSUM = checksumOf(ByteBuffer.allocate(BLOCK_BYTES));
+  private static final int ZERO_BLOCK_CHECKSUM =
+      ChecksumFunction.valueOf(ChecksumKind.COMBINED, ByteBuffer.allocate(BLOCK_BYTES));
 
   private final long firstBlock;
   private final int[] values;
@@ -43,20 +46,21 @@ public final class BlockChecksums {
    * @param offset the data's byte offset in the array
    * @param data the data from the buffer's position to its limit; the position is not changed
    */
-  public static BlockChecksums of(long offset, ByteBuffer data) {
+  public static BlockChecksums of(ChecksumKind kind, long offset, ByteBuffer data) {
     var checksums = new BlockChecksums(offset, data.remaining());
     ByteBuffer view = data.duplicate();
     long end = (offset + data.remaining()) / BLOCK_BYTES;
     for (long block = Math.ceilDiv(offset, BLOCK_BYTES); block < end; block++) {
       int at = data.position() + (int) (block * BLOCK_BYTES - offset);
-      checksums.set(block, checksumOf(view.limit(at + BLOCK_BYTES).position(at)));
+      checksums.set(
+          block, ChecksumFunction.valueOf(kind, view.limit(at + BLOCK_BYTES).position(at)));
     }
     return checksums;
   }
 
   /**
-   * Returns the checksums of a range that contains only zeroes. A block gets no checksum if the
-   * range covers only part of it.
+   * Returns the checksums of a range that contains only zeroes, which are the same in all kinds. A
+   * block gets no checksum if the range covers only part of it.
    */
   public static BlockChecksums ofZeroes(SectorRange range) {
     BlockChecksums checksums = none(range);
@@ -65,13 +69,6 @@ public final class BlockChecksums {
       checksums.set(block, ZERO_BLOCK_CHECKSUM);
     }
     return checksums;
-  }
-
-  private static int checksumOf(ByteBuffer block) {
-    var crc = new CRC32C();
-    crc.update(block);
-    int value = (int) crc.getValue();
-    return value == NONE ? 1 : value;
   }
 
   /** Returns the number of the first block. */
@@ -129,7 +126,10 @@ public final class BlockChecksums {
     return own != NONE && theirs != NONE && own != theirs;
   }
 
-  /** Returns whether the two instances have different checksums for any block. */
+  /**
+   * Returns whether the two instances have different checksums for any block. If their kinds may
+   * differ, this does not imply different data.
+   */
   public boolean contradicts(BlockChecksums other) {
     for (long block = firstBlock; block < endBlock(); block++) {
       if (contradicts(other, block)) {
@@ -144,7 +144,22 @@ public final class BlockChecksums {
    * #of}.
    */
   public boolean contradicts(long offset, ByteBuffer data) {
-    return !isEmpty() && contradicts(of(offset, data));
+    return !mismatches(offset, data).isEmpty();
+  }
+
+  /** Returns the whole blocks of the data that have a checksum and do not match it. */
+  public List<Long> mismatches(long offset, ByteBuffer data) {
+    List<Long> found = new ArrayList<>(0);
+    ByteBuffer view = data.duplicate();
+    long end = Math.min(endBlock(), (offset + data.remaining()) / BLOCK_BYTES);
+    for (long block = Math.ceilDiv(offset, BLOCK_BYTES); block < end; block++) {
+      int at = data.position() + (int) (block * BLOCK_BYTES - offset);
+      if (get(block) != NONE
+          && !ChecksumFunction.matches(get(block), view.limit(at + BLOCK_BYTES).position(at))) {
+        found.add(block);
+      }
+    }
+    return found;
   }
 
   /** Returns whether any checksum indicates that its block is not all zeroes. */

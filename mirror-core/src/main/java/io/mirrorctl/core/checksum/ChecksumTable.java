@@ -9,6 +9,7 @@ import com.google.common.primitives.ImmutableIntArray;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.format.ChecksumArea;
 import io.mirrorctl.core.format.ChecksumCodec.Page;
+import io.mirrorctl.core.format.ChecksumKind;
 import java.util.BitSet;
 import java.util.HashMap;
 import java.util.HashSet;
@@ -66,12 +67,16 @@ public final class ChecksumTable {
   private static final int BUDGET_BYTES_PER_GAP_ENTRY = 1024;
 
   private volatile ChecksumArea area;
+  private volatile ChecksumKind kind = ChecksumKind.CRC32C;
   private final MemoryBudget.Account updateMemory;
   private final MemoryBudget.Account cacheMemory;
   private final long maxCachedPages;
   private final BitSet markedPages = new BitSet();
   private final BitSet pendingPages = new BitSet();
   private final BitSet unknownPages = new BitSet();
+
+  /** The marked pages that only {@link #replace} has changed. They need no mark on the members. */
+  private final BitSet replacedPages = new BitSet();
 
   /**
    * The pages whose checksums still have to be computed, in whole or in part. A page is in this set
@@ -140,6 +145,16 @@ public final class ChecksumTable {
   /** Returns the current checksum area, which changes when the array grows. */
   public ChecksumArea area() {
     return area;
+  }
+
+  /** Returns the kind in which new checksums must be computed. */
+  public ChecksumKind kind() {
+    return kind;
+  }
+
+  /** Changes the kind, unless the table already has a later one. */
+  public synchronized void advanceKind(ChecksumKind next) {
+    kind = kind.atLeast(next);
   }
 
   /**
@@ -286,6 +301,34 @@ public final class ChecksumTable {
     return pages;
   }
 
+  /**
+   * Replaces or removes the valid checksum of a block whose data has not changed. The stored page
+   * remains valid, so a crash loses only the replacement.
+   */
+  public synchronized void replace(long block, int value) {
+    int page = area.pageOf(block);
+    boolean isStoredValid = !markedPages.get(page) || replacedPages.get(page);
+    PendingChecksumUpdates updates = getOrCreateUpdates(page);
+    int before = updates.memoryBytes();
+    updates.put((int) (block % area.valuesPerPage()), value);
+    refreshPageState(page, updates, before);
+    replacedPages.set(page, isStoredValid);
+  }
+
+  /** Makes the next {@link #takeMarkBlocks} include the pages with unstored replacements. */
+  public synchronized void markReplacedPages() {
+    while (!replacedPages.isEmpty()) {
+      requireStoredMark(replacedPages.length() - 1);
+    }
+  }
+
+  private void requireStoredMark(int page) {
+    if (replacedPages.get(page)) {
+      replacedPages.clear(page);
+      changedMarkBlocks.set(page / MARKS_PER_BLOCK);
+    }
+  }
+
   private boolean needsChecksum(int page, int index) {
     PendingChecksumUpdates updates = updatesByPage.get(page);
     return updates == null
@@ -308,6 +351,7 @@ public final class ChecksumTable {
   }
 
   private PendingChecksumUpdates getOrCreateUpdates(int page) {
+    requireStoredMark(page);
     PendingChecksumUpdates updates = updatesByPage.get(page);
     if (updates == null) {
       updates = new PendingChecksumUpdates(area.valueCount(page), !markedPages.get(page));
@@ -388,6 +432,7 @@ public final class ChecksumTable {
   }
 
   private void removeUpdates(int page) {
+    requireStoredMark(page);
     PendingChecksumUpdates updates = updatesByPage.isEmpty() ? null : updatesByPage.remove(page);
     if (updates != null) {
       updateMemory.add(-updates.memoryBytes());
@@ -553,7 +598,9 @@ public final class ChecksumTable {
     for (int block = 0; block < area.valueCount(index); block++) {
       values.add(valueOf(block, updates, newest));
     }
-    return Optional.of(new Draft(index, new Page(newest.number() + 1, values.build()), updates));
+    boolean combined = kind.combines() || (updates.amendsStoredPage() && newest.combined());
+    return Optional.of(
+        new Draft(index, new Page(newest.number() + 1, values.build(), combined), updates));
   }
 
   /**
@@ -746,9 +793,12 @@ public final class ChecksumTable {
     }
     var blocks = new TreeMap<Integer, BitSet>();
     changedMarkBlocks.stream()
-        .forEach(index ->
-            blocks.put(
-                index, markedPages.get(index * MARKS_PER_BLOCK, (index + 1) * MARKS_PER_BLOCK)));
+        .forEach(index -> {
+          int first = index * MARKS_PER_BLOCK;
+          BitSet marks = markedPages.get(first, first + MARKS_PER_BLOCK);
+          marks.andNot(replacedPages.get(first, first + MARKS_PER_BLOCK));
+          blocks.put(index, marks);
+        });
     changedMarkBlocks.clear();
     return blocks;
   }

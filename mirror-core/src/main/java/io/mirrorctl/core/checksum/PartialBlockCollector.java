@@ -3,6 +3,7 @@ package io.mirrorctl.core.checksum;
 import static io.mirrorctl.core.format.ChecksumArea.BLOCK_BYTES;
 
 import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.format.ChecksumKind;
 import java.nio.ByteBuffer;
 import java.util.BitSet;
 import java.util.LinkedHashMap;
@@ -46,7 +47,7 @@ public final class PartialBlockCollector {
    * @param offset the offset in the array, in bytes
    * @param piece whole sectors of one block, from the buffer's position to its limit
    */
-  public Optional<BlockChecksums> add(long offset, ByteBuffer piece) {
+  public Optional<BlockChecksums> add(ChecksumKind kind, long offset, ByteBuffer piece) {
     long number = offset / BLOCK_BYTES;
     PartialBlock block =
         blocks.computeIfAbsent(
@@ -57,7 +58,7 @@ public final class PartialBlockCollector {
         at / SectorRange.SECTOR_BYTES, (at + piece.remaining()) / SectorRange.SECTOR_BYTES);
     if (block.sectors.cardinality() == SECTORS_PER_BLOCK) {
       blocks.remove(number);
-      return Optional.of(BlockChecksums.of(number * BLOCK_BYTES, block.data));
+      return Optional.of(BlockChecksums.of(kind, number * BLOCK_BYTES, block.data));
     }
     if (blocks.size() > MAX_BLOCKS) {
       blocks.pollFirstEntry();

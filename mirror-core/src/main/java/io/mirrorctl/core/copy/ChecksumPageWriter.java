@@ -7,6 +7,7 @@ import com.google.common.primitives.ImmutableIntArray;
 import io.mirrorctl.core.checksum.BlockChecksums;
 import io.mirrorctl.core.format.ChecksumArea;
 import io.mirrorctl.core.format.ChecksumCodec;
+import io.mirrorctl.core.format.ChecksumKind;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.BitSet;
@@ -23,6 +24,7 @@ final class ChecksumPageWriter {
   private static final int BATCH_BLOCKS = 64;
 
   private final ChecksumArea area;
+  private final ChecksumKind kind;
   private final UUID array;
   private final ImageSink members;
   private final BitSet marks = new BitSet();
@@ -36,7 +38,8 @@ final class ChecksumPageWriter {
    *
    * @param members receives the blocks, with offsets from the start of the array's data
    */
-  ChecksumPageWriter(ChecksumArea area, UUID array, ImageSink members) {
+  ChecksumPageWriter(ChecksumArea area, ChecksumKind kind, UUID array, ImageSink members) {
+    this.kind = kind;
     this.area = area;
     this.array = array;
     this.members = members;
@@ -75,7 +78,10 @@ final class ChecksumPageWriter {
         all.add(values.get(block));
       }
       ChecksumCodec.encodePage(
-          blockAt(area.pageOffset(page)), array, page, new ChecksumCodec.Page(1, all.build()));
+          blockAt(area.pageOffset(page)),
+          array,
+          page,
+          new ChecksumCodec.Page(1, all.build(), kind.combines()));
       marks.clear(page);
     }
   }

@@ -12,6 +12,7 @@ import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.checksum.BlockChecksums;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.ChecksumArea;
+import io.mirrorctl.core.format.ChecksumKind;
 import io.mirrorctl.core.format.VolumeLayout;
 import java.io.IOException;
 import java.nio.ByteBuffer;
@@ -37,6 +38,7 @@ public final class MemberFiller {
   private final List<DataFinder> cloned;
   private final long dataOffset;
   private final long sizeBytes;
+  private final ChecksumKind kind;
   private final ChecksumPageWriter checksums;
   private final TaskWindow<BlockChecksums> tasks;
   private final AlignedBuffers buffers = AlignedBuffers.shared();
@@ -44,7 +46,9 @@ public final class MemberFiller {
   /** The end of the last piece. */
   private long position;
 
-  private MemberFiller(List<Member> members, VolumeLayout layout, UUID array, Env env) {
+  private MemberFiller(
+      List<Member> members, VolumeLayout layout, UUID array, ChecksumKind kind, Env env) {
+    this.kind = kind;
     this.members = members;
     dataOffset = layout.dataOffsetBytes();
     sizeBytes = layout.sizeBytes();
@@ -53,6 +57,7 @@ public final class MemberFiller {
     checksums =
         new ChecksumPageWriter(
             new ChecksumArea(sizeBytes, layout.slots(), ChecksumArea.MAX_VALUES_PER_PAGE),
+            kind,
             array,
             this::writeToAll);
     tasks = new TaskWindow<>(env);
@@ -60,9 +65,14 @@ public final class MemberFiller {
 
   /** Fills the members durably. The part of the volume after the image contains zeroes. */
   public static void fill(
-      List<Member> members, VolumeLayout layout, UUID array, ImageSource image, Env env)
+      List<Member> members,
+      VolumeLayout layout,
+      UUID array,
+      ChecksumKind kind,
+      ImageSource image,
+      Env env)
       throws IOException {
-    var filler = new MemberFiller(members, layout, array, env);
+    var filler = new MemberFiller(members, layout, array, kind, env);
     try (var _ = filler.tasks) {
       image.transferTo(filler::accept);
       filler.finish();
@@ -116,7 +126,7 @@ public final class MemberFiller {
           verify(member.device(), offset, piece, found);
         }
       }
-      return BlockChecksums.of(offset, piece);
+      return BlockChecksums.of(kind, offset, piece);
     } finally {
       buffers.release(found);
       buffers.release(piece);

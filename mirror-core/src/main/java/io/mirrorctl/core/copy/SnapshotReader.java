@@ -6,6 +6,7 @@ import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.checksum.BlockChecksums;
+import io.mirrorctl.core.checksum.ChecksumFunction;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.pool.Manifest;
 import io.mirrorctl.core.pool.SnapshotDescription;
@@ -20,7 +21,8 @@ import java.util.stream.Collectors;
 
 /**
  * Reads a snapshot from its copies, and passes on only what matches the manifest. It reads one copy
- * until that has a fault, and takes the affected blocks from the others.
+ * until that has a fault, and takes the affected blocks from the others. A CRC-32C can match stale
+ * data, so a snapshot with such checksums is read from all its copies.
  *
  * <p>A range is skipped only if the image has a hole there <em>and</em> the manifest has the
  * checksum of zeroes. A hole alone can be damage, and a block of data can have that checksum too.
@@ -37,7 +39,11 @@ public final class SnapshotReader implements ImageSource, AutoCloseable {
       BlockChecksums.ofZeroes(SectorRange.coveringBytes(0, BLOCK_BYTES)).get(0);
 
   /** A part of the image, with the numbers within it of the blocks that no copy has. */
-  private record Piece(long offset, ByteBuffer data, BitSet missing) {}
+  private record Piece(long offset, ByteBuffer data, BitSet missing) {
+    ByteBuffer block(int index) {
+      return data.slice(index * BLOCK_BYTES, BLOCK_BYTES);
+    }
+  }
 
   private interface ManifestQuery<T> {
     T run(Manifest manifest) throws IOException;
@@ -46,6 +52,7 @@ public final class SnapshotReader implements ImageSource, AutoCloseable {
   private final SnapshotId id;
   private final List<SnapshotCopy> copies;
   private final SnapshotDescription description;
+  private final boolean comparesCopies;
   private final AlignedBuffers buffers = AlignedBuffers.shared();
   private final DamagedSectors damage = new DamagedSectors();
   private final Env env;
@@ -66,6 +73,7 @@ public final class SnapshotReader implements ImageSource, AutoCloseable {
     copies.forEach(copy -> copy.open(id));
     try {
       description = query(Manifest::description);
+      comparesCopies = copies.size() > 1 && !query(Manifest::isCombined);
     } catch (IOException e) {
       close();
       throw e;
@@ -165,7 +173,8 @@ public final class SnapshotReader implements ImageSource, AutoCloseable {
     var piece = new Piece(offset, buffers.acquire(length), new BitSet());
     piece.missing().set(0, length / BLOCK_BYTES);
     List<SnapshotCopy> unreadable = new ArrayList<>();
-    for (SnapshotCopy copy : inOrderOfTrust()) {
+    List<SnapshotCopy> order = inOrderOfTrust();
+    for (SnapshotCopy copy : order) {
       BitSet missing = piece.missing();
       for (int from = missing.nextSetBit(0), to; from >= 0; from = missing.nextSetBit(to)) {
         to = missing.nextClearBit(from);
@@ -180,7 +189,31 @@ public final class SnapshotReader implements ImageSource, AutoCloseable {
         boolean _ = readBlocks(copy, piece, block, block + 1, expected);
       }
     }
+    if (comparesCopies) {
+      order.stream().skip(1).forEach(copy -> rejectAmbiguous(copy, piece, expected));
+    }
     return piece;
+  }
+
+  /** Rejects the blocks of a piece for which a copy has different data that matches too. */
+  private void rejectAmbiguous(SnapshotCopy copy, Piece piece, BlockChecksums expected) {
+    var other = new Piece(piece.offset(), buffers.acquire(piece.data().remaining()), new BitSet());
+    try {
+      int blocks =
+          copy.read(other.offset(), other.data()) ? other.data().remaining() / BLOCK_BYTES : 0;
+      for (int index = 0; index < blocks; index++) {
+        long block = piece.offset() / BLOCK_BYTES + index;
+        if (!other.block(index).equals(piece.block(index))
+            && ChecksumFunction.matches(expected.get(block), other.block(index))) {
+          piece.missing().set(index);
+          copy.report(
+              new IOException(
+                  "it differs from another copy, and the checksums do not show which one is correct"));
+        }
+      }
+    } finally {
+      buffers.release(other.data());
+    }
   }
 
   /** Reads and verifies blocks of a piece, and returns false after an I/O error. */
@@ -191,10 +224,9 @@ public final class SnapshotReader implements ImageSource, AutoCloseable {
     if (!copy.read(offset, data)) {
       return false;
     }
-    BlockChecksums found = BlockChecksums.of(offset, data);
     for (int index = from; index < to; index++) {
       long block = piece.offset() / BLOCK_BYTES + index;
-      if (found.get(block) == expected.get(block)) {
+      if (ChecksumFunction.matches(expected.get(block), piece.block(index))) {
         piece.missing().clear(index);
       } else {
         copy.reportDamage(SectorRange.coveringBytes(block * BLOCK_BYTES, BLOCK_BYTES));

@@ -22,11 +22,21 @@ public final class ChecksumCodec {
   private static final MetadataBlockHeader MARKS = new MetadataBlockHeader("MirrorSumsMarks\n");
   private static final MetadataBlockHeader PAGE = new MetadataBlockHeader("MirrorSumsValue\n");
 
+  /** The version of the labels and pages of combined checksums, which earlier releases reject. */
+  private static final int COMBINED_VERSION = 2;
+
+  private static final MetadataBlockHeader COMBINED_LABEL =
+      new MetadataBlockHeader("MirrorSumsLabel\n", COMBINED_VERSION);
+  private static final MetadataBlockHeader COMBINED_PAGE =
+      new MetadataBlockHeader("MirrorSumsValue\n", COMBINED_VERSION);
+
   private static final int AT_SIZE = 40;
   private static final int AT_SLOTS = 48;
   private static final int AT_VALUES = 52;
   private static final int AT_FLAGS = 56;
   private static final int VERIFIES_ALL = 1;
+  private static final int UNDECIDED = 2;
+  private static final int CONVERTING = 4;
 
   private static final int AT_INDEX = 40;
   private static final int AT_NUMBER = 48;
@@ -40,17 +50,18 @@ public final class ChecksumCodec {
    *
    * @param verifiesAll whether every read is verified, regardless of the cost
    */
-  public record Label(ChecksumArea area, boolean verifiesAll) {}
+  public record Label(ChecksumArea area, boolean verifiesAll, ChecksumKind kind) {}
 
   /**
    * The checksums of adjacent blocks.
    *
    * @param number a sequence number that increases with every new version of the page
    * @param values the checksums, with 0 for a block that has none
+   * @param combined whether any value may be a {@linkplain ChecksumKind#COMBINED combined} one
    */
-  public record Page(long number, ImmutableIntArray values) {
+  public record Page(long number, ImmutableIntArray values, boolean combined) {
     /** The empty checksum page, which is used when no member has a valid copy of a page. */
-    public static final Page EMPTY = new Page(0, ImmutableIntArray.of());
+    public static final Page EMPTY = new Page(0, ImmutableIntArray.of(), false);
 
     /**
      * Returns the checksum of the block with the given index in the page, or 0 if the block has no
@@ -62,11 +73,16 @@ public final class ChecksumCodec {
   }
 
   public static void encodeLabel(ByteBuffer into, UUID array, Label label) {
-    ByteBuffer b = LABEL.initBlock(into, BLOCK_BYTES, array);
+    ByteBuffer b =
+        (label.kind().combines() ? COMBINED_LABEL : LABEL).initBlock(into, BLOCK_BYTES, array);
     b.putLong(AT_SIZE, label.area().arrayBytes());
     b.putInt(AT_SLOTS, label.area().slots());
     b.putInt(AT_VALUES, label.area().valuesPerPage());
-    b.putInt(AT_FLAGS, label.verifiesAll() ? VERIFIES_ALL : 0);
+    b.putInt(
+        AT_FLAGS,
+        (label.verifiesAll() ? VERIFIES_ALL : 0)
+            | (label.kind() == ChecksumKind.UNDECIDED ? UNDECIDED : 0)
+            | (label.kind() == ChecksumKind.CONVERTING ? CONVERTING : 0));
     MetadataBlockHeader.putChecksum(b, BLOCK_BYTES);
   }
 
@@ -79,12 +95,26 @@ public final class ChecksumCodec {
   public static Optional<Label> decodeLabel(
       ByteBuffer block, UUID array, long arrayBytes, int slots) {
     return validate(block, LABEL, array)
+        .or(() -> validate(block, COMBINED_LABEL, array))
         .filter(b -> b.getLong(AT_SIZE) == arrayBytes && b.getInt(AT_SLOTS) == slots)
         .filter(b -> ChecksumArea.isValid(arrayBytes, slots, b.getInt(AT_VALUES)))
         .map(b ->
             new Label(
                 new ChecksumArea(arrayBytes, slots, b.getInt(AT_VALUES)),
-                (b.getInt(AT_FLAGS) & VERIFIES_ALL) != 0));
+                (b.getInt(AT_FLAGS) & VERIFIES_ALL) != 0,
+                kindOf(b)));
+  }
+
+  private static ChecksumKind kindOf(ByteBuffer label) {
+    int flags = label.getInt(AT_FLAGS);
+    if (isCombined(label)) {
+      return (flags & CONVERTING) != 0 ? ChecksumKind.CONVERTING : ChecksumKind.COMBINED;
+    }
+    return (flags & UNDECIDED) != 0 ? ChecksumKind.UNDECIDED : ChecksumKind.CRC32C;
+  }
+
+  private static boolean isCombined(ByteBuffer block) {
+    return block.getInt(MetadataBlockHeader.AT_VERSION) == COMBINED_VERSION;
   }
 
   /**
@@ -112,7 +142,7 @@ public final class ChecksumCodec {
   }
 
   public static void encodePage(ByteBuffer into, UUID array, int index, Page page) {
-    ByteBuffer b = PAGE.initBlock(into, BLOCK_BYTES, array);
+    ByteBuffer b = (page.combined() ? COMBINED_PAGE : PAGE).initBlock(into, BLOCK_BYTES, array);
     b.putLong(AT_INDEX, index);
     b.putLong(AT_NUMBER, page.number());
     b.position(AT_CONTENT).asIntBuffer().put(page.values().toArray());
@@ -122,11 +152,12 @@ public final class ChecksumCodec {
   /** Decodes a page. Returns empty if the block is not the page with the given index. */
   public static Optional<Page> decodePage(ByteBuffer block, UUID array, int index) {
     return validate(block, PAGE, array)
+        .or(() -> validate(block, COMBINED_PAGE, array))
         .filter(b -> b.getLong(AT_INDEX) == index)
         .map(b -> {
           int[] values = new int[ChecksumArea.MAX_VALUES_PER_PAGE];
           b.position(AT_CONTENT).asIntBuffer().get(values);
-          return new Page(b.getLong(AT_NUMBER), ImmutableIntArray.copyOf(values));
+          return new Page(b.getLong(AT_NUMBER), ImmutableIntArray.copyOf(values), isCombined(b));
         });
   }
 

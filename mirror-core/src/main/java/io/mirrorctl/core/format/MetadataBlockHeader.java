@@ -23,8 +23,14 @@ final class MetadataBlockHeader {
   static final int AT_ARRAY = 24;
 
   private final byte[] magic;
+  private final int version;
 
   MetadataBlockHeader(String magic) {
+    this(magic, VERSION);
+  }
+
+  MetadataBlockHeader(String magic, int version) {
+    this.version = version;
     this.magic = magic.getBytes(StandardCharsets.US_ASCII);
   }
 
@@ -36,7 +42,7 @@ final class MetadataBlockHeader {
     ByteBuffer b = into.slice(into.position(), bytes).order(ByteOrder.LITTLE_ENDIAN);
     b.put(0, new byte[bytes]);
     b.put(0, magic);
-    b.putInt(AT_VERSION, VERSION);
+    b.putInt(AT_VERSION, version);
     MdUuid.put(b, AT_ARRAY, array);
     return b;
   }
@@ -65,7 +71,7 @@ final class MetadataBlockHeader {
   boolean isValid(ByteBuffer b, int bytes, UUID array) {
     return b.limit() >= bytes
         && hasMagic(b)
-        && b.getInt(AT_VERSION) == VERSION
+        && b.getInt(AT_VERSION) == version
         && b.getInt(AT_CHECKSUM) == checksum(b, bytes)
         && MdUuid.at(b, AT_ARRAY).equals(array);
   }

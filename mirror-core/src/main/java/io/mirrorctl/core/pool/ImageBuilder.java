@@ -151,8 +151,9 @@ final class ImageBuilder {
     var manifest =
         new ManifestWriter(
             storage.manifest(),
-            new SnapshotDescription(id, geometry.array(), time, geometry.sizeBytes(), sectorBytes));
-    var checksummer = new ImageChecksummer(storage.image());
+            new SnapshotDescription(id, geometry.array(), time, geometry.sizeBytes(), sectorBytes),
+            valid.kind());
+    var checksummer = new ImageChecksummer(storage.image(), valid.kind());
     for (int page = 0; page < valid.area().pages(); page++) {
       checkActive();
       SectorRange range = valid.area().rangeOf(page);

@@ -6,12 +6,14 @@ import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.Holes;
 import io.mirrorctl.core.checksum.BlockChecksums;
+import io.mirrorctl.core.format.ChecksumKind;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 
 /**
  * Computes from an image the checksums that its member did not have. A block with a valid checksum
- * keeps it even if its data differs, so that earlier corruption is found when the image is read.
+ * keeps it even if its data differs, so that earlier corruption is found when the image is read. If
+ * the volume is converting, the checksums that match their data are converted.
  *
  * <p>Threading: one thread at a time.
  */
@@ -19,11 +21,13 @@ final class ImageChecksummer {
   private static final int BLOCKS_PER_READ = 256;
 
   private final BlockDevice image;
+  private final ChecksumKind kind;
 
   /** The end of the last hole that was found. */
   private long nextData;
 
-  ImageChecksummer(BlockDevice image) {
+  ImageChecksummer(BlockDevice image, ChecksumKind kind) {
+    this.kind = kind;
     this.image = image;
   }
 
@@ -32,7 +36,8 @@ final class ImageChecksummer {
     for (long block = checksums.firstBlock(); block < checksums.endBlock(); ) {
       long end = block;
       long limit = Math.min(checksums.endBlock(), block + BLOCKS_PER_READ);
-      while (end < limit && checksums.get(end) == BlockChecksums.NONE) {
+      while (end < limit
+          && (kind == ChecksumKind.CONVERTING || checksums.get(end) == BlockChecksums.NONE)) {
         end++;
       }
       if (end > block) {
@@ -54,14 +59,17 @@ final class ImageChecksummer {
     long offset = first * BLOCK_BYTES;
     if (isHole(offset, (end - first) * BLOCK_BYTES)) {
       for (long block = first; block < end; block++) {
-        into.set(block, ManifestLayout.ZERO_BLOCK);
+        if (into.get(block) == BlockChecksums.NONE) {
+          into.set(block, ManifestLayout.ZERO_BLOCK);
+        }
       }
       return;
     }
     ByteBuffer data = AlignedBuffers.shared().acquire((int) (end - first) * BLOCK_BYTES);
     try {
       image.read(offset, data.duplicate());
-      BlockChecksums computed = BlockChecksums.of(offset, data);
+      BlockChecksums computed = BlockChecksums.of(kind, offset, data);
+      into.mismatches(offset, data).forEach(block -> computed.set(block, into.get(block)));
       for (long block = first; block < end; block++) {
         into.set(block, computed.get(block));
       }

@@ -59,6 +59,11 @@ public final class Manifest {
     return header.description();
   }
 
+  /** Returns false if all checksums are CRC-32C. */
+  public boolean isCombined() {
+    return header.combined();
+  }
+
   /** Returns the checksums of a range of the image, which must consist of whole blocks. */
   public BlockChecksums checksums(long offset, int length) throws IOException {
     checkRange(offset, length);

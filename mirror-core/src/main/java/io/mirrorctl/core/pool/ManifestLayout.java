@@ -36,8 +36,9 @@ record ManifestLayout(long imageBytes) {
    * The first block of the file.
    *
    * @param root the entries for the pages of the highest level
+   * @param combined whether any checksum may be a combined one
    */
-  record Header(SnapshotDescription description, List<Integer> root) {}
+  record Header(SnapshotDescription description, List<Integer> root, boolean combined) {}
 
   /** Returns the number of image blocks that one entry of a level covers. */
   static long blocksPerEntry(int level) {
@@ -82,7 +83,7 @@ record ManifestLayout(long imageBytes) {
 
   static ByteBuffer encode(Header header) {
     SnapshotDescription snapshot = header.description();
-    var text = new TextRecordReader.Writer(KIND, 1);
+    var text = new TextRecordReader.Writer(KIND, header.combined() ? 2 : 1);
     text.line("volume", snapshot.id().volume());
     text.line("name", snapshot.id().name());
     text.line("uuid", snapshot.id().uuid());
@@ -109,10 +110,12 @@ record ManifestLayout(long imageBytes) {
       length++;
     }
     String text = US_ASCII.decode(block.slice(0, length)).toString();
-    return TextRecordReader.read(text, KIND, 1, ManifestLayout::readHeader);
+    boolean combined = !text.startsWith(KIND + " 1\n");
+    return TextRecordReader.read(
+        text, KIND, combined ? 2 : 1, lines -> readHeader(lines, combined));
   }
 
-  private static Header readHeader(TextRecordReader lines) {
+  private static Header readHeader(TextRecordReader lines, boolean combined) {
     var snapshot =
         new SnapshotDescription(
             new SnapshotId(
@@ -126,6 +129,7 @@ record ManifestLayout(long imageBytes) {
         snapshot,
         lines.words("root", count).stream()
             .map(word -> (int) lines.parseNumber(word, 0, 0xFFFF_FFFFL))
-            .toList());
+            .toList(),
+        combined);
   }
 }

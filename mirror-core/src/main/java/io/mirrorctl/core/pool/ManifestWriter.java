@@ -11,6 +11,7 @@ import com.google.errorprone.annotations.CanIgnoreReturnValue;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.checksum.BlockChecksums;
 import io.mirrorctl.core.format.BlankDiskScanner;
+import io.mirrorctl.core.format.ChecksumKind;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.ArrayList;
@@ -27,6 +28,7 @@ public final class ManifestWriter {
 
   private final BlockDevice device;
   private final SnapshotDescription description;
+  private final ChecksumKind kind;
   private final ManifestLayout layout;
 
   /** For each level, the page that is being filled, and its number. */
@@ -47,7 +49,8 @@ public final class ManifestWriter {
    *
    * @param device has at least {@link Manifest#fileBytes} bytes
    */
-  public ManifestWriter(BlockDevice device, SnapshotDescription description) {
+  public ManifestWriter(BlockDevice device, SnapshotDescription description, ChecksumKind kind) {
+    this.kind = kind;
     this.device = device;
     this.description = description;
     this.layout = new ManifestLayout(description.sizeBytes());
@@ -95,7 +98,8 @@ public final class ManifestWriter {
       }
     }
     writePending();
-    device.write(0, ManifestLayout.encode(new ManifestLayout.Header(description, root)));
+    device.write(
+        0, ManifestLayout.encode(new ManifestLayout.Header(description, root, kind.combines())));
     device.flush();
     return digest.putLong(nextBlock).hash().toString();
   }

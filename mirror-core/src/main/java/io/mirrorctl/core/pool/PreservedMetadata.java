@@ -16,6 +16,7 @@ import io.mirrorctl.core.format.BitmapSlotImage;
 import io.mirrorctl.core.format.BlankDiskScanner;
 import io.mirrorctl.core.format.ChecksumArea;
 import io.mirrorctl.core.format.ChecksumCodec;
+import io.mirrorctl.core.format.ChecksumKind;
 import io.mirrorctl.core.format.MemberMetadata;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.core.format.SuperblockReadResult;
@@ -61,6 +62,8 @@ final class PreservedMetadata {
   /** The pages that describe only zeroes. A sparse volume has many, so they are not copied. */
   private final BitSet zeroPages = new BitSet();
 
+  private boolean hasCombinedPage;
+
   PreservedMetadata(Geometry geometry, BlockDevice scratch) {
     this.geometry = geometry;
     this.area = new ChecksumArea(geometry.sizeBytes(), geometry.slots(), MAX_VALUES_PER_PAGE);
@@ -97,6 +100,7 @@ final class PreservedMetadata {
 
   private boolean describesZeroes(int page, ByteBuffer block) {
     ChecksumCodec.Page values = decode(page, block);
+    hasCombinedPage |= values.combined();
     int count = area.valueCount(page);
     for (int i = 0; i < count; i++) {
       if (values.value(i) != ManifestLayout.ZERO_BLOCK) {
@@ -150,14 +154,25 @@ final class PreservedMetadata {
           && metadata.bitmapArea().isPresent()
           && metadata.bitmapHeaders().stream()
               .allMatch(BitmapHeaderReadResult.Valid.class::isInstance)
-          && geometry.dataOffset() + area.end() <= scratch.sizeBytes()
-          && ChecksumCodec.decodeLabel(
-                  reader.read(geometry.dataEnd(), BLOCK_BYTES),
-                  geometry.array(),
-                  geometry.sizeBytes(),
-                  geometry.slots())
-              .filter(label -> label.area().equals(area))
-              .isPresent();
+          && label().isPresent();
+    }
+
+    private Optional<ChecksumCodec.Label> label() throws IOException {
+      if (geometry.dataOffset() + area.end() > scratch.sizeBytes()) {
+        return Optional.empty();
+      }
+      return ChecksumCodec.decodeLabel(
+              reader.read(geometry.dataEnd(), BLOCK_BYTES),
+              geometry.array(),
+              geometry.sizeBytes(),
+              geometry.slots())
+          .filter(label -> label.area().equals(area));
+    }
+
+    /** Returns the kind of the checksums, which the pages show even if the label is damaged. */
+    ChecksumKind kind() throws IOException {
+      ChecksumKind ofPages = hasCombinedPage ? ChecksumKind.CONVERTING : ChecksumKind.CRC32C;
+      return label().map(label -> label.kind().atLeast(ofPages)).orElse(ofPages);
     }
 
     private void addBits(BitmapSlotImage slot) {

@@ -3,6 +3,7 @@ package io.mirrorctl.dlm.cluster;
 import static com.google.common.collect.ImmutableMap.toImmutableMap;
 
 import io.mirrorctl.core.array.ArrayOptions;
+import io.mirrorctl.core.array.ChecksumSupport;
 import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.LateWriteRange;
 import io.mirrorctl.core.block.BlockDevice;
@@ -139,14 +140,23 @@ public final class ClusterNode implements AutoCloseable {
   }
 
   /**
-   * Settings that determine how the cluster's record of in-sync disks is used when an array starts.
+   * What the start of an array needs from the rest of the node.
    *
    * @param localRecordStore stores this node's copy of the record
    * @param needsSafetyCheck if true, {@link ArrayOptions#run} takes effect only if a {@link
    *     DegradedStartSafetyCheck} passes. The check is needed when the degraded start is automatic
    *     rather than requested by an operator
+   * @param checksumSupport which checksums the cluster supports
    */
-  public record StartOptions(LocalInSyncRecordStore localRecordStore, boolean needsSafetyCheck) {}
+  public record StartOptions(
+      LocalInSyncRecordStore localRecordStore,
+      boolean needsSafetyCheck,
+      ChecksumSupport checksumSupport) {
+    /** Creates the options for a cluster without earlier releases. */
+    public StartOptions(LocalInSyncRecordStore localRecordStore, boolean needsSafetyCheck) {
+      this(localRecordStore, needsSafetyCheck, ChecksumSupport.FULL);
+    }
+  }
 
   private final MemberSettings settings;
   private final PathPolicy pathPolicy;

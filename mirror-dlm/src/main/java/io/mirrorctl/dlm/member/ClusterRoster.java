@@ -8,6 +8,7 @@ import java.util.List;
 import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
+import java.util.function.Predicate;
 import java.util.stream.Collectors;
 
 /**
@@ -60,14 +61,22 @@ public record ClusterRoster(
    * entry.
    */
   public static CompletableFuture<Boolean> supportsCut(Store store, Incarnation member) {
+    return announces(store, member, NodeMembershipRecord::supportsCut);
+  }
+
+  /** Works like {@link #supportsCut}, for combined checksums. */
+  public static CompletableFuture<Boolean> supportsCombinedChecksums(
+      Store store, Incarnation member) {
+    return announces(store, member, NodeMembershipRecord::supportsCombinedChecksums);
+  }
+
+  private static CompletableFuture<Boolean> announces(
+      Store store, Incarnation member, Predicate<NodeMembershipRecord> capability) {
     String path = MembershipZnodes.node(member);
     return store
         .read(path)
         .thenApply(entry ->
-            entry
-                .flatMap(e -> PeerLivenessTracker.record(path, e))
-                .filter(NodeMembershipRecord::supportsCut)
-                .isPresent());
+            entry.flatMap(e -> PeerLivenessTracker.record(path, e)).filter(capability).isPresent());
   }
 
   private static ClusterRoster of(

@@ -25,6 +25,7 @@ record NodeMembershipRecord(
   private static final String FENCE_AGENT = "mirrorctl.fence-agent";
   private static final String ARBITER = "mirrorctl.arbiter";
   private static final String CUT = "mirrorctl.cut";
+  private static final String COMBINED_CHECKSUMS = "mirrorctl.combined-checksums";
 
   /** Returns the record of a member that has not been ejected. */
   static NodeMembershipRecord of(
@@ -33,6 +34,7 @@ record NodeMembershipRecord(
     parameters.put(FENCE_AGENT, ports.fence().isNone() ? "no" : "yes");
     parameters.put(ARBITER, ports.arbiter().isNone() ? "no" : "yes");
     parameters.put(CUT, "yes");
+    parameters.put(COMBINED_CHECKSUMS, "yes");
     return new NodeMembershipRecord(id, timeoutMillis, parameters, Optional.empty());
   }
 
@@ -67,6 +69,10 @@ record NodeMembershipRecord(
 
   Agent arbiter() {
     return reportedAgent(ARBITER);
+  }
+
+  boolean supportsCombinedChecksums() {
+    return parameters.containsKey(COMBINED_CHECKSUMS);
   }
 
   boolean supportsCut() {

@@ -1,5 +1,6 @@
 package io.mirrorctl.dlm.volume;
 
+import io.mirrorctl.core.format.ChecksumKind;
 import java.io.IOException;
 import java.util.Set;
 import java.util.UUID;
@@ -13,6 +14,7 @@ record VolumeContent(Set<UUID> preferredPools, Filler filler) {
   /** Writes the data and its checksums to the temporary files of a volume, and closes them. */
   @FunctionalInterface
   interface Filler {
-    void fill(VolumeRecords.Ownership ownership) throws IOException;
+    /** Returns the kind of the checksums. */
+    ChecksumKind fill(VolumeRecords.Ownership ownership) throws IOException;
   }
 }

@@ -5,6 +5,7 @@ import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.NewVolume;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceAccess;
+import io.mirrorctl.core.format.ChecksumKind;
 import io.mirrorctl.core.format.SuperblockArrayName;
 import io.mirrorctl.core.format.VolumeLayout;
 import io.mirrorctl.core.pool.MemberFileSize;
@@ -244,11 +245,12 @@ final class VolumeCreator {
         ownership.check();
         pools.run(file.pool(), pool -> pool.create(file.fileName().asTemporary(), size));
       }
-      if (content.isPresent()) {
-        content.get().filler().fill(ownership);
-      }
+      Optional<ChecksumKind> filled =
+          content.isPresent()
+              ? Optional.of(content.get().filler().fill(ownership))
+              : Optional.empty();
       ownership.check();
-      format(record, content.isPresent());
+      format(record, filled);
       // A volume that was deleted in the meantime must not get final names.
       ownership.change(now -> now);
     } catch (IOException e) {
@@ -267,7 +269,7 @@ final class VolumeCreator {
     return ownership.change(now -> now.withState(State.READY).withOwner(VolumeRecord.NO_OWNER));
   }
 
-  private void format(VolumeRecord record, boolean isFilled) throws IOException {
+  private void format(VolumeRecord record, Optional<ChecksumKind> filled) throws IOException {
     var volume =
         new NewVolume(
             record.name(),
@@ -287,8 +289,8 @@ final class VolumeCreator {
                       open.register(
                           pool.open(file.fileName().asTemporary(), new DeviceAccess.Exclusive())));
                 }
-                if (isFilled) {
-                  volume.writeFilled(devices, record.files().size(), context.env());
+                if (filled.isPresent()) {
+                  volume.writeFilled(devices, record.files().size(), filled.get(), context.env());
                 } else {
                   volume.write(devices, context.env());
                 }

@@ -1,5 +1,6 @@
 package io.mirrorctl.dlm.volume;
 
+import io.mirrorctl.core.array.ChecksumSupport;
 import java.io.IOException;
 import java.util.List;
 import java.util.Map;
@@ -47,6 +48,9 @@ public interface VolumeHost {
    * most {@link Volumes#MAX_NODES}, and no ordinary array has the name.
    */
   void checkNewVolume(String name) throws IOException;
+
+  /** Returns which checksums the nodes and the pool servers support. */
+  ChecksumSupport checksumSupport();
 
   /** Returns the array with this UUID, if it is running on this node. */
   Optional<RunningVolume> running(UUID array);

@@ -1,5 +1,6 @@
 package io.mirrorctl.dlm.simulation;
 
+import io.mirrorctl.core.array.ChecksumSupport;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.cluster.ClusterNode;
@@ -200,6 +201,11 @@ final class SimulatedVolumeNode implements VolumeHost {
   @Override
   public List<VolumeFile> lastUsedFiles(String name) {
     return arrays.state().lastUsed().getOrDefault(name, List.of());
+  }
+
+  @Override
+  public ChecksumSupport checksumSupport() {
+    return ChecksumSupport.FULL;
   }
 
   @Override

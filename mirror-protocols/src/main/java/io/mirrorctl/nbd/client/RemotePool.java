@@ -164,6 +164,15 @@ public record RemotePool(
    */
   public static final class Poller implements AutoCloseable {
     private @Nullable PoolConnection connection;
+    private volatile boolean earlierRelease;
+
+    /**
+     * Returns whether the server lacked combined checksums when it was last reached. Any thread may
+     * call this.
+     */
+    public boolean isEarlierRelease() {
+      return earlierRelease;
+    }
 
     /** Acts like {@link RemotePool#status}. */
     public PoolStatus status(RemotePool pool) throws PoolException {
@@ -175,6 +184,9 @@ public record RemotePool(
       try {
         if (connection == null) {
           connection = PoolConnection.open(pool.uri(""), pool.tls, pool.env);
+          earlierRelease =
+              isUnknownOperation(
+                  pool, connection.exchange(pool.encode(new PoolRequest.CombinedChecksums())));
         }
         return connection.exchange(pool.encode(new PoolRequest.Status()));
       } catch (IOException e) {
@@ -183,6 +195,15 @@ public record RemotePool(
           return exchange(pool); // The server may have restarted.
         }
         throw pool.unavailable(e);
+      }
+    }
+
+    private static boolean isUnknownOperation(RemotePool pool, String reply) {
+      try {
+        var _ = pool.decode(reply);
+        return false;
+      } catch (PoolException e) {
+        return e.reason() == Reason.INVALID;
       }
     }
 

@@ -251,6 +251,9 @@ public final class ServedPool implements Closeable {
           "this server serves pool %s instead of %s; check the address"
               .formatted(pool.uuid(), request.pool()));
     }
+    if (request.operation() instanceof PoolRequest.CombinedChecksums) {
+      return new PoolReply.Done();
+    }
     if (request.operation() instanceof PoolRequest.Status) {
       if (request.node().isPresent()) {
         checkNode(check(), request.node().get());
@@ -354,7 +357,10 @@ public final class ServedPool implements Closeable {
         case PoolRequest.ImageOperation image -> {
           return images.execute(image, file -> tryWithdraw(exports, file, true));
         }
-        case PoolRequest.Fence _, PoolRequest.Status _, PoolRequest.Claim _ -> {}
+        case PoolRequest.Fence _,
+            PoolRequest.Status _,
+            PoolRequest.CombinedChecksums _,
+            PoolRequest.Claim _ -> {}
       }
       return new PoolReply.Done();
     } finally {

@@ -11,6 +11,7 @@ import io.mirrorctl.core.env.BackgroundTasks;
 import io.mirrorctl.core.env.Invariant;
 import io.mirrorctl.core.format.ChecksumArea;
 import io.mirrorctl.core.format.ChecksumCodec;
+import io.mirrorctl.core.format.ChecksumKind;
 import io.mirrorctl.core.resync.ScrubReport;
 import io.mirrorctl.core.simulation.ChecksumOracle;
 import io.mirrorctl.core.simulation.SimDisk;
@@ -70,7 +71,8 @@ final class ChecksumInvariantChecker {
   /** Reduces the checksum page size of a new array, so that the array has several pages. */
   static void prepare(SimDisk member, UUID array) {
     ByteBuffer label = ByteBuffer.allocate(BLOCK_BYTES);
-    ChecksumCodec.encodeLabel(label, array, new ChecksumCodec.Label(AREA, false));
+    ChecksumCodec.encodeLabel(
+        label, array, new ChecksumCodec.Label(AREA, false, ChecksumKind.UNDECIDED));
     member.corrupt(SimulatedCluster.DATA_OFFSET + AREA.arrayBytes(), label.array());
   }
 

@@ -20,6 +20,7 @@ import java.nio.ByteBuffer;
 import java.time.Instant;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.Locale;
 import java.util.Optional;
 import java.util.UUID;
 import picocli.CommandLine.Command;
@@ -116,6 +117,7 @@ public final class ExamineCommand extends ExamineSubcommand {
             CommandOutputReport.builder()
                 .data("kept", enabled)
                 .data("label", label.isPresent())
+                .data("kind", label.map(one -> one.kind().name().toLowerCase(Locale.ROOT)))
                 .data("verify_all", label.map(ChecksumCodec.Label::verifiesAll))
                 .build());
   }

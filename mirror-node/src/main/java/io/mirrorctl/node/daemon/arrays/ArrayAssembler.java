@@ -6,6 +6,7 @@ import io.mirrorctl.core.NodeMirrorAssembler;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.ArrayOptions;
 import io.mirrorctl.core.array.ArrayStatus;
+import io.mirrorctl.core.array.ChecksumSupport;
 import io.mirrorctl.core.array.ClusterPort.CurrentDiskRecord;
 import io.mirrorctl.core.array.internal.assembly.AssemblyNotice;
 import io.mirrorctl.core.array.internal.assembly.SharedArrayProperties;
@@ -55,6 +56,7 @@ public final class ArrayAssembler {
   private final Optional<ClusterMembership> membership;
   private final PeerAddedDiskLocator peerDiskLocator;
   private final DegradedStartPolicy degradedStartPolicy;
+  private final ChecksumSupport checksumSupport;
   private final Env env;
 
   /**
@@ -79,7 +81,9 @@ public final class ArrayAssembler {
       Optional<ClusterMembership> membership,
       PeerAddedDiskLocator peerDiskLocator,
       DegradedStartPolicy degradedStartPolicy,
+      ChecksumSupport checksumSupport,
       Env env) {
+    this.checksumSupport = checksumSupport;
     this.degradedStartPolicy = degradedStartPolicy;
     this.node = node;
     this.diskTimeout = diskTimeout;
@@ -208,7 +212,9 @@ public final class ArrayAssembler {
                 announced,
                 disk -> (disk.equals(announced.disk()) ? uncheckedOpener : opener).open(disk)),
         new ClusterNode.StartOptions(
-            degradedStartPolicy.inSyncRecords(), mode == DegradedStartMode.PROVEN_DEGRADED));
+            degradedStartPolicy.inSyncRecords(),
+            mode == DegradedStartMode.PROVEN_DEGRADED,
+            checksumSupport));
   }
 
   /** Returns an opener that accepts only disks on which all nodes see the same data. */

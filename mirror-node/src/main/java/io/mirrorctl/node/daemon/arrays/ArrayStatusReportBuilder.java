@@ -4,6 +4,7 @@ import io.mirrorctl.core.array.ArrayStatus;
 import io.mirrorctl.core.array.Checksums;
 import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.format.ChecksumKind;
 import io.mirrorctl.core.format.MdUuid;
 import io.mirrorctl.core.resync.SyncProgress;
 import io.mirrorctl.core.resync.SyncThread;
@@ -18,6 +19,7 @@ import java.util.List;
 import java.util.Locale;
 import java.util.Optional;
 import java.util.stream.Stream;
+import java.util.zip.CRC32C;
 
 /**
  * Builds the reports about a running array for {@code detail}, {@code status} and the status page.
@@ -72,6 +74,12 @@ public final class ArrayStatusReportBuilder {
                     .filter(_ -> lacksDisks(status))
                     .map(disk -> disk.disk() + ": " + disk.reason()),
                 array.nameConflictNotice().stream(),
+                array
+                    .mirror()
+                    .checksums()
+                    .kind()
+                    .flatMap(kind -> checksumNotice(array.name(), kind))
+                    .stream(),
                 configNotice.stream(),
                 DiskIoMethodStatus.ofProcess().notice().stream())
             .flatMap(notice -> notice)
@@ -81,6 +89,20 @@ public final class ArrayStatusReportBuilder {
                 checksumStatus.coveredBytes(),
                 checksumStatus.verify().name().toLowerCase(Locale.ROOT),
                 checksumStatus.unresolvedBlocks())));
+  }
+
+  private static Optional<String> checksumNotice(String array, ChecksumKind kind) {
+    return switch (kind) {
+      case UNDECIDED, COMBINED -> Optional.empty();
+      case CRC32C ->
+          Optional.of(
+              "the checksums are CRC-32C, which misses some lost writes; once all hosts are upgraded, run mirrorctl check %s --convert"
+                  .formatted(array));
+      case CONVERTING ->
+          Optional.of(
+              "the conversion of the checksums has not finished; if it was interrupted, run mirrorctl check %s --convert"
+                  .formatted(array));
+    };
   }
 
   private static ArrayDetail.Member member(

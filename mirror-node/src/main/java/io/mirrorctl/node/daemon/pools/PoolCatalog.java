@@ -22,6 +22,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
+import java.util.TreeSet;
 import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
@@ -208,6 +209,20 @@ public final class PoolCatalog implements AutoCloseable {
    */
   public List<String> nodesWithoutSupport() throws IOException {
     return registry.isPresent() ? registry.get().nodesWithoutSupport() : List.of();
+  }
+
+  /** Returns the nodes and pool servers that lack combined checksums. This method blocks. */
+  public List<String> earlierReleases() throws IOException {
+    Set<String> names = new TreeSet<>();
+    if (registry.isPresent()) {
+      registry.get().nodesWithoutCombinedChecksums().forEach(node -> names.add("node " + node));
+    }
+    probes.forEach((key, probe) -> {
+      if (probe.isEarlierRelease() && !ejected.contains(key.node())) {
+        names.add("the server of pool " + key.label());
+      }
+    });
+    return List.copyOf(names);
   }
 
   private List<Key> twins(Key key) {

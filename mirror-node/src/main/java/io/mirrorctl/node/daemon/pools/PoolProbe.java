@@ -117,6 +117,11 @@ final class PoolProbe {
         .isPresent();
   }
 
+  /** Returns whether the pool is served by a release without combined checksums. */
+  boolean isEarlierRelease() {
+    return poller.isEarlierRelease();
+  }
+
   /** Returns a future that completes when a query that starts after this call has ended. */
   synchronized CompletableFuture<Void> refresh() {
     if (closed) {

@@ -2,10 +2,13 @@ package io.mirrorctl.node.daemon.pools;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
+import com.google.common.primitives.Longs;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.TextRecordReader;
 import io.mirrorctl.dlm.cluster.ClusterNode;
 import io.mirrorctl.dlm.cluster.DegradedStartSafetyCheck;
+import io.mirrorctl.dlm.member.ClusterRoster;
+import io.mirrorctl.dlm.member.Incarnation;
 import io.mirrorctl.dlm.record.ClusterTextRecord;
 import io.mirrorctl.dlm.record.ClusterTextRecordStore;
 import io.mirrorctl.node.cluster.ClusterMembers;
@@ -18,8 +21,10 @@ import java.net.URLDecoder;
 import java.net.URLEncoder;
 import java.time.Duration;
 import java.util.ArrayList;
+import java.util.HashMap;
 import java.util.HashSet;
 import java.util.List;
+import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
 import java.util.TreeSet;
@@ -95,9 +100,13 @@ final class PoolRegistry {
   void join(ClusterNode node, String name, List<PoolConfig> pools, Runnable listener)
       throws IOException {
     String text = new Entry(name, node.self().number(), pools).text();
-    records(node)
+    checksumRecords(node)
         .update(
-            "node-" + URLEncoder.encode(name, UTF_8), DESCRIPTION, TIMEOUT, _ -> Optional.of(text));
+            keyOf(name),
+            DESCRIPTION,
+            TIMEOUT,
+            _ -> Optional.of(Long.toString(node.self().number())));
+    records(node).update(keyOf(name), DESCRIPTION, TIMEOUT, _ -> Optional.of(text));
     var _ = await(records(node).watch(listener));
   }
 
@@ -150,6 +159,45 @@ final class PoolRegistry {
       }
     }
     return List.copyOf(names);
+  }
+
+  /** Returns the nodes that run, or last ran, a release without combined checksums. */
+  Set<String> nodesWithoutCombinedChecksums() throws IOException {
+    ClusterNode self = membership.node();
+    // The incarnation that must have written a node's record; an earlier one implies a downgrade.
+    Map<String, Long> latest = new HashMap<>();
+    for (ClusterMembers.Member member : members()) {
+      var incarnation = new Incarnation(member.number(), member.incarnation());
+      if (!await(ClusterRoster.supportsCombinedChecksums(self.membership().store(), incarnation))) {
+        latest.put(member.name(), member.incarnation());
+      }
+    }
+    expectedBack().forEach(node -> latest.putIfAbsent(node.name(), 0L));
+    for (Entry entry : latest.isEmpty() ? List.<Entry>of() : read().entries()) {
+      latest.computeIfPresent(entry.node, (_, known) -> Math.max(known, entry.incarnation));
+    }
+    Set<String> names = new HashSet<>();
+    for (Map.Entry<String, Long> node : latest.entrySet()) {
+      if (await(checksumRecords(self).read(keyOf(node.getKey())))
+          .map(record -> Longs.tryParse(record.text()))
+          .filter(writer -> writer >= node.getValue())
+          .isEmpty()) {
+        names.add(node.getKey());
+      }
+    }
+    return names;
+  }
+
+  private static String keyOf(String node) {
+    return "node-" + URLEncoder.encode(node, UTF_8);
+  }
+
+  /**
+   * Earlier releases would reject another line in an {@link Entry}, so these records are separate.
+   */
+  private static ClusterTextRecordStore checksumRecords(ClusterNode node) {
+    return ClusterTextRecordStore.overwritingUnreadable(
+        node.lockspaceContext(), "combined-checksums");
   }
 
   /** Returns the offline nodes that no operator has ejected. */

@@ -55,6 +55,7 @@ import io.mirrorctl.node.daemon.inventory.RememberedArrays;
 import io.mirrorctl.node.daemon.inventory.ShortDiskNameReader;
 import io.mirrorctl.node.daemon.iscsi.IscsiFrontEnd;
 import io.mirrorctl.node.daemon.nbd.NbdFrontEnd;
+import io.mirrorctl.node.daemon.pools.PoolCatalog;
 import io.mirrorctl.node.daemon.sharing.AttachLocks;
 import io.mirrorctl.node.daemon.status.HttpEndpoint;
 import io.mirrorctl.node.daemon.status.NodeStatusPublisher;
@@ -135,6 +136,7 @@ public final class NodeDaemon implements Closeable {
         new DiskCatalog(
             scanner, startup, lastKnownDisks, PersistentDeviceNameResolver.HOST::blockDevices);
     var peerDiskLocator = new PeerAddedDiskLocator(disks, scanner, events, env);
+    var pools = new PoolCatalog(config, membership, env);
     var starter =
         new ArrayAssembler(
             config.name(),
@@ -143,6 +145,7 @@ public final class NodeDaemon implements Closeable {
             membership,
             peerDiskLocator,
             new DegradedStartPolicy(config.scan(), membership, env),
+            pools::earlierReleases,
             env);
     var restartState = new RestartStateRecorder(catalog, events, env);
     this.arrays = new RunningArrayRegistry(starter, catalog, restartState, events, env);
@@ -182,7 +185,8 @@ public final class NodeDaemon implements Closeable {
             iscsi,
             uuid -> failover.orElseThrow().admission(uuid));
     this.volumes =
-        new NodeVolumes(config, membership, arrays, remembered, reAdd, users, recordTasks.env());
+        new NodeVolumes(
+            config, membership, pools, arrays, remembered, reAdd, users, recordTasks.env());
     var slots = new SlotOwnerLookup(config.name(), membership);
     this.waitReports =
         new LockAndWaitReportCollector(

@@ -1,6 +1,7 @@
 package io.mirrorctl.node.daemon.volumes;
 
 import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.array.ChecksumSupport;
 import io.mirrorctl.core.array.MirrorArray;
 import io.mirrorctl.core.array.SearchTime;
 import io.mirrorctl.core.block.BlockDevice;
@@ -119,6 +120,11 @@ final class NodeVolumeHost implements VolumeHost {
             || node()
                 .filter(node -> node.endReason().isEmpty() && node.remainingLease().isPositive())
                 .isPresent());
+  }
+
+  @Override
+  public ChecksumSupport checksumSupport() {
+    return pools::earlierReleases;
   }
 
   @Override

@@ -63,6 +63,7 @@ public final class NodeVolumes implements Closeable {
   public NodeVolumes(
       NodeConfig config,
       Optional<ClusterMembership> membership,
+      PoolCatalog pools,
       RunningArrayRegistry arrays,
       RememberedArrays remembered,
       AutomaticReAddStarter reAdd,
@@ -71,7 +72,7 @@ public final class NodeVolumes implements Closeable {
     this.arrays = arrays;
     this.users = users;
     this.env = env;
-    pools = new PoolCatalog(config, membership, env);
+    this.pools = pools;
     store = remembered.newVolumeStore();
     host = new NodeVolumeHost(membership, pools, arrays, remembered, env);
     volumes = new Volumes(store, host, config.volumes()::replaceAfter, env);

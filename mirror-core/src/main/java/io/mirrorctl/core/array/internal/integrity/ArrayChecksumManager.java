@@ -31,6 +31,7 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.format.ChecksumArea;
 import io.mirrorctl.core.format.ChecksumCodec.Label;
+import io.mirrorctl.core.format.ChecksumKind;
 import java.io.Closeable;
 import java.io.IOException;
 import java.util.BitSet;
@@ -217,6 +218,12 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
     if (label.isPresent() && wereMaintained) {
       verify = verifyOf(label.get());
       ChecksumSubsystem active = createSubsystem(label.get().area());
+      boolean decides =
+          label.get().kind() == ChecksumKind.UNDECIDED && isAlone && !access.isReadOnly();
+      active
+          .table()
+          .advanceKind(
+              decides ? cluster.checksumSupport().kindOfNewChecksums() : label.get().kind());
       if (wasLabelErased) {
         active.table().markUnknown(SectorRange.coveringBytes(0, arrayBytes()));
       }
@@ -254,7 +261,7 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
     if (!access.isReadOnly()) {
       active.writer().clearAdoptedMarks(adopted);
       if (isAlone) {
-        active.storage().writeLabel(Optional.of(new Label(active.area(), verifiesAll())));
+        writeLabel(active, active.table().kind());
       }
     }
     for (int index = 0; !isAlone && index < active.area().markBlocks(); index++) {
@@ -307,7 +314,9 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
             () -> {
               active
                   .storage()
-                  .writeLabel(Optional.of(new Label(active.area(), reads == Verify.ALL)));
+                  .writeLabel(
+                      Optional.of(
+                          new Label(active.area(), reads == Verify.ALL, active.table().kind())));
               verify = reads;
               if (cluster.isShared()) {
                 members.change(set -> set); // The other nodes read the label during a change.
@@ -379,15 +388,42 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
   private void enable(ChecksumArea area, Verify reads) throws IOException {
     damage.refresh(); // Sectors that are known to be damaged must not get new checksums.
     ChecksumSubsystem active = createSubsystem(area);
+    active.table().advanceKind(cluster.checksumSupport().kindOfNewChecksums());
     active.table().markUnknown(SectorRange.coveringBytes(0, area.arrayBytes()));
     active.writer().clearAdoptedMarks(otherSlots());
-    active.storage().writeLabel(Optional.of(new Label(area, reads == Verify.ALL)));
+    active
+        .storage()
+        .writeLabel(Optional.of(new Label(area, reads == Verify.ALL, active.table().kind())));
     try (var _ = rangeLock.acquire(WHOLE_ARRAY)) {
       verify = reads;
       subsystem = Optional.of(active);
     }
     superblocks.setChecksumArea(Optional.of(area));
     members.change(set -> set);
+  }
+
+  /** Durably writes the label with at least the given kind, and then adopts that kind. */
+  void writeLabel(ChecksumSubsystem active, ChecksumKind next) throws IOException {
+    ChecksumKind latest = active.table().kind().atLeast(next);
+    if (latest != ChecksumKind.COMBINED && cluster.isShared()) {
+      // A node may have died before it could announce a later kind.
+      latest = findLabel().map(Label::kind).map(latest::atLeast).orElse(latest);
+    }
+    active.storage().writeLabel(Optional.of(new Label(active.area(), verifiesAll(), latest)));
+    active.soleWriter().advanceKind(latest);
+  }
+
+  /** Implements {@link Checksums#beginConversion}. */
+  public ChecksumConversion beginConversion() throws IOException {
+    access.checkWritable();
+    ChecksumSubsystem active =
+        subsystem.orElseThrow(() ->
+            ArrayException.failed(
+                "%1$s has no checksums to convert; mirrorctl grow %1$s --checksums on adds them"
+                    .formatted(access.name())));
+    var conversion = new ChecksumConversion(this, active, cluster, members);
+    conversion.begin();
+    return conversion;
   }
 
   /** Implements {@link Checksums#turnOff}. */
@@ -429,7 +465,7 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
    * Runs a change exclusively. During the change, no data is copied, and no operator command can
    * add or remove a disk.
    */
-  private void runExclusively(IoTask change) throws IOException {
+  void runExclusively(IoTask change) throws IOException {
     commandLock.run(() ->
         resyncCoordinator.runWhileNotCopying(() -> {
           // Acquiring the lock completes any change that a dead node had begun.
@@ -474,7 +510,7 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
             writes,
             uuid,
             cluster.slot(),
-            new Label(next, verifiesAll()));
+            new Label(next, verifiesAll(), active.table().kind()));
     active.writer().setFrozen(true);
     try (Closeable _ = () -> restoreErasedArea(active, before)) {
       move.copyPages();
@@ -623,6 +659,7 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
                         "another node has turned checksums on, but this node cannot read the checksum label on the disks"))
                 .area());
       }
+      label.ifPresent(one -> subsystem.orElseThrow().soleWriter().advanceKind(one.kind()));
     }
     labelMayChange = false;
     long bytes = next.sizeSectors() * SectorRange.SECTOR_BYTES;
@@ -670,7 +707,7 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
         active.writer().clearAdoptedMarks(List.of(unused));
       }
     }
-    active.storage().writeLabel(Optional.of(new Label(active.area(), verifiesAll())));
+    writeLabel(active, active.table().kind());
     active.coverage().rescan();
   }
 
@@ -686,7 +723,7 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
     }
     int next = active.writer().copyToRebuildingMembers(page);
     if (next < 0) {
-      active.storage().writeLabel(Optional.of(new Label(active.area(), verifiesAll())));
+      writeLabel(active, active.table().kind());
     }
     return next;
   }

@@ -5,12 +5,15 @@ import io.mirrorctl.core.bitmap.WriteIntentBitmap;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.checksum.BlockChecksums;
 import io.mirrorctl.core.checksum.ChecksumTable;
+import io.mirrorctl.core.format.BadBlockLog;
+import io.mirrorctl.core.format.ChecksumKind;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.util.HashSet;
 import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicLong;
 import java.util.function.IntPredicate;
 
 /**
@@ -68,6 +71,7 @@ public final class BackgroundChecksumUpdater {
    */
   private final Set<Integer> computedPages = new HashSet<>();
 
+  private final AtomicLong skippedRanges = new AtomicLong();
   private int ticks;
   private volatile Runnable workListener = () -> {};
 
@@ -212,7 +216,49 @@ public final class BackgroundChecksumUpdater {
       synchronized (computedPages) {
         computedPages.addAll(pages);
       }
+    } else {
+      skippedRanges.incrementAndGet();
     }
+  }
+
+  /**
+   * Replaces the checksums that all copies match. If the copies are equal, the block gets a value
+   * of the current kind. If they differ, the value proves nothing and is removed. The conditions of
+   * {@link #recordComputed} apply.
+   */
+  public void replaceWeakValues(
+      ChecksumSubsystem subsystem, MemberRangeBuffers copies, BlockChecksums expected)
+      throws IOException {
+    BadBlockLog ambiguous =
+        ChecksumBlockSectorConverter.sectorsWhere(
+            copies.range(), block -> copies.isAmbiguous(block, expected));
+    if (!ambiguous.isEmpty()) {
+      checksums.damage().uncertain(ambiguous); // This finding outlasts the loss of a copy.
+    }
+    if (!subsystem.writer().mayStore() || copies.images().isEmpty()) {
+      skippedRanges.incrementAndGet();
+      return;
+    }
+    ChecksumKind kind = subsystem.table().kind();
+    BlockChecksums common = copies.commonChecksums(kind);
+    Set<Long> wrong = copies.mismatches(expected).keySet();
+    for (long block : ChecksumBlockSectorConverter.blocksWithin(copies.range())) {
+      int value = common.get(block);
+      boolean isMatched = expected.get(block) != BlockChecksums.NONE && !wrong.contains(block);
+      if (isMatched
+          && value != expected.get(block)
+          && (kind.combines() || value == BlockChecksums.NONE)) {
+        subsystem.table().replace(block, value);
+        synchronized (computedPages) {
+          computedPages.add(subsystem.area().pageOf(block));
+        }
+      }
+    }
+  }
+
+  /** Returns how often the checksums of a range were dropped, because no page could be stored. */
+  long skippedRanges() {
+    return skippedRanges.get();
   }
 
   /**

@@ -58,7 +58,7 @@ public final class ChecksumIoInterceptor implements DataIntegrityHook {
     }
     return cluster.isShared()
         ? invalidateBeforeWrite(subsystem, SectorRange.coveringBytes(offset, data.remaining()))
-        : recordAfterWrite(subsystem, BlockChecksums.of(offset, data));
+        : recordAfterWrite(subsystem, BlockChecksums.of(subsystem.table().kind(), offset, data));
   }
 
   /**

@@ -27,6 +27,7 @@ import io.mirrorctl.core.format.ChecksumArea;
 import io.mirrorctl.core.format.ChecksumCodec;
 import io.mirrorctl.core.format.ChecksumCodec.Label;
 import io.mirrorctl.core.format.ChecksumCodec.Page;
+import io.mirrorctl.core.format.ChecksumKind;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.ArrayList;
@@ -128,8 +129,8 @@ final class ChecksumStorage {
   }
 
   /**
-   * Returns the checksum label of each in-sync member that has one. The reads bypass the {@link
-   * MemberIoQuiesceGate}.
+   * Returns the checksum label of each in-sync member that has one, starting with the latest kind.
+   * The reads bypass the {@link MemberIoQuiesceGate}.
    */
   static List<Label> readLabels(UUID uuid, int slots, MemberSet set) {
 
@@ -140,6 +141,7 @@ final class ChecksumStorage {
             leg.member().superblock().dataSize() * SectorRange.SECTOR_BYTES > at + BLOCK_BYTES)
         .flatMap(leg -> readLabelBlock(leg, bytes).stream())
         .flatMap(block -> ChecksumCodec.decodeLabel(block, uuid, bytes, slots).stream())
+        .sorted(Comparator.comparing(Label::kind).reversed())
         .toList();
   }
 
@@ -167,7 +169,7 @@ final class ChecksumStorage {
                 .flatMap(block -> ChecksumCodec.decodeLabel(block, uuid, grown, slots))
                 .filter(Label::verifiesAll)
                 .isPresent();
-        return Optional.of(new Label(area, verifiesAll));
+        return Optional.of(new Label(area, verifiesAll, ChecksumKind.UNDECIDED));
       }
     }
     return Optional.empty();

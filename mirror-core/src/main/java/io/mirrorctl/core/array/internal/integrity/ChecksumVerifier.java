@@ -20,8 +20,10 @@ import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.checksum.BlockChecksums;
+import io.mirrorctl.core.checksum.ChecksumFunction;
 import io.mirrorctl.core.format.BadBlockLog;
 import io.mirrorctl.core.format.ChecksumArea;
+import io.mirrorctl.core.format.ChecksumKind;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.HashMap;
@@ -152,17 +154,24 @@ public final class ChecksumVerifier implements ReadRepairDataVerifier {
 
   /**
    * Returns a copy of the block that matches the checksum, if any member has one. Even a member
-   * that is being rebuilt can supply the copy, because a matching checksum proves that its data is
-   * current.
+   * that is being rebuilt can supply the copy, because a combined checksum proves that its data is
+   * current. A CRC-32C can match stale data too, so the block is then listed as uncertain.
    */
   private Optional<ByteBuffer> findCorrectCopy(
       long block, Map<MirrorLeg, ByteBuffer> inSync, int checksum) throws IOException {
     Optional<MirrorLeg> source = RepairSourceSelector.findMatching(inSync, checksum);
-    if (source.isPresent()) {
+    if (source.isPresent() || RepairSourceSelector.isAmbiguous(inSync, checksum)) {
       return source.map(inSync::get);
     }
     Map<MirrorLeg, ByteBuffer> recovering = readRecovering(block);
-    return RepairSourceSelector.findMatching(recovering, checksum).map(recovering::get);
+    Optional<ByteBuffer> copy =
+        RepairSourceSelector.findMatching(recovering, checksum).map(recovering::get);
+    if (copy.isPresent()
+        && BlockChecksums.of(ChecksumKind.COMBINED, 0, copy.get()).get(0) != checksum) {
+      corruptionReporter.damage.uncertain(
+          BadBlockLog.of(ChecksumBlockSectorConverter.sectorsOf(block)));
+    }
+    return copy;
   }
 
   /** Reads a block from the members that are being rebuilt. */
@@ -211,7 +220,8 @@ public final class ChecksumVerifier implements ReadRepairDataVerifier {
     long block = offset / BLOCK_BYTES;
     SectorRange range = ChecksumBlockSectorConverter.sectorsOf(block);
     int checksum = lookup.authoritative(range, false).get(block);
-    if (checksum == BlockChecksums.NONE || BlockChecksums.of(offset, data).get(block) == checksum) {
+    if (checksum == BlockChecksums.NONE
+        || (data.remaining() == BLOCK_BYTES && ChecksumFunction.matches(checksum, data))) {
       return true;
     }
     checksum = lookup.authoritative(range, true).get(block);
@@ -256,7 +266,9 @@ public final class ChecksumVerifier implements ReadRepairDataVerifier {
     corruptionReporter.damage.compared(
         BadBlockLog.of(range),
         ChecksumBlockSectorConverter.sectorsWhere(
-            range, block -> values.get(block) != BlockChecksums.NONE),
+            range,
+            block ->
+                values.get(block) != BlockChecksums.NONE && !copies.isAmbiguous(block, values)),
         damaged,
         differing.without(damaged));
   }
@@ -331,8 +343,8 @@ public final class ChecksumVerifier implements ReadRepairDataVerifier {
 
   /**
    * Copies one block into a client's buffer. The members' copies of the block have already been
-   * repaired in memory. If the copies still differ after the repair, none of them matches the
-   * checksum.
+   * repaired in memory. If the copies still differ after the repair, the checksum identifies none
+   * of them as correct.
    */
   private static void copyToClient(
       MemberRangeBuffers copies, long block, long offset, ByteBuffer into) throws DeviceException {
@@ -340,7 +352,7 @@ public final class ChecksumVerifier implements ReadRepairDataVerifier {
     if (!copies.areEqualAt(block)) {
       throw new DeviceException(
           IoFailure.MEDIUM,
-          "sectors %s differ between the disks, and no copy matches its checksum"
+          "sectors %s differ between the disks, and their checksum does not identify a correct copy"
               .formatted(SectorRange.coveringBytes(start, BLOCK_BYTES)));
     }
     ByteBuffer correctData = copies.blocks(copies.images().keySet().iterator().next(), block, 1);

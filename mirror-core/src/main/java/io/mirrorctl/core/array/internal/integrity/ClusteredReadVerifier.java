@@ -11,7 +11,6 @@ import io.mirrorctl.core.checksum.ReadChecksumCache;
 import io.mirrorctl.core.format.ChecksumArea;
 import java.io.IOException;
 import java.nio.ByteBuffer;
-import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
 import java.util.concurrent.locks.Lock;
@@ -123,13 +122,8 @@ final class ClusteredReadVerifier {
     if (expected.isEmpty() || !comparison.isPossible()) {
       return List.of();
     }
-    BlockChecksums actual = BlockChecksums.of(offset, data);
-    List<Long> suspects = new ArrayList<>(0);
-    for (long block = actual.firstBlock(); block < actual.endBlock(); block++) {
-      if (expected.contradicts(actual, block) && !table.mayBeWritten(block)) {
-        suspects.add(block);
-      }
-    }
+    List<Long> suspects = expected.mismatches(offset, data);
+    suspects.removeIf(table::mayBeWritten);
     return suspects;
   }
 

@@ -8,6 +8,7 @@ import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.checksum.BlockChecksums;
+import io.mirrorctl.core.checksum.ChecksumFunction;
 import io.mirrorctl.core.format.BadBlockLog;
 import java.io.IOException;
 import java.nio.ByteBuffer;
@@ -136,12 +137,12 @@ public final class MemberCopyReconciler {
    */
   private void unlistRestored(
       MemberRangeBuffers copies, MirrorLeg source, LastKnownChecksums lastKnown) {
-    BlockChecksums actual =
-        BlockChecksums.of(copies.range().startBytes(), copies.images().get(source));
     damage.compared(
         BadBlockLog.EMPTY,
         ChecksumBlockSectorConverter.sectorsWhere(
-            copies.range(), block -> actual.get(block) == lastKnown.get(block)),
+            copies.range(),
+            block ->
+                ChecksumFunction.matches(lastKnown.get(block), copies.blocks(source, block, 1))),
         BadBlockLog.EMPTY,
         BadBlockLog.EMPTY);
   }

@@ -11,6 +11,7 @@ import io.mirrorctl.core.array.internal.membership.MemberSetManager;
 import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.checksum.BlockChecksums;
+import io.mirrorctl.core.format.ChecksumKind;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.ArrayList;
@@ -173,12 +174,12 @@ public final class MemberRangeBuffers implements AutoCloseable {
   }
 
   /** Returns the checksums of the whole blocks that are identical on all members. */
-  public BlockChecksums commonChecksums() {
+  public BlockChecksums commonChecksums(ChecksumKind kind) {
     if (images.isEmpty()) {
       return isHole ? BlockChecksums.ofZeroes(range) : BlockChecksums.none(range);
     }
     BlockChecksums values =
-        BlockChecksums.of(range.startBytes(), images.values().iterator().next());
+        BlockChecksums.of(kind, range.startBytes(), images.values().iterator().next());
     if (!areEqual()) {
       for (long block = values.firstBlock(); block < values.endBlock(); block++) {
         if (values.get(block) != BlockChecksums.NONE && !areEqualAt(block)) {
@@ -196,14 +197,17 @@ public final class MemberRangeBuffers implements AutoCloseable {
       return wrong;
     }
     images.forEach((leg, image) -> {
-      BlockChecksums actual = BlockChecksums.of(range.startBytes(), image);
-      for (long block = actual.firstBlock(); block < actual.endBlock(); block++) {
-        if (values.contradicts(actual, block)) {
-          wrong.computeIfAbsent(block, _ -> new ArrayList<>()).add(leg);
-        }
+      for (long block : values.mismatches(range.startBytes(), image)) {
+        wrong.computeIfAbsent(block, _ -> new ArrayList<>()).add(leg);
       }
     });
     return wrong;
+  }
+
+  /** Returns whether different copies of a block match its checksum. */
+  public boolean isAmbiguous(long block, BlockChecksums values) {
+    return !areEqualAt(block)
+        && RepairSourceSelector.isAmbiguous(copiesOf(block), values.get(block));
   }
 
   @Override

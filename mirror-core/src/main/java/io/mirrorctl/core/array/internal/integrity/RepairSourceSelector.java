@@ -1,11 +1,12 @@
 package io.mirrorctl.core.array.internal.integrity;
 
 import io.mirrorctl.core.array.internal.member.MirrorLeg;
-import io.mirrorctl.core.checksum.BlockChecksums;
+import io.mirrorctl.core.checksum.ChecksumFunction;
 import java.nio.ByteBuffer;
 import java.util.Collections;
 import java.util.Map;
 import java.util.Optional;
+import java.util.stream.Stream;
 
 /**
  * The rules that decide which copy of a block is the source for a repair. Resync, rebuild, grow,
@@ -16,7 +17,8 @@ import java.util.Optional;
  * checksum was computed. The first rule that applies selects the copy:
  *
  * <ol>
- *   <li>A copy that matches a valid checksum wins, whichever member holds it.
+ *   <li>A copy that matches a valid checksum wins, whichever member holds it, unless a different
+ *       copy matches too.
  *   <li>If a client may have read the block, the copy on the member that serves reads wins
  *       (invariant I10).
  *   <li>A copy wins if a majority of the in-sync members hold it. Without a majority, a copy that
@@ -32,13 +34,23 @@ final class RepairSourceSelector {
   private RepairSourceSelector() {}
 
   /**
-   * Returns a member whose copy matches the checksum. The result is empty if no copy matches or
-   * there is no checksum.
+   * Returns a member whose copy matches the checksum. The result is empty if no copy matches, if
+   * different copies match, or if there is no checksum.
    */
   static Optional<MirrorLeg> findMatching(Map<MirrorLeg, ByteBuffer> copies, int checksum) {
+    return isAmbiguous(copies, checksum)
+        ? Optional.empty()
+        : matching(copies, checksum).findFirst();
+  }
+
+  /** Returns whether different copies match the checksum, which therefore proves nothing. */
+  static boolean isAmbiguous(Map<MirrorLeg, ByteBuffer> copies, int checksum) {
+    return matching(copies, checksum).map(copies::get).distinct().count() > 1;
+  }
+
+  private static Stream<MirrorLeg> matching(Map<MirrorLeg, ByteBuffer> copies, int checksum) {
     return copies.keySet().stream()
-        .filter(leg -> BlockChecksums.of(0, copies.get(leg)).get(0) == checksum)
-        .findFirst();
+        .filter(leg -> ChecksumFunction.matches(checksum, copies.get(leg)));
   }
 
   /**

@@ -9,6 +9,7 @@ import io.mirrorctl.core.checksum.ChecksumTable;
 import io.mirrorctl.core.checksum.PartialBlockCollector;
 import io.mirrorctl.core.checksum.ReadChecksumCache;
 import io.mirrorctl.core.format.ChecksumArea;
+import io.mirrorctl.core.format.ChecksumKind;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.ArrayList;
@@ -81,6 +82,17 @@ public final class SoleWriterChecksums {
     current = new Period();
   }
 
+  /**
+   * Advances the table's kind, and discards the notes that a conversion on another node would miss.
+   */
+  synchronized void advanceKind(ChecksumKind kind) {
+    boolean hasOldNotes = isInPeriod() && kind.combines() && !table.kind().combines();
+    table.advanceKind(kind);
+    if (hasOldNotes) {
+      beginPeriod();
+    }
+  }
+
   /** Ends the period, if there is one. */
   public synchronized void endPeriod() {
     if (current != null) {
@@ -111,10 +123,13 @@ public final class SoleWriterChecksums {
    * @return the action to run when all members have the data
    */
   Runnable beforeWrite(long offset, ByteBuffer data) {
-    return beforeChange(
-        SectorRange.coveringBytes(offset, data.remaining()),
-        BlockChecksums.of(offset, data),
-        (at, length) -> data.slice(data.position() + (int) (at - offset), length));
+    ChecksumKind kind = table.kind();
+    Runnable record =
+        beforeChange(
+            SectorRange.coveringBytes(offset, data.remaining()),
+            BlockChecksums.of(kind, offset, data),
+            (at, length) -> data.slice(data.position() + (int) (at - offset), length));
+    return kind == table.kind() ? record : () -> {};
   }
 
   /** Prepares for a write of zeroes; see {@link #beforeWrite}. */
@@ -157,7 +172,7 @@ public final class SoleWriterChecksums {
     }
     table.recordWritten(values);
     for (Piece piece : pieces) {
-      period.pieces.add(piece.offset, piece.data).ifPresent(table::recordWritten);
+      period.pieces.add(table.kind(), piece.offset, piece.data).ifPresent(table::recordWritten);
     }
   }
 

@@ -4,6 +4,7 @@ import io.mirrorctl.core.array.internal.io.ReadDataVerifier;
 import io.mirrorctl.core.array.internal.io.ReadMemberSelector;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.checksum.BlockChecksums;
+import io.mirrorctl.core.format.ChecksumKind;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.List;
@@ -63,12 +64,12 @@ public record TransientCorruptionDetector(
         && interceptor.passesQuickCheck(offset, data)) {
       return;
     }
-    BlockChecksums first = BlockChecksums.of(offset, data);
+    BlockChecksums first = BlockChecksums.of(ChecksumKind.COMBINED, offset, data);
     interceptor.verify(offset, data, rangeHeld);
     if (stamp(SectorRange.coveringBytes(offset, data.remaining())) != stamp) {
       return;
     }
-    BlockChecksums verified = BlockChecksums.of(offset, data);
+    BlockChecksums verified = BlockChecksums.of(ChecksumKind.COMBINED, offset, data);
     for (ReadMemberSelector.Part part : sources) {
       ChecksumBlockSectorConverter.sectorsWhere(
               SectorRange.coveringBytes(part.offset(), part.length()),

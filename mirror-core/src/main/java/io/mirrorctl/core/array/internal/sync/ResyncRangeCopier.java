@@ -30,6 +30,7 @@ import io.mirrorctl.core.checksum.BlockChecksums;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BadBlockLog;
 import io.mirrorctl.core.format.BlankDiskScanner;
+import io.mirrorctl.core.format.ChecksumKind;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.core.format.SuperblockFeature;
 import java.io.IOException;
@@ -326,7 +327,7 @@ public final class ResyncRangeCopier {
             part -> chooseSource(members.current(), part),
             isResync,
             (offset, data) -> {
-              BlockChecksums values = BlockChecksums.of(offset, data);
+              BlockChecksums values = BlockChecksums.of(ChecksumKind.COMBINED, offset, data);
               for (long block = values.firstBlock(); block < values.endBlock(); block++) {
                 selected.set(block, values.get(block));
               }
