@@ -19,7 +19,7 @@ class ChecksumTableTest {
   /** An area whose pages hold four, four and two values. */
   private static final ChecksumArea AREA = new ChecksumArea(10 * BLOCK_BYTES + 512, 1, 4);
 
-  private static final Page STORED = new Page(7, ImmutableIntArray.of(11, 12, 13, 14));
+  private static final Page STORED = new Page(7, ImmutableIntArray.of(11, 12, 13, 14), false);
 
   private final ChecksumTable table = new ChecksumTable(AREA, 1 << 20, 1 << 20);
 
@@ -52,7 +52,7 @@ class ChecksumTableTest {
     assertThat(table.nextPageToCompute(0)).isEqualTo(-1);
 
     ChecksumTable.Draft draft = table.createDraft(0, STORED).orElseThrow();
-    assertThat(draft.page()).isEqualTo(new Page(8, ImmutableIntArray.of(11, 22, 23, 14)));
+    assertThat(draft.page()).isEqualTo(new Page(8, ImmutableIntArray.of(11, 22, 23, 14), false));
     assertThat(table.hasMarks()).isTrue();
     table.markStored(draft);
     assertThat(table.nextPendingPage(0)).isEqualTo(-1);
@@ -164,7 +164,7 @@ class ChecksumTableTest {
   @Test
   void gapsBeyondTheBudgetCountAsWholePagesUntilTheyAreClosed() {
     var small = new ChecksumTable(AREA, 1024, 1024);
-    var oneGap = new Page(7, ImmutableIntArray.of(11, NONE, 13, 14));
+    var oneGap = new Page(7, ImmutableIntArray.of(11, NONE, 13, 14), false);
     small.countGaps(0, oneGap);
     small.countGaps(1, oneGap);
     assertThat(small.uncoveredBlocks(new BitSet())).isEqualTo(1 + 4);
@@ -199,5 +199,29 @@ class ChecksumTableTest {
     large.markUnknown(blocks(MARKS_PER_BLOCK + 5, 1));
     assertThat(large.takeMarkBlocks(false)).isEmpty();
     assertThat(large.takeMarkBlocks(true)).containsOnlyKeys(0, 1, 2);
+  }
+
+  @Test
+  void aReplacedValueNeedsNoStoredMarkUntilItsPageIsWritten() {
+    table.replace(0, 21);
+    assertThat(table.takeMarkBlocks(true).get(0).stream()).isEmpty();
+
+    table.invalidate(SectorRange.coveringBytes(BLOCK_BYTES, BLOCK_BYTES));
+    table.replace(2, 23);
+
+    assertThat(table.takeMarkBlocks(false).get(0).stream()).containsExactly(0);
+  }
+
+  @Test
+  void anAmendedPageStaysCombinedOnANodeThatHasMissedTheLabel() {
+    table.replace(0, 21);
+
+    assertThat(
+            table
+                .createDraft(0, new Page(7, STORED.values(), true))
+                .orElseThrow()
+                .page()
+                .combined())
+        .isTrue();
   }
 }

@@ -6,7 +6,9 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.checksum.BlockChecksums;
+import io.mirrorctl.core.checksum.SealedBlocks;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.format.ChecksumKind;
 import io.mirrorctl.core.pool.Manifest;
 import io.mirrorctl.core.pool.ManifestWriter;
 import io.mirrorctl.core.pool.SnapshotDescription;
@@ -36,6 +38,7 @@ class SnapshotReaderTest {
 
   private final List<SimDisk> images = new ArrayList<>();
   private final List<SimDisk> manifests = new ArrayList<>();
+  private ChecksumKind kind = ChecksumKind.COMBINED;
 
   private void addBlocks(long first, int count) {
     for (long block = first; block < first + count; block++) {
@@ -51,12 +54,15 @@ class SnapshotReaderTest {
       var manifest = new SimDisk("manifest" + copy, Manifest.fileBytes(size));
       var writer =
           new ManifestWriter(
-              manifest, new SnapshotDescription(ID, new UUID(3, 4), Instant.EPOCH, size, 512));
+              manifest,
+              new SnapshotDescription(ID, new UUID(3, 4), Instant.EPOCH, size, 512),
+              kind);
       BlockChecksums checksums = BlockChecksums.ofZeroes(SectorRange.coveringBytes(0, size));
       for (var block : blocks.entrySet()) {
         long number = block.getKey() / BLOCK;
         image.write(block.getKey(), block.getValue().duplicate());
-        checksums.set(number, BlockChecksums.of(block.getKey(), block.getValue()).get(number));
+        checksums.set(
+            number, BlockChecksums.of(kind, block.getKey(), block.getValue()).get(number));
       }
       writer.append(checksums);
       writer.finish();
@@ -116,7 +122,8 @@ class SnapshotReaderTest {
     // A multiple of the CRC-32C polynomial does not change the checksum.
     ByteBuffer twin =
         ByteBuffer.allocate(BLOCK).order(ByteOrder.LITTLE_ENDIAN).putLong(0, 0x105ec76f1L);
-    assertThat(BlockChecksums.of(0, twin).contradictsZeroes()).isFalse();
+    kind = ChecksumKind.CRC32C;
+    assertThat(BlockChecksums.of(kind, 0, twin).contradictsZeroes()).isFalse();
     blocks.put(5L * MIB, twin);
     store(8 * MIB, 1);
 
@@ -184,5 +191,26 @@ class SnapshotReaderTest {
           .hasMessageContainingAll("4808-4815, 40000-40007", "image0", "image1");
     }
     assertThat(found).containsOnlyKeys(0L);
+  }
+
+  private void storeWithALostWrite() throws IOException {
+    blocks.put(0L, ByteBuffer.wrap(SealedBlocks.of(2)));
+    store(MIB, 2);
+    images.getFirst().corrupt(0, SealedBlocks.of(1));
+  }
+
+  @Test
+  void aStaleBlockThatEndsInItsOwnCrcIsTakenFromAnotherCopy() throws IOException {
+    storeWithALostWrite();
+
+    assertThat(assertReadsCorrectly()).extracting(CopyFault::location).containsExactly("image0");
+  }
+
+  @Test
+  void differentCopiesThatMatchACrc32cAreNotPassedOn() throws IOException {
+    kind = ChecksumKind.CRC32C;
+    storeWithALostWrite();
+
+    assertThatThrownBy(this::assertReadsCorrectly).isInstanceOf(ArrayException.class);
   }
 }

@@ -11,9 +11,12 @@ import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
 import java.util.Arrays;
 import java.util.BitSet;
+import java.util.List;
 import java.util.UUID;
 import java.util.function.Consumer;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
 
 /** The bytes in these tests are written out literally, following docs/reference/formats.md. */
 class ChecksumCodecTest {
@@ -57,7 +60,7 @@ class ChecksumCodecTest {
         literalBlock(
             "MirrorSumsLabel\n",
             b -> b.putLong(40, BYTES).putInt(48, 4).putInt(52, 1000).putInt(56, 1));
-    var label = new Label(AREA, true);
+    var label = new Label(AREA, true, ChecksumKind.CRC32C);
 
     assertThat(encoded(b -> ChecksumCodec.encodeLabel(b, ARRAY, label))).isEqualTo(bytes);
     assertThat(ChecksumCodec.decodeLabel(bytes, ARRAY, BYTES, 4)).hasValue(label);
@@ -83,7 +86,7 @@ class ChecksumCodecTest {
 
   @Test
   void aPageIsValidOnlyForItsPositionAndArray() {
-    var page = new Page(3, ImmutableIntArray.of(11, 0, -2));
+    var page = new Page(3, ImmutableIntArray.of(11, 0, -2), false);
 
     assertThat(encoded(b -> ChecksumCodec.encodePage(b, ARRAY, 7, page))).isEqualTo(page());
     Page read = ChecksumCodec.decodePage(page(), ARRAY, 7).orElseThrow();
@@ -104,5 +107,22 @@ class ChecksumCodecTest {
             ChecksumCodec.decodePage(
                 literalBlock("MirrorSumsValue\n", b -> b.putInt(16, 2)), ARRAY, 0))
         .isEmpty();
+  }
+
+  @ParameterizedTest
+  @CsvSource({"UNDECIDED, 1, 2", "CRC32C, 1, 0", "CONVERTING, 2, 4", "COMBINED, 2, 0"})
+  void theKindDeterminesTheVersionAndTheFlags(ChecksumKind kind, int version, int flags) {
+    var array = new UUID(1, 2);
+    var label = new Label(AREA, false, kind);
+    ByteBuffer block = ByteBuffer.allocate(4096).order(ByteOrder.LITTLE_ENDIAN);
+
+    ChecksumCodec.encodeLabel(block, array, label);
+    assertThat(List.of(block.getInt(16), block.getInt(56))).containsExactly(version, flags);
+    assertThat(ChecksumCodec.decodeLabel(block, array, AREA.arrayBytes(), AREA.slots()))
+        .contains(label);
+
+    ChecksumCodec.encodePage(
+        block, array, 0, new Page(1, ImmutableIntArray.of(1), kind.combines()));
+    assertThat(block.getInt(16)).isEqualTo(version);
   }
 }

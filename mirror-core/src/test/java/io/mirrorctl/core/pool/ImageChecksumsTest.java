@@ -7,13 +7,16 @@ import static io.mirrorctl.core.pool.ImageRig.random;
 import static io.mirrorctl.core.pool.ImageRig.write;
 import static org.assertj.core.api.Assertions.assertThat;
 
+import com.google.common.primitives.ImmutableIntArray;
 import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.core.array.ChecksumBench;
 import io.mirrorctl.core.array.MirrorArray;
 import io.mirrorctl.core.block.WriteOption;
+import io.mirrorctl.core.checksum.BlockChecksums;
 import io.mirrorctl.core.format.BitmapGeometry;
 import io.mirrorctl.core.format.ChecksumArea;
 import io.mirrorctl.core.format.ChecksumCodec;
+import io.mirrorctl.core.format.ChecksumKind;
 import io.mirrorctl.core.format.MemberMetadata;
 import io.mirrorctl.core.format.VolumeLayout;
 import io.mirrorctl.core.simulation.SimDisk;
@@ -168,5 +171,24 @@ class ImageChecksumsTest {
     overwrite(FIRST);
 
     assertThat(snapshot(a).mismatches()).as("mismatching blocks").isEmpty();
+  }
+
+  @Test
+  void aConvertingVolumeGetsTheManifestOfAConvertedOneAndKeepsItsDamage() throws IOException {
+    ByteBuffer block = ByteBuffer.allocate(4096);
+    ChecksumCodec.encodeLabel(
+        block, ARRAY, new ChecksumCodec.Label(AREA, false, ChecksumKind.CONVERTING));
+    a.corrupt(MIB + SIZE, block.array());
+    int old =
+        BlockChecksums.of(ChecksumKind.CRC32C, 0, ByteBuffer.wrap(a.peek(MIB + FIRST * 4096, 4096)))
+            .get(0);
+    ChecksumCodec.encodePage(
+        block, ARRAY, 0, new ChecksumCodec.Page(9, ImmutableIntArray.of(0, 0, 0, old), false));
+    a.corrupt(MIB + AREA.pageOffset(0), block.array());
+    assertThat(digest(a)).isEqualTo(digest(b));
+
+    overwrite(FIRST);
+
+    assertThat(snapshot(a).mismatches()).containsExactly(FIRST);
   }
 }

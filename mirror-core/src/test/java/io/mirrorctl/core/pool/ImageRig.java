@@ -106,14 +106,7 @@ public final class ImageRig {
   public static List<Long> mismatches(BlockDevice image, BlockDevice manifest) throws IOException {
     int size = (int) image.sizeBytes();
     BlockChecksums expected = Manifest.read(manifest).checksums(0, size);
-    BlockChecksums found = BlockChecksums.of(0, ByteBuffer.wrap(read(image, 0, size)));
-    List<Long> blocks = new ArrayList<>();
-    for (long block = 0; block < found.endBlock(); block++) {
-      if (expected.get(block) != found.get(block)) {
-        blocks.add(block);
-      }
-    }
-    return blocks;
+    return expected.mismatches(0, ByteBuffer.wrap(read(image, 0, size)));
   }
 
   /** Asserts that a finished snapshot has the given data, and the checksums of that data. */

@@ -8,6 +8,7 @@ import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.checksum.BlockChecksums;
+import io.mirrorctl.core.format.ChecksumKind;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.core.simulation.SimOperation;
 import java.io.IOException;
@@ -34,7 +35,7 @@ class ManifestTest {
 
   /** Writes a manifest in which only the given blocks are not zero, and returns its digest. */
   static String write(BlockDevice file, long bytes, Map<Long, Integer> values) throws IOException {
-    var writer = new ManifestWriter(file, description(bytes));
+    var writer = new ManifestWriter(file, description(bytes), ChecksumKind.CRC32C);
     long next = 0;
     for (Map.Entry<Long, Integer> value : new TreeMap<>(values).entrySet()) {
       writer.appendZeroes(value.getKey() - next);

@@ -3,6 +3,7 @@ package io.mirrorctl.dlm.simulation;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.checksum.BlockChecksums;
+import io.mirrorctl.core.format.ChecksumKind;
 import io.mirrorctl.core.pool.Manifest;
 import io.mirrorctl.core.pool.PoolImage;
 import io.mirrorctl.core.pool.SnapshotId;
@@ -149,7 +150,8 @@ final class SimulatedSnapshots {
           assertThat(manifest.checksums(offset, BLOCK).get(offset / BLOCK))
               .as("the checksum in the manifest")
               .isEqualTo(
-                  BlockChecksums.of(offset, blocks.getLast().duplicate()).get(offset / BLOCK));
+                  BlockChecksums.of(ChecksumKind.COMBINED, offset, blocks.getLast().duplicate())
+                      .get(offset / BLOCK));
         }
         assertThat(blocks.equals(first.computeIfAbsent(entry.getKey(), _ -> blocks)))
             .as("the copies are identical")

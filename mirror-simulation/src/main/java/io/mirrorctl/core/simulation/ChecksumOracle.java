@@ -14,6 +14,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.function.BiPredicate;
+import java.util.zip.CRC32;
 import java.util.zip.CRC32C;
 
 /**
@@ -24,7 +25,8 @@ import java.util.zip.CRC32C;
  * <p>A block's checksum is valid if three conditions hold. First, all in-sync members have the
  * checksum flag in their superblocks. Second, the block's chunk is clean and its checksum page is
  * up to date, according to every bitmap slot on every member. Third, the newest valid copy of the
- * checksum page contains the checksum.
+ * checksum page contains the checksum. Only a page of version 2 may hold a combined value, and a
+ * converted array may hold no other.
  *
  * <p>The oracle caches disk contents until {@link #invalidate} reports a change.
  *
@@ -45,6 +47,9 @@ public final class ChecksumOracle {
   private static final int CHUNK_SIZE = 52;
   private static final int BITS = 256;
 
+  private static final int VERSION = 16;
+  private static final int FLAGS = 56;
+  private static final int CONVERTING = 4;
   private static final int CRC = 20;
   private static final int ARRAY = 24;
   private static final int INDEX = 40;
@@ -56,13 +61,18 @@ public final class ChecksumOracle {
   /**
    * A block that was read from a disk.
    *
-   * @param checksum the checksum of the block, treating the block as array data
+   * @param crc32c the CRC-32C value of the block, treating the block as array data
+   * @param combined its combined value
    * @param magic the block's first line, if the block has a valid CRC in the format of the checksum
    *     area
    */
-  private record Block(ByteBuffer bytes, int checksum, String magic) {}
+  private record Block(ByteBuffer bytes, int crc32c, int combined, String magic) {
+    boolean has(int value, boolean mayCombine, boolean mustCombine) {
+      return value == combined ? mayCombine || value == crc32c : value == crc32c && !mustCombine;
+    }
+  }
 
-  private record Layout(int blocks, long label, int slots, int valuesPerPage) {
+  private record Layout(int blocks, long label, int slots, int valuesPerPage, boolean isConverted) {
     int pages() {
       return Math.ceilDiv(blocks, valuesPerPage);
     }
@@ -75,6 +85,8 @@ public final class ChecksumOracle {
       return marksOffset(slots) + (long) index * BLOCK;
     }
   }
+
+  private static final int CRC32_OF_ZEROES = 0xc71c0011;
 
   private final Map<String, Map<Long, Block>> cache = new HashMap<>();
 
@@ -103,15 +115,18 @@ public final class ChecksumOracle {
    * @param isBadBlock returns whether a disk's bad-block log marks any part of a block
    */
   public void check(List<SimDisk> inSync, BiPredicate<SimDisk, Integer> isBadBlock) {
-    int[] checksums = validChecksums(inSync);
+    var mayCombine = new BitSet();
+    int[] checksums = validChecksums(inSync, mayCombine);
+    boolean isConverted = layout(inSync).filter(Layout::isConverted).isPresent();
     for (SimDisk disk : inSync) {
       long data = dataStart(disk);
       for (int block = 0; block < checksums.length; block++) {
         if (checksums[block] != 0
-            && checksums[block] != read(disk, data + (long) block * BLOCK).checksum
+            && !read(disk, data + (long) block * BLOCK)
+                .has(checksums[block], mayCombine.get(block), isConverted)
             && !isBadBlock.test(disk, block)) {
           throw new AssertionError(
-              "I13: among %s a checksum is valid for block %d, but %s holds different data"
+              "I13: among %s a checksum is valid for block %d, but %s holds different data, or the checksum has the wrong kind"
                   .formatted(inSync, block, disk));
         }
       }
@@ -120,13 +135,13 @@ public final class ChecksumOracle {
 
   /** Returns whether the members have checksums, and every block has a valid checksum. */
   public boolean isCovered(List<SimDisk> inSync) {
-    int[] checksums = validChecksums(inSync);
+    int[] checksums = validChecksums(inSync, new BitSet());
     return checksums.length > 0 && Arrays.stream(checksums).allMatch(checksum -> checksum != 0);
   }
 
   /** Returns whether the first {@code blocks} blocks of the array all have valid checksums. */
   public boolean isCovered(List<SimDisk> inSync, int blocks) {
-    return Arrays.stream(Arrays.copyOf(validChecksums(inSync), blocks))
+    return Arrays.stream(Arrays.copyOf(validChecksums(inSync, new BitSet()), blocks))
         .allMatch(checksum -> checksum != 0);
   }
 
@@ -144,8 +159,10 @@ public final class ChecksumOracle {
   /**
    * Returns the valid checksum of each block, or 0 for a block without a valid checksum. The result
    * is empty if the array has no checksums.
+   *
+   * @param mayCombine receives the blocks whose pages have version 2
    */
-  private int[] validChecksums(List<SimDisk> inSync) {
+  private int[] validChecksums(List<SimDisk> inSync, BitSet mayCombine) {
     Layout layout = layout(inSync).orElse(null);
     if (layout == null) {
       return new int[0];
@@ -159,6 +176,7 @@ public final class ChecksumOracle {
       Optional<ByteBuffer> newest = newestPageCopy(inSync, layout, page);
       int first = page * layout.valuesPerPage;
       int end = Math.min(layout.blocks, first + layout.valuesPerPage);
+      mayCombine.set(first, end, newest.isPresent() && newest.get().getInt(VERSION) == 2);
       for (int block = first; newest.isPresent() && block < end; block++) {
         checksums[block] =
             dirty.get(block) ? 0 : newest.get().getInt(CONTENT + 4 * (block - first));
@@ -181,7 +199,11 @@ public final class ChecksumOracle {
     ByteBuffer label = labels.getFirst();
     var layout =
         new Layout(
-            (int) (bytes / BLOCK), offset, label.getInt(NUMBER), label.getInt(VALUES_PER_PAGE));
+            (int) (bytes / BLOCK),
+            offset,
+            label.getInt(NUMBER),
+            label.getInt(VALUES_PER_PAGE),
+            label.getInt(VERSION) == 2 && (label.getInt(FLAGS) & CONVERTING) == 0);
     Invariant.check(layout.pages() <= MARKS_PER_BLOCK, "too many pages for a simulation");
     return Optional.of(layout);
   }
@@ -263,11 +285,15 @@ public final class ChecksumOracle {
   private static Block decode(byte[] content) {
     ByteBuffer bytes = ByteBuffer.wrap(content).order(ByteOrder.LITTLE_ENDIAN);
     int checksum = crc(content);
+    var crc32 = new CRC32();
+    crc32.update(content);
+    int combined = checksum ^ (int) crc32.getValue() ^ CRC32_OF_ZEROES;
     int stored = bytes.getInt(CRC);
     boolean isValid = crc(bytes.putInt(CRC, 0).array()) == stored;
     return new Block(
         bytes.putInt(CRC, stored),
         checksum == 0 ? 1 : checksum,
+        combined == 0 ? 1 : combined,
         isValid ? new String(content, 0, 16, US_ASCII) : "");
   }
 

@@ -7,6 +7,7 @@ import io.mirrorctl.core.array.Checksums;
 import io.mirrorctl.core.array.Mismatch;
 import io.mirrorctl.core.array.Scrubbing;
 import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.BackgroundTasks;
 import io.mirrorctl.core.env.Invariant;
 import io.mirrorctl.core.format.ChecksumArea;
@@ -69,10 +70,13 @@ final class ChecksumInvariantChecker {
   }
 
   /** Reduces the checksum page size of a new array, so that the array has several pages. */
-  static void prepare(SimDisk member, UUID array) {
+  static void prepare(SimDisk member, UUID array, SimulationProfile profile) {
+    ChecksumKind kind =
+        profile.faults().contains(SimulatedFaultType.CONVERT_CHECKSUMS)
+            ? ChecksumKind.CRC32C
+            : ChecksumKind.UNDECIDED;
     ByteBuffer label = ByteBuffer.allocate(BLOCK_BYTES);
-    ChecksumCodec.encodeLabel(
-        label, array, new ChecksumCodec.Label(AREA, false, ChecksumKind.UNDECIDED));
+    ChecksumCodec.encodeLabel(label, array, new ChecksumCodec.Label(AREA, false, kind));
     member.corrupt(SimulatedCluster.DATA_OFFSET + AREA.arrayBytes(), label.array());
   }
 
@@ -140,6 +144,16 @@ final class ChecksumInvariantChecker {
   void startRepairingCheck(ClusterArray array) throws IOException {
     BackgroundTasks.onSuccess(
         array.sync().scrub(new Scrubbing.Correction.Mend()), this::onScrubReport);
+  }
+
+  /** Converts the checksums to the combined kind. Runs on a thread of the node. */
+  void convert(ClusterArray array) throws IOException {
+    var conversion = array.array().checksums().beginConversion();
+    ScrubReport report = Await.join(array.sync().scrub(new Scrubbing.Correction.Mend()));
+    onScrubReport(report);
+    if (report.complete()) {
+      conversion.finish();
+    }
   }
 
   private void onScrubReport(ScrubReport report) {

@@ -351,7 +351,8 @@ final class SimulatedCluster {
             simulation.node("operator").threadedEnv());
     creation.write();
     if (checksums.isPresent()) {
-      storage.forEach(member -> ChecksumInvariantChecker.prepare(member, creation.setUuid()));
+      storage.forEach(
+          member -> ChecksumInvariantChecker.prepare(member, creation.setUuid(), profile));
     }
     disks.forEach(SimulatedCluster::shortenSweepInterval);
     int nodes = 2 + simulation.random().nextInt(3);

@@ -77,6 +77,8 @@ enum SimulatedFaultType {
   TOGGLE_CHECKSUMS,
   /** An operator grows an array with checksums. */
   MOVE_CHECKSUMS,
+  /** An operator converts the checksums, which start as CRC-32C in a profile with this fault. */
+  CONVERT_CHECKSUMS,
   /** An operator immediately re-adds the faulty members. */
   RE_ADD,
   /** An operator adds a disk. */

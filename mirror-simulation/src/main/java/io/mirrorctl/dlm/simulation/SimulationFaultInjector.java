@@ -123,6 +123,8 @@ final class SimulationFaultInjector {
       }
       case TOGGLE_CHECKSUMS ->
           runCommand(host, "grow --checksums", ChecksumInvariantChecker::toggle);
+      case CONVERT_CHECKSUMS ->
+          runCommand(host, "check --convert", cluster.checksums().orElseThrow()::convert);
       case MOVE_CHECKSUMS -> runCommand(host, "grow", cluster.checksums().orElseThrow()::grow);
       case CORRUPT_CHECKSUM_PAGE ->
           cluster.checksums().orElseThrow().corruptPage(pickRandom(cluster.disks()));

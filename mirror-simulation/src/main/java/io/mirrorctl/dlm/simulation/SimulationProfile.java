@@ -539,7 +539,21 @@ public record SimulationProfile(
                       LOST_DISK,
                       LOST_PATH,
                       HANGING_DISK,
-                      KILL)));
+                      KILL)),
+          // The checksums are converted while a node writes, nodes die and members fail.
+          SOLE_WRITER
+              .named("checksums-conversion")
+              .with(
+                  ImmutableList.of(
+                      CONVERT_CHECKSUMS,
+                      CONVERT_CHECKSUMS,
+                      CONVERT_CHECKSUMS,
+                      REPAIRING_CHECK,
+                      KILL,
+                      STOP_ARRAY,
+                      POWER_CUT,
+                      FAIL_MEMBER))
+              .at(TriggerPoint.WRITE, TriggerPoint.CHANGE));
 
   /**
    * All profiles. Each scenario appears twice: with a thread per request, and with batched

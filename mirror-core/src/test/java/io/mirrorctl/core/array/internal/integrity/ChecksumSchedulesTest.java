@@ -40,6 +40,7 @@ import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.checksum.BlockChecksums;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.format.ChecksumArea;
+import io.mirrorctl.core.format.ChecksumKind;
 import io.mirrorctl.core.simulation.ChecksumOracle;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.core.simulation.SimFault;
@@ -94,7 +95,8 @@ class ChecksumSchedulesTest {
   @Test
   void aSweepKeepsTheBitOfAWriteWhoseChecksumIsNotYetRecorded() throws IOException {
     try (MirrorArray array = assemble(disks)) {
-      BlockChecksums values = BlockChecksums.of(0, ByteBuffer.wrap(content(1)));
+      BlockChecksums values =
+          BlockChecksums.of(ChecksumKind.COMBINED, 0, ByteBuffer.wrap(content(1)));
       Runnable lateNote =
           () -> {
             try {

@@ -79,7 +79,11 @@ class PartialBlocksTest {
     Page page = storage.readPages(0, 1).getFirst().newest();
     storage.writePages(
         0,
-        List.of(new Page(page.number() + 1, ImmutableIntArray.of(page.value(0), 0, page.value(2)))),
+        List.of(
+            new Page(
+                page.number() + 1,
+                ImmutableIntArray.of(page.value(0), 0, page.value(2)),
+                page.combined())),
         _ -> true);
     store(array);
     assertThat(coveredBlocks()).isEqualTo(BLOCKS - 1);

@@ -47,7 +47,7 @@ class PlantedVolumeEngineBugsTest {
             PlantedBug.of(
                 "zero4: a takeover does not restore the label that a grow has zeroed",
                 INTEGRITY + "ArrayChecksumManager",
-                "active.storage().writeLabel(Optional.of(new Label(active.area(), verifiesAll()))); active.coverage().rescan();",
+                "writeLabel(active, active.table().kind()); active.coverage().rescan();",
                 "active.coverage().rescan();"),
             "ZeroedGrowTest#aDeathAtAnyWriteLeavesZeroesAndChecksums",
             "no checksum label"),
