@@ -77,9 +77,10 @@ class ApiCompatibilityIT {
   @TempDir Path directory;
 
   @Tag("slow")
-  @Test
-  void theApiOfTheLatestReleaseIsSourceAndBinaryCompatible() throws IOException {
-    ReleasedProgram release = ReleasedProgram.of(FOURTH);
+  @ParameterizedTest
+  @ValueSource(strings = {FOURTH, ReleasedProgram.FIFTH})
+  void theApiOfTheLatestReleaseIsSourceAndBinaryCompatible(String commit) throws IOException {
+    ReleasedProgram release = ReleasedProgram.of(commit);
     Predicate<String> isDeclared = ApiSurface.declaredIn(release.sources());
 
     assertThat(ApiSurface.of(release.classes(), isDeclared, ApiCompatibilityIT::isWiring))

@@ -22,6 +22,7 @@ final class ReleasedProgram {
   static final String SECOND = "4555285a";
   static final String THIRD = "b1511707";
   static final String FOURTH = "656317ae";
+  static final String FIFTH = "6dba48819";
 
   private static final Path CHECKOUT = Path.of("..").toAbsolutePath().normalize();
 

@@ -105,7 +105,7 @@ class ChecksumCodecTest {
     }
     assertThat(
             ChecksumCodec.decodePage(
-                literalBlock("MirrorSumsValue\n", b -> b.putInt(16, 2)), ARRAY, 0))
+                literalBlock("MirrorSumsValue\n", b -> b.putInt(16, 3)), ARRAY, 0))
         .isEmpty();
   }
 

@@ -25,5 +25,17 @@ final class PlantedChecksumBugs {
               "the oldest checksum page is used, so a disk that lost writes is trusted",
               "core/array/internal/integrity/ChecksumStorage",
               ".max(Comparator.comparingLong(Page::number))",
-              ".min(Comparator.comparingLong(Page::number))"));
+              ".min(Comparator.comparingLong(Page::number))"),
+          bug(
+              "C24",
+              "other nodes keep producing CRC-32C values after a conversion",
+              "core/array/internal/integrity/ArrayChecksumManager",
+              "label.ifPresent(one -> subsystem.orElseThrow().soleWriter().advanceKind(one.kind()));",
+              ""),
+          bug(
+              "C25",
+              "combined values are stored in a page that earlier releases read",
+              "core/checksum/ChecksumTable",
+              "boolean combined = kind.combines() ||",
+              "boolean combined ="));
 }

@@ -92,6 +92,14 @@ interface IntegrityRequests {
     }
   }
 
+  /** Checks and mends a whole array like {@link Check}, and converts its checksums. */
+  @JsonTypeName("convert-checksums")
+  record ConvertChecksums(String array) implements NodeRequest<ConsistencyCheckResult> {
+    public ConvertChecksums {
+      ArrayNameValidator.check(array);
+    }
+  }
+
   /**
    * Queries the damage that is recorded for an array.
    *

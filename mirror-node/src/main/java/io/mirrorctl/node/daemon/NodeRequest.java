@@ -44,6 +44,7 @@ public sealed interface NodeRequest<A>
         MemberRequests.Fail,
         IntegrityRequests.Scrub,
         IntegrityRequests.Check,
+        IntegrityRequests.ConvertChecksums,
         IntegrityRequests.Damage,
         IntegrityRequests.Sync,
         ClusterRequests.Regroup,

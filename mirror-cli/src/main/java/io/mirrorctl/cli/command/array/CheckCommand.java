@@ -49,7 +49,7 @@ public final class CheckCommand extends NodeSubcommand {
   @Option(
       names = "--all",
       description =
-          "Check all running, writable arrays of the node, one after another. A shared array is checked only on the node that holds its lowest active slot.")
+          "Check all running, writable arrays of the node, one after another. Without --convert, a shared array is checked only on the node that holds its lowest active slot.")
   private boolean all;
 
   @Option(
@@ -64,6 +64,12 @@ public final class CheckCommand extends NodeSubcommand {
       names = "--restart",
       description = "Start at the beginning, even if the last check was interrupted.")
   private boolean restart;
+
+  @Option(
+      names = "--convert",
+      description =
+          "Also convert CRC-32C checksums to the combined kind, which release 0.5 and earlier cannot use. This implies --mend and --restart.")
+  private boolean convert;
 
   @Option(
       names = "--list",
@@ -83,8 +89,9 @@ public final class CheckCommand extends NodeSubcommand {
     if (all == name.isPresent()) {
       throw usage("specify either the NAME of an array or --all");
     }
-    if ((list || acknowledge) && (all || mend || restart)) {
-      throw usage("--list and --acknowledge cannot be combined with --all, --mend or --restart");
+    if ((list || acknowledge) && (all || mend || restart || convert)) {
+      throw usage(
+          "--list and --acknowledge cannot be combined with --all, --mend, --restart or --convert");
     }
     if (all) {
       return test.run(this::checkAll, console);
@@ -140,11 +147,14 @@ public final class CheckCommand extends NodeSubcommand {
     if (detail.readOnly()) {
       return Optional.of("it is read-only");
     }
+    if (convert && detail.checksums().isEmpty()) {
+      return Optional.of("it has no checksums");
+    }
     // A node knows the dirty chunks of its own slot only.
     return detail.slots().stream()
         .filter(slot -> OfSlot.ACTIVE.matches(slot.state()))
         .min(Comparator.comparingInt(ArrayDetail.Slot::slot))
-        .filter(slot -> slot.dirtyChunks().isEmpty())
+        .filter(slot -> !convert && slot.dirtyChunks().isEmpty())
         .map(slot -> "node %s checks it".formatted(slot.node()));
   }
 
@@ -153,12 +163,22 @@ public final class CheckCommand extends NodeSubcommand {
     try (var interruptHandler = new ScrubInterruptHandler(node(), array)) {
       ConsistencyCheckResult result = request(console, array);
       output.accept(ScrubReportFormatter.of(console, array, result));
+      if (convert) {
+        console.note(
+            result.found().complete()
+                ? "the checksums of %s are converted"
+                : "the conversion of %s is incomplete; run the command again",
+            array);
+      }
       return interruptHandler.complete(exitCode(result));
     }
   }
 
   private ConsistencyCheckResult request(Console console, String array)
       throws IOException, InterruptedException {
+    if (convert) {
+      return sendWithProgress(console, new NodeRequest.ConvertChecksums(array));
+    }
     try {
       return sendWithProgress(console, new NodeRequest.Check(array, mend, restart));
     } catch (CommandException e) {

@@ -49,6 +49,18 @@ record DamageLogCommands(
     return new ConsistencyCheckResult(found, from * SectorRange.SECTOR_BYTES, report(array));
   }
 
+  ConsistencyCheckResult convert(
+      NodeRequest.ConvertChecksums request, ControlServer.Listener listener)
+      throws IOException, InterruptedException {
+    var conversion = arrays.find(request.array()).mirror().checksums().beginConversion();
+    ConsistencyCheckResult result =
+        check(new NodeRequest.Check(request.array(), true, true), listener);
+    if (result.found().complete()) {
+      conversion.finish();
+    }
+    return result;
+  }
+
   DamageReport damage(NodeRequest.Damage request) throws IOException {
     RunningArray array = arrays.find(request.array());
     if (request.acknowledge()) {

@@ -194,6 +194,7 @@ public final class NodeRequestDispatcher {
           detailWithoutConfigNotice(management.changeChecksums(r));
       case NodeRequest.Scrub r -> syncWaits.scrub(r, listener);
       case NodeRequest.Check r -> damage.check(r, listener);
+      case NodeRequest.ConvertChecksums r -> damage.convert(r, listener);
       case NodeRequest.Damage r -> damage.damage(r);
       case NodeRequest.Sync r -> sync(r);
       case NodeRequest.Wait r -> detail(syncWaits.await(r, listener));

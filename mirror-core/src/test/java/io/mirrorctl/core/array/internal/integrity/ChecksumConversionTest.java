@@ -84,6 +84,10 @@ class ChecksumConversionTest {
     disks.get(disk).corrupt(offsetOf(block), SealedBlocks.of(-1));
   }
 
+  private void erase(int disk, int block) {
+    disks.get(disk).corrupt(offsetOf(block), new byte[512]);
+  }
+
   private void assertIntact(int disk, int block) {
     assertThat(
             Arrays.mismatch(disks.get(disk).peek(offsetOf(block), BLOCK), SealedBlocks.of(block)))
@@ -128,7 +132,7 @@ class ChecksumConversionTest {
   void twoDifferentMatchingCopiesRepairNothing() throws IOException {
     create(3);
     makeStale(0, 5);
-    ChecksumRig.rot(disks.get(2), 5, 1);
+    erase(2, 5);
     try (MirrorArray array = start()) {
       List<Mismatch> found = mend(array);
 
@@ -186,9 +190,9 @@ class ChecksumConversionTest {
   /** Converts an array in which block 0 is damaged on both disks, and block 20 on one. */
   private List<List<SimDisk.Snapshot>> statesDuringAConversion() throws IOException {
     create(2);
-    ChecksumRig.rot(disks.getFirst(), 0, 1);
-    ChecksumRig.rot(disks.getLast(), 0, 1);
-    ChecksumRig.rot(disks.getFirst(), 20, 1);
+    erase(0, 0);
+    erase(1, 0);
+    erase(0, 20);
     List<List<SimDisk.Snapshot>> states = new CopyOnWriteArrayList<>();
     Runnable save = () -> states.add(disks.stream().map(SimDisk::snapshot).toList());
     try (MirrorArray array = start()) {

@@ -40,6 +40,24 @@ class PlantedChecksumBugsTest {
     return Stream.of(
         new BugCase(
             bug(
+                "C26",
+                "a conversion gives a damaged block a valid checksum",
+                "array/internal/integrity/BackgroundChecksumUpdater",
+                "&& !wrong.contains(block)",
+                ""),
+            "internal.integrity.ChecksumConversionTest#aConversionMayBeInterruptedBeforeEachWrite",
+            "unresolved blocks"),
+        new BugCase(
+            bug(
+                "C27",
+                "one of two different matching copies counts as proven",
+                "array/internal/integrity/RepairSourceSelector",
+                ".distinct().count() > 1",
+                ".count() < 0"),
+            "internal.integrity.ChecksumConversionTest#twoDifferentMatchingCopiesRepairNothing",
+            "first wrong byte"),
+        new BugCase(
+            bug(
                 "C1",
                 "checksum marks are written after the flush instead of before it",
                 "array/internal/metadata/BitmapSlotStorage",
