@@ -170,6 +170,7 @@ class SoleWriterIT {
   void aNodeOfAnEarlierReleaseJoinsAndWritesImmediately() throws Exception {
     List<String> released = ReleasedProgram.of(ReleasedProgram.FOURTH).command();
     startServers("16M");
+    assertThat(startNode(released, "n2").terminate()).isZero(); // This selects CRC-32C checksums.
     NodeProcess node = startNode(Jvm.mirrorctl(), "n1");
     var _ = awaitChecksums(node);
     try (NbdDevice client = connect(node)) {

@@ -85,6 +85,9 @@ class StoredStateIT {
     Path b = disk("m/b");
     Path replacement = disk("elsewhere/c");
     tool(writer, "create", "m", a, b, "--checksums", "--assume-clean").run();
+    if (writer != Build.RELEASED) {
+      ChecksumArrays.useCrc32c(a, b);
+    }
     Object[] options = {"--assemble", MemberFiles.assemble("m", List.of(a, b))};
     List<Path> others = MemberFiles.create(16 << 20, disk("r/d"), disk("r/e"));
 

@@ -13,8 +13,6 @@ import io.mirrorctl.core.format.MdUuid;
 import io.mirrorctl.core.pool.MountedImage;
 import io.mirrorctl.core.pool.PoolMarker;
 import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
-import io.mirrorctl.nbd.server.NbdServerConfig;
-import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.node.MirrorNode;
 import io.mirrorctl.node.cluster.ClusterConfig;
 import io.mirrorctl.node.daemon.NodeConfig;
@@ -24,7 +22,6 @@ import io.mirrorctl.node.daemon.ScanConfig;
 import io.mirrorctl.node.daemon.SnapshotDetail;
 import io.mirrorctl.node.daemon.VolumeChange;
 import io.mirrorctl.node.daemon.VolumeConfig;
-import io.mirrorctl.node.daemon.process.PoolServer;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.nio.file.Files;
@@ -208,16 +205,10 @@ class VolumesIT {
     UUID pool =
         PoolMarker.adopt(files, Optional.of("c"), OptionalDouble.empty(), Env.system()).uuid();
     Path socket = directory.resolve("pool.sock");
-    var server =
-        new PoolServer.Config(
-            files,
-            pool,
-            "a",
-            NbdServerConfig.on(new Endpoint.Unix(socket)),
-            Optional.empty(),
-            Optional.empty());
+    // With this server, volumes get checksums that the earlier node can use.
+    List<String> server = ReleasedProgram.of(ReleasedProgram.FIFTH).command();
     try (EmbeddedZooKeeper zookeeper = SharedArrayNodes.zookeeper(directory.resolve("zk"));
-        var _ = PoolServer.start(server, Env.system());
+        var _ = DiskServerProcess.startWith(server, files, "--name=a", "--nbd=unix:" + socket);
         MirrorNode node =
             MirrorNode.start(
                 NodeConfig.of(ClusterConfig.of("c", "n1", zookeeper.connectString()))
