@@ -190,7 +190,9 @@ public final class SnapshotReader implements ImageSource, AutoCloseable {
       }
     }
     if (comparesCopies) {
-      order.stream().skip(1).forEach(copy -> rejectAmbiguous(copy, piece, expected));
+      order.stream()
+          .skip(unreadable.isEmpty() ? 1 : 0)
+          .forEach(copy -> rejectAmbiguous(copy, piece, expected));
     }
     return piece;
   }
@@ -199,11 +201,12 @@ public final class SnapshotReader implements ImageSource, AutoCloseable {
   private void rejectAmbiguous(SnapshotCopy copy, Piece piece, BlockChecksums expected) {
     var other = new Piece(piece.offset(), buffers.acquire(piece.data().remaining()), new BitSet());
     try {
-      int blocks =
-          copy.read(other.offset(), other.data()) ? other.data().remaining() / BLOCK_BYTES : 0;
-      for (int index = 0; index < blocks; index++) {
+      boolean isRead = copy.read(other.offset(), other.data());
+      for (int index = 0; index < other.data().remaining() / BLOCK_BYTES; index++) {
         long block = piece.offset() / BLOCK_BYTES + index;
-        if (!other.block(index).equals(piece.block(index))
+        if ((isRead || copy.read(block * BLOCK_BYTES, other.block(index)))
+            && !piece.missing().get(index)
+            && !other.block(index).equals(piece.block(index))
             && ChecksumFunction.matches(expected.get(block), other.block(index))) {
           piece.missing().set(index);
           copy.report(

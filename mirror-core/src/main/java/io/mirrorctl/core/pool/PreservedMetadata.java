@@ -62,7 +62,7 @@ final class PreservedMetadata {
   /** The pages that describe only zeroes. A sparse volume has many, so they are not copied. */
   private final BitSet zeroPages = new BitSet();
 
-  private boolean hasCombinedPage;
+  private final BitSet combinedPages = new BitSet();
 
   PreservedMetadata(Geometry geometry, BlockDevice scratch) {
     this.geometry = geometry;
@@ -100,7 +100,7 @@ final class PreservedMetadata {
 
   private boolean describesZeroes(int page, ByteBuffer block) {
     ChecksumCodec.Page values = decode(page, block);
-    hasCombinedPage |= values.combined();
+    combinedPages.set(page, values.combined());
     int count = area.valueCount(page);
     for (int i = 0; i < count; i++) {
       if (values.value(i) != ManifestLayout.ZERO_BLOCK) {
@@ -171,8 +171,12 @@ final class PreservedMetadata {
 
     /** Returns the kind of the checksums, which the pages show even if the label is damaged. */
     ChecksumKind kind() throws IOException {
-      ChecksumKind ofPages = hasCombinedPage ? ChecksumKind.CONVERTING : ChecksumKind.CRC32C;
-      return label().map(label -> label.kind().atLeast(ofPages)).orElse(ofPages);
+      Optional<ChecksumKind> labelled = label().map(ChecksumCodec.Label::kind);
+      ChecksumKind ofPages =
+          combinedPages.stream().anyMatch(page -> labelled.isEmpty() || !marked.get(page))
+              ? ChecksumKind.CONVERTING
+              : ChecksumKind.CRC32C;
+      return labelled.map(ofPages::atLeast).orElse(ofPages);
     }
 
     private void addBits(BitmapSlotImage slot) {

@@ -19,7 +19,6 @@ import java.util.List;
 import java.util.Locale;
 import java.util.Optional;
 import java.util.stream.Stream;
-import java.util.zip.CRC32C;
 
 /**
  * Builds the reports about a running array for {@code detail}, {@code status} and the status page.
@@ -78,6 +77,7 @@ public final class ArrayStatusReportBuilder {
                     .mirror()
                     .checksums()
                     .kind()
+                    .filter(_ -> !status.readOnly())
                     .flatMap(kind -> checksumNotice(array.name(), kind))
                     .stream(),
                 configNotice.stream(),

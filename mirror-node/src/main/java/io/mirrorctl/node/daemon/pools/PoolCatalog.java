@@ -216,6 +216,12 @@ public final class PoolCatalog implements AutoCloseable {
     Set<String> names = new TreeSet<>();
     if (registry.isPresent()) {
       registry.get().nodesWithoutCombinedChecksums().forEach(node -> names.add("node " + node));
+      awaitQueries(
+          probes.values().stream()
+              .filter(
+                  probe -> probe.result().status().isEmpty() && probe.result().failure().isEmpty())
+              .toList(),
+          REFRESH_WAIT);
     }
     probes.forEach((key, probe) -> {
       if (probe.isEarlierRelease() && !ejected.contains(key.node())) {

@@ -23,6 +23,7 @@ import java.time.Duration;
 import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.HashSet;
+import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
@@ -166,13 +167,17 @@ final class PoolRegistry {
     ClusterNode self = membership.node();
     // The incarnation that must have written a node's record; an earlier one implies a downgrade.
     Map<String, Long> latest = new HashMap<>();
-    for (ClusterMembers.Member member : members()) {
+    // As in nodes(), no node can move between the lists unnoticed.
+    Set<ClusterMembers.Member> members = new LinkedHashSet<>(members());
+    expectedBack().forEach(node -> latest.put(node.name(), 0L));
+    members.addAll(members());
+    for (ClusterMembers.Member member : members) {
+      latest.remove(member.name());
       var incarnation = new Incarnation(member.number(), member.incarnation());
       if (!await(ClusterRoster.supportsCombinedChecksums(self.membership().store(), incarnation))) {
         latest.put(member.name(), member.incarnation());
       }
     }
-    expectedBack().forEach(node -> latest.putIfAbsent(node.name(), 0L));
     for (Entry entry : latest.isEmpty() ? List.<Entry>of() : read().entries()) {
       latest.computeIfPresent(entry.node, (_, known) -> Math.max(known, entry.incarnation));
     }

@@ -40,6 +40,7 @@ import java.util.Optional;
 import java.util.OptionalInt;
 import java.util.Set;
 import java.util.UUID;
+import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.Consumer;
 import java.util.stream.IntStream;
 
@@ -80,6 +81,10 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
   private final DamageLog damage;
   private final MemberCopyReconciler reconciler;
   private final BackgroundChecksumUpdater updater;
+
+  /** Keeps a takeover from overwriting the label of a conversion. Local threads share the token. */
+  private final ReentrantLock labelLock = new ReentrantLock();
+
   private volatile Optional<ChecksumSubsystem> subsystem = Optional.empty();
   private volatile Verify verify = Verify.CACHED;
 
@@ -316,7 +321,7 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
                   .storage()
                   .writeLabel(
                       Optional.of(
-                          new Label(active.area(), reads == Verify.ALL, active.table().kind())));
+                          new Label(active.area(), reads == Verify.ALL, latestKind(active))));
               verify = reads;
               if (cluster.isShared()) {
                 members.change(set -> set); // The other nodes read the label during a change.
@@ -404,13 +409,22 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
 
   /** Durably writes the label with at least the given kind, and then adopts that kind. */
   void writeLabel(ChecksumSubsystem active, ChecksumKind next) throws IOException {
-    ChecksumKind latest = active.table().kind().atLeast(next);
-    if (latest != ChecksumKind.COMBINED && cluster.isShared()) {
-      // A node may have died before it could announce a later kind.
-      latest = findLabel().map(Label::kind).map(latest::atLeast).orElse(latest);
+    labelLock.lock();
+    try {
+      ChecksumKind latest = latestKind(active).atLeast(next);
+      active.storage().writeLabel(Optional.of(new Label(active.area(), verifiesAll(), latest)));
+      active.soleWriter().advanceKind(latest);
+    } finally {
+      labelLock.unlock();
     }
-    active.storage().writeLabel(Optional.of(new Label(active.area(), verifiesAll(), latest)));
-    active.soleWriter().advanceKind(latest);
+  }
+
+  /** Consults the label too, because a node may have died before it could announce a later kind. */
+  private ChecksumKind latestKind(ChecksumSubsystem active) {
+    ChecksumKind own = active.table().kind();
+    return own == ChecksumKind.COMBINED || !cluster.isShared()
+        ? own
+        : findLabel().map(label -> label.kind().atLeast(own)).orElse(own);
   }
 
   /** Implements {@link Checksums#beginConversion}. */
@@ -510,7 +524,7 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
             writes,
             uuid,
             cluster.slot(),
-            new Label(next, verifiesAll(), active.table().kind()));
+            new Label(next, verifiesAll(), latestKind(active)));
     active.writer().setFrozen(true);
     try (Closeable _ = () -> restoreErasedArea(active, before)) {
       move.copyPages();
