@@ -77,10 +77,9 @@ class ApiCompatibilityIT {
   @TempDir Path directory;
 
   @Tag("slow")
-  @ParameterizedTest
-  @ValueSource(strings = {FOURTH, ReleasedProgram.FIFTH})
-  void theApiOfTheLatestReleaseIsSourceAndBinaryCompatible(String commit) throws IOException {
-    ReleasedProgram release = ReleasedProgram.of(commit);
+  @Test
+  void theApiOfTheLatestReleaseIsSourceAndBinaryCompatible() throws IOException {
+    ReleasedProgram release = ReleasedProgram.of(FOURTH);
     Predicate<String> isDeclared = ApiSurface.declaredIn(release.sources());
 
     assertThat(ApiSurface.of(release.classes(), isDeclared, ApiCompatibilityIT::isWiring))

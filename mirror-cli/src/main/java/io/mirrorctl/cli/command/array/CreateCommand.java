@@ -7,6 +7,7 @@ import static java.util.Objects.requireNonNullElse;
 
 import com.google.common.collect.ImmutableSortedSet;
 import io.mirrorctl.cli.command.base.DiskSubcommand;
+import io.mirrorctl.cli.command.base.SizeConverters;
 import io.mirrorctl.cli.host.MdadmAutoAssemblyExclusion;
 import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.cli.output.Console;
@@ -124,6 +125,7 @@ public final class CreateCommand extends DiskSubcommand {
 
   @Option(
       names = "--sector-size",
+      converter = SizeConverters.SectorBytes.class,
       paramLabel = "N",
       description =
           "The sector size of a volume: 512 or 4096. Default: 512, unless a chosen pool is on a"
@@ -171,6 +173,7 @@ public final class CreateCommand extends DiskSubcommand {
 
   @Option(
       names = "--logical-block-size",
+      converter = SizeConverters.SectorBytes.class,
       paramLabel = "N",
       description =
           "Set the sector size to 512, 1024, 2048 or 4096 bytes, and record it for Linux"
