@@ -79,6 +79,15 @@ class ApiCompatibilityIT {
   @Tag("slow")
   @Test
   void theApiOfTheLatestReleaseIsSourceAndBinaryCompatible() throws IOException {
+    ReleasedProgram release = ReleasedProgram.of(ReleasedProgram.FIFTH);
+
+    assertThat(breaks(release.classes(), ApiSurface.declaredIn(release.sources()), CURRENT))
+        .isEmpty();
+  }
+
+  @Tag("slow")
+  @Test
+  void theApiOfTheFourthReleaseIsSourceAndBinaryCompatible() throws IOException {
     ReleasedProgram release = ReleasedProgram.of(FOURTH);
     Predicate<String> isDeclared = ApiSurface.declaredIn(release.sources());
 

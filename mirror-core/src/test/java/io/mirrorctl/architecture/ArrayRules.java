@@ -46,7 +46,7 @@ final class ArrayRules {
   private static final Pattern CONTRACT_TYPES =
       Pattern.compile(
           "(ArrayControl|ArrayEvent|ArrayException|ArrayOptions|ArrayStatus|ArrayWait"
-              + "|ClusterPort|MemberState|Mismatch|NextBitmap|PeerChecksumRequestHandler"
+              + "|ChecksumSupport|ClusterPort|MemberState|Mismatch|NextBitmap|PeerChecksumRequestHandler"
               + "|LateWriteImpact|LateWriteRange|SingleNodeCoordinator"
               + "|ReadPolicy|RefusedByPeerException|SearchTime|WritesInFlightException"
               + "|Patience|RefusedElsewhere|SnapshotHold|SoleWriterControl"

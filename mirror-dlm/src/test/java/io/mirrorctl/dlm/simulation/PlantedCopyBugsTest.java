@@ -19,8 +19,8 @@ class PlantedCopyBugsTest {
             PlantedBug.of(
                 "copy-unverified: a snapshot's blocks are not compared with its manifest",
                 "core/copy/SnapshotReader",
-                "found.get(block) == expected.get(block)",
-                "found.get(block) != BlockChecksums.NONE"),
+                "ChecksumFunction.matches(expected.get(block), piece.block(index))",
+                "expected.get(block) != BlockChecksums.NONE"),
             "the first wrong byte of the export"),
         Arguments.of(
             PlantedBug.of(
