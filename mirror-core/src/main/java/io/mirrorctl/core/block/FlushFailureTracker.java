@@ -62,8 +62,9 @@ final class FlushFailureTracker {
     }
     if (firstFailure != null) {
       throw new DeviceException(
-          firstFailure.failure(),
-          "an earlier flush of %s failed, and it is not known which writes were lost: reopen the disk"
+          // Callers treat a lack of space as harmless and temporary, which a lost write is not.
+          firstFailure.failure() == IoFailure.NO_SPACE ? IoFailure.OTHER : firstFailure.failure(),
+          "an earlier flush of %s failed, and it is not known which writes were lost; restart the disk server or the node that has it open"
               .formatted(name),
           firstFailure);
     }
