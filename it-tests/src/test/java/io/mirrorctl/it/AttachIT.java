@@ -3,9 +3,11 @@ package io.mirrorctl.it;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
+import io.mirrorctl.attach.XfsUuidCheck;
 import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.array.NewArray;
 import io.mirrorctl.core.block.HostPrerequisites;
+import io.mirrorctl.core.block.MountPoint;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.pool.MountedImage;
 import io.mirrorctl.node.MirrorNode;
@@ -160,6 +162,11 @@ class AttachIT {
       assertThatThrownBy(image::mount).isInstanceOf(IOException.class);
       mirrorctl("attach", "m", "--nbd", nbd, "--at", beside, "--mkfs", "xfs").run();
       assertThat(beside.resolve("report")).hasContent("kept");
+      assertThat(MountPoint.all())
+          .filteredOn(mount ->
+              mount.path().startsWith(directory) && XfsUuidCheck.isDisabledIn(mount.options()))
+          .extracting(MountPoint::path)
+          .containsExactly(beside);
       mirrorctl("detach", "m").run();
       mirrorctl("detach", "v").run();
     }

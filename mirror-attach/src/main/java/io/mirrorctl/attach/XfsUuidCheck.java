@@ -4,7 +4,6 @@ import com.google.common.base.Splitter;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.host.ExternalProgramRunner;
-import io.mirrorctl.node.host.ExternalProgramRunner.QueryTimeoutException;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -35,7 +34,7 @@ public final class XfsUuidCheck {
     return options.isEmpty() ? "nouuid" : options + ",nouuid";
   }
 
-  static boolean isDisabledIn(String options) {
+  public static boolean isDisabledIn(String options) {
     return Splitter.on(',').splitToList(options).contains("nouuid");
   }
 
@@ -89,13 +88,8 @@ public final class XfsUuidCheck {
 
   /** Returns the UUID of the file system on a device, or empty if it cannot be read. */
   private static Optional<String> uuidOf(Path device) throws IOException {
-    try {
-      ExternalProgramRunner.ExitResult found =
-          ExternalProgramRunner.query(
-              "blkid", "-p", "-s", "UUID", "-o", "value", device.toString());
-      return Optional.of(found.output()).filter(uuid -> found.status() == 0 && !uuid.isEmpty());
-    } catch (QueryTimeoutException e) {
-      return Optional.empty();
-    }
+    ExternalProgramRunner.ExitResult found =
+        ExternalProgramRunner.query("blkid", "-p", "-s", "UUID", "-o", "value", device.toString());
+    return Optional.of(found.output()).filter(uuid -> found.status() == 0 && !uuid.isEmpty());
   }
 }

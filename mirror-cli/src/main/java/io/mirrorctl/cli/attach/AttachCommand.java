@@ -7,6 +7,7 @@ import io.mirrorctl.attach.BlockDeviceBackend;
 import io.mirrorctl.attach.BlockDeviceBackendSelector;
 import io.mirrorctl.attach.FileSystemMounter;
 import io.mirrorctl.attach.SharedAttachOptions;
+import io.mirrorctl.attach.XfsUuidCheck;
 import io.mirrorctl.cli.command.base.DiskSubcommand;
 import io.mirrorctl.cli.command.base.DurationOptionParser;
 import io.mirrorctl.cli.command.config.NodeConfigFile;
@@ -183,8 +184,8 @@ public final class AttachCommand extends DiskSubcommand {
       return printAttached(array, directory, console);
     }
     if (plan.isPresent()) {
-      Optional<String> type = runTrial(array, directory, fileSystem, console);
-      boot.install(plan.get(), type, notes);
+      boolean isDuplicate = runTrial(array, directory, fileSystem, console);
+      boot.install(plan.get(), isDuplicate, notes);
     } else {
       checkAvailable(array, directory);
       var _ = attach(array, directory, fileSystem, false, console);
@@ -231,9 +232,9 @@ public final class AttachCommand extends DiskSubcommand {
    * system is mounted in a temporary directory, because systemd would start the services that the
    * real mount point wants, and they would then lose their files.
    *
-   * @return the type of the file system, if one was mounted
+   * @return whether the mount needed {@code nouuid}
    */
-  private Optional<String> runTrial(
+  private boolean runTrial(
       String array,
       Optional<Path> directory,
       Optional<BlankDeviceFormatter> fileSystem,
@@ -257,9 +258,9 @@ public final class AttachCommand extends DiskSubcommand {
    * Attaches the array, and formats and mounts it as requested.
    *
    * @param trial whether to detach it again
-   * @return the type of the file system, if one was mounted in the background
+   * @return whether it was mounted in the background with {@code nouuid}
    */
-  private Optional<String> attach(
+  private boolean attach(
       String array,
       Optional<Path> directory,
       Optional<BlankDeviceFormatter> fileSystem,
@@ -287,7 +288,7 @@ public final class AttachCommand extends DiskSubcommand {
     var starter = new AttachmentStarter(node(), notes, Env.system());
     if (foreground) {
       starter.startInForeground(request, console);
-      return Optional.empty();
+      return false;
     }
     starter.startInBackground(request);
     boolean keep = false;
@@ -305,8 +306,7 @@ public final class AttachCommand extends DiskSubcommand {
       keep = !trial;
       return MountPoint.all().stream()
           .filter(mount -> directory.equals(Optional.of(mount.path())))
-          .map(MountPoint::type)
-          .findFirst();
+          .anyMatch(mount -> XfsUuidCheck.isDisabledIn(mount.options()));
     } finally {
       if (!keep) {
         AttachmentStateRecord.find(array).orElseThrow().detach(false, notes, Env.system());

@@ -37,7 +37,7 @@ record SystemdMountConfig(HostSystem host, String array) {
   record Plan(Map<String, String> files, Optional<Path> directory) {
     private static final Pattern OPTIONS = Pattern.compile("(?md)(?<=^Options=).*");
 
-    /** Returns the plan for XFS, where a clone and its original may be mounted in any order. */
+    /** Returns the plan for an XFS clone, which then mounts before or after its original. */
     private Plan forXfs() {
       Map<String, String> changed = new LinkedHashMap<>(files);
       changed.replaceAll((_, text) ->
@@ -155,13 +155,13 @@ record SystemdMountConfig(HostSystem host, String array) {
   /**
    * Installs and starts the units. The array must not already have been attached manually.
    *
-   * @param type the type of the file system, if the plan mounts one
+   * @param isDuplicate whether the file system is XFS with the UUID of another attachment
    */
-  void install(Plan plan, Optional<String> type, Consumer<String> notes) throws IOException {
+  void install(Plan plan, boolean isDuplicate, Consumer<String> notes) throws IOException {
     if (!check(plan)) {
       plan.directory().ifPresent(directory -> protect(directory, notes));
     }
-    Plan adapted = type.equals(Optional.of(XfsUuidCheck.TYPE)) ? plan.forXfs() : plan;
+    Plan adapted = isDuplicate ? plan.forXfs() : plan;
     for (Map.Entry<String, String> file : adapted.files().entrySet()) {
       if (!host.read(file.getKey()).equals(Optional.of(file.getValue()))) {
         host.write(file.getKey(), file.getValue(), "rw-r--r--");

@@ -32,14 +32,14 @@ class SystemdMountConfigTest {
     var boot = new SystemdMountConfig(system.host, "vol");
     SystemdMountConfig.Plan plan =
         boot.plan(List.of("--nbd=h1:10809"), Optional.of(Path.of("/srv/a-b 5%ä")), "noatime");
-    boot.install(plan, Optional.of("ext4"), _ -> {});
+    boot.install(plan, false, _ -> {});
     assertThat(
             system
                 .host
                 .read("/etc/systemd/system/srv-a\\x2db\\x205\\x25\\xc3\\xa4.mount")
                 .orElseThrow())
         .contains("Where=/srv/a-b 5%%ä\n", "Options=_netdev,nofail,noatime\n");
-    boot.install(plan, Optional.of("ext4"), _ -> {});
+    boot.install(plan, false, _ -> {});
     assertThatThrownBy(() ->
             boot.check(boot.plan(List.of("--nbd=h1:10809"), Optional.of(Path.of("/other")), "")))
         .hasMessageContaining("detach vol --forget");
@@ -51,17 +51,17 @@ class SystemdMountConfigTest {
   }
 
   @Test
-  void theUnitFollowsTheTypeOfTheFileSystemAndTheCommandCanBeRepeated() throws IOException {
+  void onlyTheUnitOfACloneHasNouuidAndTheCommandCanBeRepeated() throws IOException {
     var system = new FakeSystemd(directory);
     var boot = new SystemdMountConfig(system.host, "vol");
     Path unit = system.host.path("/etc/systemd/system/data.mount");
     SystemdMountConfig.Plan plan = boot.plan(List.of(), Optional.of(Path.of("/data")), "x-a=$1");
 
-    boot.install(plan, Optional.of("xfs"), _ -> {});
+    boot.install(plan, true, _ -> {});
     assertThat(Files.readAllLines(unit)).contains("Options=_netdev,nofail,x-a=$1,nouuid");
     assertThat(boot.check(plan)).isTrue();
 
-    boot.install(plan, Optional.of("ext4"), _ -> {});
+    boot.install(plan, false, _ -> {});
     assertThat(Files.readAllLines(unit)).contains("Options=_netdev,nofail,x-a=$1");
   }
 
@@ -82,8 +82,7 @@ class SystemdMountConfigTest {
     var boot = new SystemdMountConfig(system.host, "vol");
     Optional<Path> data = Optional.of(Path.of("/data"));
     system.host.write("/etc/systemd/system/data.mount", "[Mount]\n");
-    assertThatThrownBy(
-            () -> boot.install(boot.plan(List.of(), data, ""), Optional.of("ext4"), _ -> {}))
+    assertThatThrownBy(() -> boot.install(boot.plan(List.of(), data, ""), false, _ -> {}))
         .hasMessageContaining("not overwritten");
     boot.remove(_ -> {});
     assertThat(system.files().values()).containsExactly("[Mount]\n");

@@ -22,8 +22,10 @@ import java.util.regex.Pattern;
  * @param device the device numbers, as {@code major:minor}
  * @param type the type of the file system
  * @param source the source of the mount
+ * @param options the options of the file system, separated by commas
  */
-public record MountPoint(int id, int parent, Path path, String device, String type, String source) {
+public record MountPoint(
+    int id, int parent, Path path, String device, String type, String source, String options) {
   /** The mount table of this process. */
   public static final Path OWN_TABLE = Path.of("/proc/self/mountinfo");
 
@@ -56,7 +58,8 @@ public record MountPoint(int id, int parent, Path path, String device, String ty
         path(fields[4]),
         fields[2],
         afterSeparator[0],
-        new String(unescape(afterSeparator[1]), UTF_8));
+        new String(unescape(afterSeparator[1]), UTF_8),
+        afterSeparator.length > 2 ? afterSeparator[2] : "");
   }
 
   /**
