@@ -70,10 +70,6 @@ record CompressedImage(RawFile file, FileFormat format, SourceFiles files) {
           if (offset > 0) {
             store(copy, offset - MAX_PIECE_BYTES, previous);
           }
-          String warning = output.decoder.messages();
-          if (!warning.isEmpty()) {
-            listener.note("%s: %s".formatted(file.name(), warning));
-          }
           return resize(copy, offset + length);
         }
         ByteBuffer free = previous;
@@ -190,19 +186,32 @@ record CompressedImage(RawFile file, FileFormat format, SourceFiles files) {
         throw new InterruptedIOException("the import was interrupted");
       }
       int length = decoder.process().getInputStream().readNBytes(piece.array(), 0, MAX_PIECE_BYTES);
-      if (length < MAX_PIECE_BYTES
-          && !(Await.join(fed)
+      if (length < MAX_PIECE_BYTES) {
+        checkEnd();
+      }
+      pad(piece, length);
+      return length;
+    }
+
+    private void checkEnd() throws IOException {
+      boolean succeeded =
+          Await.join(fed)
               && decoder.exitsWithin(Await.DEFAULT_TIMEOUT)
-              && decoder.process().exitValue() == 0)) {
-        String messages = decoder.messages();
+              && decoder.process().exitValue() == 0;
+      String messages = decoder.messages();
+      // If the header of a later stream is damaged, bzip2 drops the rest and exits with status 0.
+      if (messages.contains("trailing garbage")) {
+        throw ArrayException.failed(
+            "%s has other bytes after its compressed data, so it may be damaged; download or copy it again, or if its publisher appends a signature, decompress it first"
+                .formatted(file.name()));
+      }
+      if (!succeeded) {
         throw messages.isEmpty()
             ? ArrayException.failed(
                 "the decompressor of %s was killed; check the free memory, and repeat the command"
                     .formatted(file.name()))
             : file.damaged(messages);
       }
-      pad(piece, length);
-      return length;
     }
 
     @Override

@@ -8,6 +8,8 @@ import java.nio.ByteBuffer;
 import java.util.HashMap;
 import java.util.Map;
 import java.util.Optional;
+import java.util.zip.DataFormatException;
+import java.util.zip.Inflater;
 
 /**
  * Reads which files a qcow2 image names, and checks that its clusters exist. {@code qemu-img check}
@@ -127,12 +129,32 @@ final class Qcow2Layout {
     }
   }
 
+  /** Returns whether the rest of the file is exactly one deflated cluster. */
+  private boolean endsWithWholeCluster(RawFile data, long offset) throws IOException {
+    long length = data.sizeBytes() - offset;
+    if (length <= 0) {
+      return false;
+    }
+    try (var inflater = new Inflater(/* nowrap= */ true)) {
+      inflater.setInput(data.bytes(offset, length));
+      return inflater.inflate(new byte[(int) clusterBytes + 1]) == clusterBytes
+          && inflater.finished()
+          && inflater.getRemaining() == 0;
+    } catch (DataFormatException _) {
+      return false;
+    }
+  }
+
   private void checkCluster(RawFile data, long entry, long usedBytes) throws IOException {
     if ((entry & COMPRESSED) != 0) {
       int offsetBits = 62 - (clusterBits - 8);
       long offset = entry & ((1L << offsetBits) - 1);
       long sectors = ((entry & (COMPRESSED - 1)) >>> offsetBits) + 1;
-      data.require(offset / 512 * 512, sectors * 512);
+      long end = (offset / 512 + sectors) * 512;
+      // QEMU pads the last sector when it converts an image, but not after other compressed writes.
+      if (end > data.sizeBytes() && !endsWithWholeCluster(data, offset)) {
+        data.require(0, end);
+      }
     } else if (entry != 0 && (entry & READS_AS_ZEROES) == 0 && usedBytes > 0) {
       data.require(entry & OFFSET_MASK, usedBytes);
     }

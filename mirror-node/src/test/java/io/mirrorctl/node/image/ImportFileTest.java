@@ -135,6 +135,42 @@ class ImportFileTest {
     assertTruncationsRefused("image", "image");
   }
 
+  @ParameterizedTest
+  @ValueSource(strings = {"gzip", "xz", "zstd", "bzip2"})
+  void aDamagedStreamIsNotTakenForTheEnd(String program) throws IOException {
+    shell("head -c 4096 raw | %s >a; (cat a; printf X; tail -c +2 a) >image".formatted(program));
+    assertRefused("image");
+  }
+
+  @Test
+  void aCompressedClusterMayEndWithinTheLastSector() throws IOException {
+    shell("qemu-img convert -O qcow2 raw q; qemu-io -c 'write -c -P 7 512k 64k' q");
+    Arrays.fill(disk, 512 << 10, 576 << 10, (byte) 7);
+    assertImports("q", disk);
+    assertTruncationsRefused("q", "q");
+  }
+
+  @Test
+  void aGptWithoutAProtectiveMbrIsIgnored() throws IOException {
+    shell(
+        """
+        truncate -s 8M old
+        echo , | sfdisk --no-tell-kernel --no-reread -X gpt old
+        echo , | sfdisk --no-tell-kernel --no-reread raw
+        dd if=old of=raw skip=1 seek=1 count=33 conv=notrunc
+        """);
+    assertImports("raw", Files.readAllBytes(directory.resolve("raw")));
+  }
+
+  @ParameterizedTest
+  @ValueSource(strings = {"cp raw f; mkswap f", "mkdir d; cp raw d; mkfs.cramfs d f"})
+  void contentsDeclareTheirExactSize(String script) throws IOException {
+    shell(script);
+    assertImports("f", Files.readAllBytes(directory.resolve("f")));
+    shell("truncate -s -1 f");
+    assertRefused("f");
+  }
+
   @Test
   void aStreamOptimizedVmdkMayLocateItsTablesInAFooter() throws IOException {
     shell("qemu-img convert -O vmdk -o subformat=streamOptimized raw q; head -c 100000 q >cut");
@@ -199,6 +235,7 @@ class ImportFileTest {
         "echo '<!DOCTYPE html>' >f; truncate -s 4096 f",
         "seq 1000 >f",
         "qemu-img convert -O qed raw f",
+        "qemu-img create -f vdi f 1M; printf '\\4' | dd of=f bs=1 seek=76 conv=notrunc",
         "mkfs.ext4 -q f 4M; truncate -s -1024 f",
         "mkfs.ext4 -q e 4M; head -c 3M e | zstd >f",
         "mkfs.ext4 -q e 4M; truncate -s 3M e; qemu-img convert -O qcow2 e f",

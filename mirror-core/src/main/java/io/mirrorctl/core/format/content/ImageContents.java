@@ -18,6 +18,9 @@ import java.util.OptionalInt;
 public final class ImageContents {
   private static final int LARGE_SECTOR_BYTES = 4096;
   private static final int GPT_BACKUP_LBA = 32;
+  private static final int CRAMFS_MAGIC = 0x28cd3d45;
+  private static final int F2FS_MAGIC = 0xf2f52010;
+  private static final int EROFS_MAGIC = 0xe0f5e1e2;
 
   private final AlignedReader reader;
 
@@ -54,8 +57,9 @@ public final class ImageContents {
 
   /** Returns the sector size of the image's GPT, if it has one. */
   public OptionalInt gptSectorBytes() throws IOException {
-    // As in Linux, a GPT without an MBR is the remainder of an earlier use.
-    if (PartitionTables.isMbr(PartitionTables.readMbr(reader))) {
+    // As in Linux, a GPT without a protective MBR is the remainder of an earlier use.
+    if (PartitionTables.hasPartition(
+        PartitionTables.readMbr(reader), type -> type == PartitionTables.PROTECTIVE_TYPE)) {
       for (int bytes : PartitionTables.LOGICAL_BLOCK_SIZES) {
         if (PartitionTables.isGpt(reader, bytes)) {
           return OptionalInt.of(bytes);
@@ -133,13 +137,22 @@ public final class ImageContents {
   }
 
   private long otherFileSystemBytes() throws IOException {
-    ByteBuffer squashfs = PartitionTables.readSector(reader, 0);
-    if (has(squashfs, 0, "hsqs") && squashfs.getShort(28) == 4) {
-      return squashfs.getLong(40);
+    ByteBuffer first = PartitionTables.readSector(reader, 0);
+    if (has(first, 0, "hsqs") && first.getShort(28) == 4) {
+      return first.getLong(40);
     }
-    ByteBuffer f2fs = PartitionTables.readSector(reader, 2);
-    if (f2fs.getInt(0) == 0xf2f52010) {
-      return f2fs.getLong(36) * LARGE_SECTOR_BYTES;
+    if (first.getInt(0) == CRAMFS_MAGIC) {
+      return unsigned(first, 4);
+    }
+    ByteBuffer third = PartitionTables.readSector(reader, 2);
+    if (third.getInt(0) == F2FS_MAGIC) {
+      return third.getLong(36) * LARGE_SECTOR_BYTES;
+    }
+    if (third.getInt(0) == EROFS_MAGIC) {
+      return unsigned(third, 36) << third.get(12);
+    }
+    if (third.getInt(0) == 1 && has(PartitionTables.readSector(reader, 7), 502, "SWAPSPACE2")) {
+      return (unsigned(third, 4) + 1) * LARGE_SECTOR_BYTES;
     }
     ByteBuffer iso = PartitionTables.readSector(reader, 64);
     return has(iso, 0, "\1CD001") ? unsigned(iso, 80) * iso.getChar(128) : 0;

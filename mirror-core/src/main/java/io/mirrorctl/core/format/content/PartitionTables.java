@@ -120,7 +120,7 @@ final class PartitionTables {
     return Byte.toUnsignedInt(sector.get(entryOffset(entry) + MBR_TYPE));
   }
 
-  private static boolean hasPartition(ByteBuffer sector, IntPredicate typeFilter) {
+  static boolean hasPartition(ByteBuffer sector, IntPredicate typeFilter) {
     boolean found = false;
     for (int i = 0; i < MBR_ENTRIES; i++) {
       int type = type(sector, i);
