@@ -1,5 +1,6 @@
 package io.mirrorctl.it;
 
+import io.mirrorctl.core.block.MountPoint;
 import java.io.IOException;
 import java.io.UncheckedIOException;
 import java.nio.file.Files;
@@ -21,9 +22,8 @@ final class Mounts {
   }
 
   static boolean isMountPoint(Path path) {
-    String wanted = path.toAbsolutePath().normalize().toString();
-    try (var lines = Files.lines(Path.of("/proc/self/mounts"))) {
-      return lines.anyMatch(line -> unescape(line.split(" ", 3)[1]).equals(wanted));
+    try {
+      return MountPoint.exists(path.toAbsolutePath().normalize());
     } catch (IOException e) {
       throw new UncheckedIOException(e);
     }
@@ -42,9 +42,5 @@ final class Mounts {
     ClusterNodes.eventually(
         "the file system is released",
         () -> Files.notExists(Path.of("/sys/fs/ext4").resolve(device.toRealPath().getFileName())));
-  }
-
-  private static String unescape(String field) {
-    return field.replace("\\040", " ").replace("\\011", "\t").replace("\\134", "\\");
   }
 }

@@ -251,11 +251,14 @@ class ImportFileTest {
 
   @Test
   void theGeometryIsKeptOrItsChangeIsNoted() throws IOException {
+    shell("truncate -s 6M gpt mbr");
+    // fdisk would need no loop device, but it flushes the file systems of all other tests.
+    try (LoopDevice device = LoopDevice.over(directory.resolve("gpt"), 4096)) {
+      shell("echo , | sfdisk --no-tell-kernel --no-reread -X gpt " + device.path());
+    }
     shell(
         """
         mkfs.ext4 -q ext 4M
-        truncate -s 6M gpt mbr
-        printf 'g\\nw\\n' | fdisk -b 4096 gpt
         zstd -q gpt
         echo 256,1024 | sfdisk --no-tell-kernel --no-reread mbr
         dd if=ext of=mbr bs=1M seek=1 conv=notrunc
