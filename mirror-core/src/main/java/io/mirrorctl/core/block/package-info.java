@@ -28,6 +28,8 @@
  *       FlushFailureTracker} handle writes that pass through the page cache.
  *   <li><b>Directories of files.</b> An {@code OpenDirectory} changes its files through {@code
  *       DirectoryFile}, and {@code BackingDisks} describes the disks that store it.
+ *   <li><b>Imports and exports.</b> A {@code SourceHandle} keeps writers away from a source, and
+ *       {@code StandardOutputSync} flushes a destination.
  *   <li><b>Mutual exclusion.</b> {@code FileLocks} enforces the {@code DeviceAccess}. {@code
  *       DeviceHolderFinder} and {@code FileLockHolderFinder} identify the other users, and {@code
  *       MountPoint} reads the mount table.

@@ -280,7 +280,7 @@ class ChecksumCommandsTest {
 
     assertThat(detail().at("/checksums/verifyReads").asString()).isEqualTo("all");
     assertThat(Cli.run("examine", a, "--json").json().get("checksums").toString())
-        .isEqualTo("{\"kept\":true,\"label\":true,\"verify_all\":true}");
+        .isEqualTo("{\"kept\":true,\"label\":true,\"kind\":\"combined\",\"verify_all\":true}");
     assertThat(succeed("grow", "m", "--size", "4M", "--force", "--dry-run").out())
         .contains("checksums would be computed again");
     assertThat(expectFailure("grow", "m", "--bitmap", "none").err()).contains("--checksums off");
