@@ -30,7 +30,7 @@ final class PlantedChecksumBugs {
               "C24",
               "other nodes keep producing CRC-32C values after a conversion",
               "core/array/internal/integrity/ArrayChecksumManager",
-              "label.ifPresent(one -> subsystem.orElseThrow().soleWriter().advanceKind(one.kind()));",
+              "label.ifPresent(one -> subsystem.ifPresent(on -> on.soleWriter().advanceKind(one.kind())));",
               ""),
           bug(
               "C25",

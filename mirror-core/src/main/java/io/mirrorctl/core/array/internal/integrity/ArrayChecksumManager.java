@@ -673,7 +673,7 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
                         "another node has turned checksums on, but this node cannot read the checksum label on the disks"))
                 .area());
       }
-      label.ifPresent(one -> subsystem.orElseThrow().soleWriter().advanceKind(one.kind()));
+      label.ifPresent(one -> subsystem.ifPresent(on -> on.soleWriter().advanceKind(one.kind())));
     }
     labelMayChange = false;
     long bytes = next.sizeSectors() * SectorRange.SECTOR_BYTES;

@@ -63,7 +63,7 @@ class PlantedSharedReadBugsTest {
                 "SR6: the writer's own checksum is stored",
                 "core/array/internal/integrity/ChecksumIoInterceptor",
                 "invalidateBeforeWrite(subsystem, SectorRange.coveringBytes(offset, data.remaining()))",
-                "recordAfterWrite(subsystem, BlockChecksums.of(offset, data))"),
+                "recordAfterWrite(subsystem, BlockChecksums.of(subsystem.table().kind(), offset, data))"),
             "internal.integrity.ClusteredReadVerifierTest#theChecksumOfAnEarlierWriterDoesNotDecide",
             "the acknowledged write"),
         new BugCase(
