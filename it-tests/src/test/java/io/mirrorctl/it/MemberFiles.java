@@ -2,6 +2,7 @@ package io.mirrorctl.it;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
+import io.mirrorctl.cli.command.Mirrorctl;
 import io.mirrorctl.core.array.NewFiles;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceAccess;
@@ -12,6 +13,8 @@ import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.format.MemberMetadata;
 import io.mirrorctl.core.format.Superblock;
 import java.io.IOException;
+import java.io.PrintWriter;
+import java.io.StringWriter;
 import java.io.UncheckedIOException;
 import java.nio.ByteBuffer;
 import java.nio.channels.FileChannel;
@@ -64,7 +67,20 @@ final class MemberFiles {
     for (Path file : files) {
       assertThat(dirtyChunks(file)).as("bits set on %s", file).isZero();
     }
-    mirrorctl("compare", files.get(0), files.get(1)).run();
+    runInProcess(List.of("compare", files.get(0).toString(), files.get(1).toString()));
+  }
+
+  /** Runs a command without the cost of starting a JVM. It must succeed. Returns its output. */
+  static String runInProcess(List<String> command) {
+    var output = new StringWriter();
+    var printer = new PrintWriter(output);
+    int status =
+        Mirrorctl.commandLineFor(command.getFirst())
+            .setOut(printer)
+            .setErr(printer)
+            .execute(command.toArray(String[]::new));
+    assertThat(status).as("mirrorctl %s%n%s", String.join(" ", command), output).isZero();
+    return output.toString();
   }
 
   /** Corrupts some bytes of the data area by writing directly to the file. */

@@ -4,6 +4,7 @@ import static java.nio.file.StandardOpenOption.CREATE;
 import static java.nio.file.StandardOpenOption.WRITE;
 import static java.util.Objects.requireNonNullElse;
 
+import com.google.common.io.MoreFiles;
 import io.mirrorctl.core.block.HostPrerequisites;
 import java.io.File;
 import java.io.IOException;
@@ -55,6 +56,10 @@ final class ReleasedProgram {
         program.compile(commit);
         Files.createFile(directory.resolve("done"));
       }
+      if (!Files.exists(directory.resolve("archived"))) {
+        program.archiveClasses();
+        Files.createFile(directory.resolve("archived"));
+      }
     }
     return program;
   }
@@ -93,6 +98,37 @@ final class ReleasedProgram {
         .run();
   }
 
+  /**
+   * Writes a class data archive with the release's own training run, which the first release lacks.
+   * Java archives only classes from jars.
+   */
+  private void archiveClasses() throws IOException {
+    Path jar = Path.of(System.getProperty("java.home"), "bin", "jar");
+    Tool.of(jar, "--create", "--no-compress", "--file", jar(), "-C", classes(), ".").run();
+    for (String main :
+        List.of("io.mirrorctl.cli.Rehearsal", "io.mirrorctl.cli.ClassArchiveTrainingRun")) {
+      if (Files.exists(classes().resolve(ApiSurface.classFile(main)))) {
+        Path scratch = Files.createTempDirectory("training");
+        try {
+          String dump = "-XX:ArchiveClassesAtExit=" + archive();
+          Tool.of(Jvm.java(dump, "-cp", classPath(), main, scratch.toString()))
+              .environment("XDG_STATE_HOME", scratch)
+              .run();
+        } finally {
+          MoreFiles.deleteRecursively(scratch);
+        }
+      }
+    }
+  }
+
+  private Path jar() {
+    return directory.resolve("classes.jar");
+  }
+
+  private Path archive() {
+    return directory.resolve("classes.jsa");
+  }
+
   private static List<Path> list(Path directory) throws IOException {
     try (Stream<Path> entries = Files.list(directory)) {
       return entries.toList();
@@ -120,12 +156,15 @@ final class ReleasedProgram {
 
   /** Returns the class path of the release with its libraries. */
   String classPath() {
-    return classes() + File.pathSeparator + libraries();
+    return jar() + File.pathSeparator + libraries();
   }
 
   /** Returns the command line that runs the release. */
   List<String> command(Object... arguments) {
     var command = new ArrayList<>(Jvm.java("-cp", classPath(), "io.mirrorctl.cli.Main"));
+    if (Files.exists(archive())) {
+      command.add(1, "-XX:SharedArchiveFile=" + archive());
+    }
     Arrays.stream(arguments).map(Object::toString).forEach(command::add);
     return command;
   }

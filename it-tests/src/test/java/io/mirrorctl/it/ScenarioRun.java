@@ -2,14 +2,11 @@ package io.mirrorctl.it;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.cli.command.Mirrorctl;
 import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.it.NodePair.Loss;
 import io.mirrorctl.nbd.client.NbdDevice;
 import io.mirrorctl.node.daemon.ArrayDetail;
 import java.io.IOException;
-import java.io.PrintWriter;
-import java.io.StringWriter;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.ArrayList;
@@ -138,7 +135,7 @@ final class ScenarioRun {
     var command = new ArrayList<>(List.of("create", array));
     words.forEach(word -> command.add(disk(word)));
     command.addAll(List.of("--cluster", "c", "--bitmap-chunk", "256K"));
-    mirrorctl(command);
+    MemberFiles.runInProcess(command);
   }
 
   /** Returns the path of the disk if the word is a disk name, and creates the disk if necessary. */
@@ -161,7 +158,7 @@ final class ScenarioRun {
     if (disconnects) {
       clients.forEach(client -> assertThat(client.writer().stop()).isEmpty());
     }
-    String output = mirrorctl(command);
+    String output = MemberFiles.runInProcess(command);
     if (words.getFirst().equals("assemble") || disconnects) {
       // Slow the sync down, so that the test can observe what is copied.
       var _ = command(node, List.of("sync", "--max", SLOW));
@@ -169,18 +166,6 @@ final class ScenarioRun {
       write(node);
     }
     return output;
-  }
-
-  private static String mirrorctl(List<String> command) {
-    var output = new StringWriter();
-    var printer = new PrintWriter(output);
-    int status =
-        Mirrorctl.commandLineFor(command.getFirst())
-            .setOut(printer)
-            .setErr(printer)
-            .execute(command.toArray(String[]::new));
-    assertThat(status).as("mirrorctl %s%n%s", String.join(" ", command), output).isZero();
-    return output.toString();
   }
 
   private void write(NodeProcess node) throws IOException {
@@ -281,7 +266,7 @@ final class ScenarioRun {
           .map(ArrayDetail.Member::path)
           .forEach(disks::add);
       disks.addAll(List.of("--socket", pair.victim().ready().socket().toString()));
-      mirrorctl(disks);
+      MemberFiles.runInProcess(disks);
     }
     users.add(pair.victim());
     for (NodeProcess node : users) {
@@ -305,7 +290,7 @@ final class ScenarioRun {
     }
     var compare = new ArrayList<>(List.of("compare"));
     compare.addAll(members);
-    mirrorctl(compare);
+    MemberFiles.runInProcess(compare);
     for (String member : members) {
       assertThat(MemberFiles.dirtyChunks(Path.of(member))).as("bits left").isZero();
     }

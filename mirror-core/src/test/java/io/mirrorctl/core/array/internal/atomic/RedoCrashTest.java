@@ -24,6 +24,7 @@ import java.util.HashSet;
 import java.util.List;
 import java.util.Set;
 import java.util.function.IntPredicate;
+import java.util.function.Predicate;
 import java.util.function.UnaryOperator;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
@@ -49,7 +50,11 @@ class RedoCrashTest {
   }
 
   private static void runWorkload(
-      BitmapKind kind, UnaryOperator<BlockDevice> planted, ForeignProgram guest, String operations)
+      BitmapKind kind,
+      UnaryOperator<BlockDevice> planted,
+      ForeignProgram guest,
+      String operations,
+      Predicate<DiskLog.Entry> firstCut)
       throws IOException {
     List<DiskImage> before = RedoBench.create(kind);
     List<SimDisk> disks = RedoBench.disks(before);
@@ -83,7 +88,9 @@ class RedoCrashTest {
     RedoRecoveryCheck recoveryCheck = new RedoRecoveryCheck(FIRST, COUNT, plain, guest);
     CrashPoints points =
         new CrashPoints(before, (left, promised) -> recoveryCheck.check(left, oracle, promised));
-    points.check(log.entries(), 0, oracle.durableVersions());
+    int from =
+        log.entries().stream().filter(firstCut).mapToInt(DiskLog.Entry::step).min().orElseThrow();
+    points.check(log.entries(), from, oracle.durableVersions());
     System.out.printf(
         "%s, bitmap %s: %d cuts, %s%n",
         operations, kind, points.cuts(), recoveryCheck.statistics());
@@ -99,7 +106,7 @@ class RedoCrashTest {
   }
 
   private static void runWorkload(BitmapKind kind, String operations) throws IOException {
-    runWorkload(kind, UnaryOperator.identity(), ForeignProgram.STRANGER, operations);
+    runWorkload(kind, UnaryOperator.identity(), ForeignProgram.STRANGER, operations, _ -> true);
   }
 
   @ParameterizedTest
@@ -186,7 +193,10 @@ class RedoCrashTest {
       UnaryOperator<BlockDevice> planted,
       ForeignProgram guest,
       String operations) {
-    assertThatThrownBy(() -> runWorkload(BitmapKind.INTERNAL, planted, guest, operations))
+    // The bugs multiply the outcomes of the earlier cuts, but one detection is enough.
+    Predicate<DiskLog.Entry> inPlace =
+        entry -> entry.sector() == RedoRecoveryCheck.DATA_START + FIRST;
+    assertThatThrownBy(() -> runWorkload(BitmapKind.INTERNAL, planted, guest, operations, inPlace))
         .isInstanceOf(Throwable.class)
         .hasMessageContaining(expectedMessage);
   }

@@ -46,7 +46,7 @@ final class RedoRecoveryCheck {
   }
 
   /** The first sector of the data on each disk. */
-  private static final long DATA_START = 2048;
+  static final long DATA_START = 2048;
 
   private final int first;
   private final int count;
