@@ -4,6 +4,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.Seeds;
 import io.mirrorctl.it.NodePair.Loss;
+import io.mirrorctl.tiers.Repetition;
 import io.mirrorctl.tiers.Shard;
 import java.io.IOException;
 import java.nio.file.Path;
@@ -44,10 +45,16 @@ class ClustermdIT {
   /** The result of a scenario. The scenario passed if there is no failure. */
   private record ScenarioResult(Scenario scenario, Loss loss, String failure) {}
 
+  @Test
+  void scenariosPassWhenANodeIsKilled() {
+    run(List.of(new Batch(Loss.KILL, ClustermdScenarios.quickSubset())));
+  }
+
   /**
    * Each scenario is run with one kind of node loss, and each kind of loss is used in at least one
    * scenario.
    */
+  @Repetition(of = "scenariosPassWhenANodeIsKilled")
   @Test
   void scenariosPassWithOneKindOfNodeLossEach() {
     List<Scenario> all =

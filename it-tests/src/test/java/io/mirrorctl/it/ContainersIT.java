@@ -7,6 +7,7 @@ import io.mirrorctl.cli.soak.SoakVerifyingReader;
 import io.mirrorctl.cli.soak.SoakWriteClient;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.it.ContainerFaultInjector.Fault;
+import io.mirrorctl.tiers.Repetition;
 import java.io.IOException;
 import java.nio.file.Path;
 import java.time.Duration;
@@ -53,6 +54,13 @@ class ContainersIT {
 
   @Test
   void nodesSurviveTheLossOfTheirPathsToDiskServers() throws IOException, InterruptedException {
+    run(SERVERS, List.of(Fault.CUT_FROM_A_DISK, Fault.DISK_SERVER_CRASH), Duration.ZERO);
+  }
+
+  @Repetition(of = "nodesSurviveTheLossOfTheirPathsToDiskServers")
+  @Test
+  void nodesWithDiskServersAlsoSurviveTheFaultsOfTheExample()
+      throws IOException, InterruptedException {
     run(SERVERS, ContainerFaultInjector.ON_SERVERS, Duration.ZERO);
   }
 

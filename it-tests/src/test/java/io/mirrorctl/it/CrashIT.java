@@ -32,12 +32,13 @@ class CrashIT {
 
   @TempDir Path directory;
 
+  @Repetition(of = "noDurableWriteIsLostOnDisksThatLoseTheirCaches")
   @Test
   void noDurableWriteIsLostOnFiles() throws IOException, InterruptedException {
     onFiles(2, BitmapKind.INTERNAL, 65536, 3);
   }
 
-  @Repetition(of = "noDurableWriteIsLostOnFiles")
+  @Repetition(of = "noDurableWriteIsLostOnDisksThatLoseTheirCaches")
   @Test
   void noDurableWriteIsLostOnThreeFiles() throws IOException, InterruptedException {
     onFiles(3, BitmapKind.CLUSTERED, 1048576, 2);

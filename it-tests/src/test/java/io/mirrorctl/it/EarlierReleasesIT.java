@@ -138,7 +138,7 @@ class EarlierReleasesIT {
     }
   }
 
-  @RepetitionsAfter(2)
+  @RepetitionsAfter(1)
   @ParameterizedTest
   @ValueSource(strings = {FIRST, SECOND, FOURTH})
   void anArrayMovesToANewNodeAndBack(String release) throws Exception {

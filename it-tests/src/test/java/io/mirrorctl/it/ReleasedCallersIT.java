@@ -7,6 +7,7 @@ import static io.mirrorctl.it.ReleasedProgram.THIRD;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
+import io.mirrorctl.tiers.RepetitionsAfter;
 import java.io.File;
 import java.io.IOException;
 import java.io.PrintWriter;
@@ -43,8 +44,9 @@ class ReleasedCallersIT {
     assertThat(run(program, compile(program, CURRENT), CURRENT)).isEqualTo(expected);
   }
 
+  @RepetitionsAfter(2)
   @ParameterizedTest
-  @CsvSource({"Recompiled," + FIRST, "Recompiled," + THIRD, "Third," + THIRD})
+  @CsvSource({"Recompiled," + FIRST, "Third," + THIRD, "Recompiled," + THIRD})
   void aProgramThatUsesRenamedRecordsAndEnumsWorksAfterRecompilation(String program, String commit)
       throws IOException {
     String released = ReleasedProgram.of(commit).classPath();

@@ -7,6 +7,7 @@ import com.google.common.primitives.Longs;
 import io.mirrorctl.core.Seeds;
 import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.dlm.simulation.WholeClusterSimulation.RunResult;
+import io.mirrorctl.tiers.Repetition;
 import io.mirrorctl.tiers.Shard;
 import java.util.List;
 import java.util.stream.LongStream;
@@ -31,9 +32,25 @@ class WholeClusterSimulationTest {
   @Tag("slow")
   @Test
   void nothingIsLost() {
-    // Consecutive seeds select consecutive profiles, so each profile runs at least once.
+    nothingIsLost(laterSeeds().filter(WholeClusterSimulationTest::alwaysRuns));
+  }
+
+  @Repetition(of = "nothingIsLost")
+  @Test
+  void nothingIsLostInTheOtherRequestMode() {
+    nothingIsLost(laterSeeds().filter(seed -> !alwaysRuns(seed)));
+  }
+
+  /** Consecutive seeds select consecutive profiles, so each profile runs at least once. */
+  private static LongStream laterSeeds() {
     int runs = Math.max(SimulationProfile.ALL.size(), Seeds.count(SEEDS));
-    nothingIsLost(LongStream.rangeClosed(Seeds.first() + QUICK_SEEDS + 1, Seeds.first() + runs));
+    return LongStream.rangeClosed(Seeds.first() + QUICK_SEEDS + 1, Seeds.first() + runs);
+  }
+
+  /** Selects every scenario, alternating between its two request modes. */
+  private static boolean alwaysRuns(long seed) {
+    int scenarios = SimulationProfile.ALL.size() / 2;
+    return seed % scenarios % 2 == seed / scenarios % 2;
   }
 
   @Tag("nightly")
