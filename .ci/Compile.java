@@ -5,7 +5,7 @@ void main(String[] files) throws IOException {
     String[] arguments = Files.readAllLines(Path.of(file)).toArray(String[]::new);
     int status = javac.run(System.out, System.err, arguments);
     if (status != 0) {
-      System.exit(status);
+      Runtime.getRuntime().halt(status); // Logback would log a stack trace for System.exit.
     }
   }
 }
