@@ -14,13 +14,14 @@ import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.time.Duration;
 import java.util.Collection;
-import java.util.HashSet;
+import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Optional;
 import java.util.Set;
 import java.util.UUID;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.concurrent.locks.ReentrantLock;
 import java.util.stream.Collectors;
 import org.jspecify.annotations.Nullable;
 
@@ -55,16 +56,19 @@ final class DeletionGuard {
   private final Env env;
   private final AtomicBoolean outdated = new AtomicBoolean(true);
 
+  /** Serializes refreshes. It is not a monitor, because its holder waits for ZooKeeper. */
+  private final ReentrantLock refreshing = new ReentrantLock();
+
   /** The requests of the commands that are running on this node. */
   private final Set<Request> own = ConcurrentHashMap.newKeySet();
 
   /** The requests for which this node bars a volume. */
-  @GuardedBy("this")
-  private final Set<Request> honoured = new HashSet<>();
+  @GuardedBy("refreshing")
+  private final Set<Request> honoured = new LinkedHashSet<>();
 
   private final Set<Request> answered = ConcurrentHashMap.newKeySet();
 
-  @GuardedBy("this")
+  @GuardedBy("refreshing")
   private @Nullable ClusterNode watching;
 
   DeletionGuard(
@@ -152,8 +156,13 @@ final class DeletionGuard {
     }
   }
 
-  private synchronized boolean isPending() {
-    return !honoured.isEmpty() || (watching != null && watching.endReason().isPresent());
+  private boolean isPending() {
+    refreshing.lock();
+    try {
+      return !honoured.isEmpty() || (watching != null && watching.endReason().isPresent());
+    } finally {
+      refreshing.unlock();
+    }
   }
 
   private void refreshQuietly() {
@@ -166,9 +175,19 @@ final class DeletionGuard {
   }
 
   /** Reads the current requests, updates the bars, and answers the other nodes. */
-  synchronized void refresh() throws IOException {
+  void refresh() throws IOException {
+    refreshing.lock();
+    try {
+      followRequests();
+    } finally {
+      refreshing.unlock();
+    }
+  }
+
+  @GuardedBy("refreshing")
+  private void followRequests() throws IOException {
     if (membership.isEmpty()) {
-      honour(Set.copyOf(own));
+      honour(new LinkedHashSet<>(own));
       return;
     }
     ClusterNode node = membership.get().node();
@@ -177,7 +196,7 @@ final class DeletionGuard {
       requests.watch(() -> env.ioWhenPossible(this::refreshQuietly));
       watching = node;
     }
-    Set<Request> current = new HashSet<>();
+    Set<Request> current = new LinkedHashSet<>();
     for (Request request : requests.read()) {
       if (requests.isOwn(request) && !own.contains(request)) {
         requests.withdraw(request);
@@ -195,7 +214,7 @@ final class DeletionGuard {
     }
   }
 
-  @GuardedBy("this")
+  @GuardedBy("refreshing")
   private void honour(Set<Request> current) throws IOException {
     honoured.addAll(current);
     try {
