@@ -21,15 +21,46 @@ import java.util.concurrent.TimeoutException;
  * future fails, the methods throw an {@link IOException} that wraps the failure. The exception's
  * message begins with {@code what}.
  *
- * <p>Timeouts use the system clock, so code that runs in simulations must not call the methods that
- * have a timeout.
+ * <p>Timeouts use the system clock, unless the thread was started with {@link #runWith}.
  */
 public final class Await {
 
   /** The timeout that {@link #response(Future, String)} uses. */
   public static final Duration DEFAULT_TIMEOUT = Duration.ofSeconds(60);
 
+  private static final ScopedValue<TimedWait> TIMED_WAIT = ScopedValue.newInstance();
+  private static final TimedWait SYSTEM_WAIT =
+      (future, timeout) -> future.get(timeout.toMillis(), TimeUnit.MILLISECONDS);
+
   private Await() {}
+
+  /** Blocks until a future is done, and measures the timeout with a certain clock. */
+  @FunctionalInterface
+  public interface TimedWait {
+    void await(Future<?> future, Duration timeout)
+        throws InterruptedException, ExecutionException, TimeoutException;
+  }
+
+  /** Runs a task whose timeouts follow another clock, such as that of a simulated node. */
+  public static void runWith(TimedWait clock, Runnable task) {
+    ScopedValue.where(TIMED_WAIT, clock).run(task);
+  }
+
+  /** Works like {@link CompletableFuture#completeOnTimeout}, with the timer of an environment. */
+  public static <T> CompletableFuture<T> completeOnTimeout(
+      CompletableFuture<T> future, T value, Duration timeout, Env env) {
+    if (!future.isDone()) {
+      Future<?> timer = env.after(timeout, () -> future.complete(value));
+      BackgroundTasks.onCompletion(future, (_, _) -> timer.cancel(false));
+    }
+    return future;
+  }
+
+  /** Waits until a future is done or a time has passed. The interrupt status is preserved. */
+  public static void atMost(CompletableFuture<?> future, Duration time, Env env) {
+    var elapsed = completeOnTimeout(new CompletableFuture<Boolean>(), true, time, env);
+    CompletableFuture.anyOf(future, elapsed).handle((_, _) -> elapsed.complete(true)).join();
+  }
 
   /** A task that may block. */
   @FunctionalInterface
@@ -121,7 +152,8 @@ public final class Await {
   public static <T> T within(Future<T> future, Duration timeout, String what)
       throws IOException, TimeoutException {
     try {
-      return future.get(timeout.toMillis(), TimeUnit.MILLISECONDS);
+      TIMED_WAIT.orElse(SYSTEM_WAIT).await(future, timeout);
+      return future.get();
     } catch (ExecutionException e) {
       throw wrapFailure(what, e);
     } catch (InterruptedException e) {
@@ -157,7 +189,7 @@ public final class Await {
   public static boolean completesWithin(Future<?> future, Duration timeout)
       throws InterruptedException {
     try {
-      var _ = future.get(timeout.toMillis(), TimeUnit.MILLISECONDS);
+      TIMED_WAIT.orElse(SYSTEM_WAIT).await(future, timeout);
       return true;
     } catch (ExecutionException _) {
       return true;

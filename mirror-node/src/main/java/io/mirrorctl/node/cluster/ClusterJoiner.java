@@ -9,15 +9,15 @@ import io.mirrorctl.dlm.member.FenceAgent;
 import io.mirrorctl.dlm.store.Store;
 import io.mirrorctl.dlm.store.StoreException;
 import io.mirrorctl.dlm.zookeeper.ZooKeeperOptions;
-import io.mirrorctl.dlm.zookeeper.ZooKeeperStore;
 import java.io.IOException;
 import java.io.InterruptedIOException;
 import java.lang.System.Logger.Level;
+import java.time.Duration;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Executor;
-import java.util.concurrent.TimeUnit;
+import java.util.concurrent.Future;
 import java.util.function.BooleanSupplier;
 import java.util.function.Consumer;
 import java.util.function.IntFunction;
@@ -27,9 +27,13 @@ import java.util.function.IntFunction;
  * cancelled.
  */
 record ClusterJoiner(
-    ClusterConfig config, ZooKeeperOptions servers, ClusterNode.NodeContext self, Env env) {
+    ClusterConfig config,
+    ZooKeeperOptions servers,
+    ZooKeeperConnector connector,
+    ClusterNode.NodeContext self,
+    Env env) {
   private static final System.Logger LOG = System.getLogger(ClusterJoiner.class.getName());
-  private static final int POLL_MILLIS = 100;
+  private static final Duration POLL_INTERVAL = Duration.ofMillis(100);
 
   /**
    * Looks up the number that belongs to this node's name, or assigns a number if the name is new.
@@ -60,15 +64,16 @@ record ClusterJoiner(
 
   private <T> T query(StoreQuery<T> query) throws IOException {
     Loop loop =
-        Loop.start(
-            "mirror-claim",
-            (_, e) ->
-                LOG.log(
-                    Level.ERROR,
-                    "a callback failed while looking up this node's number in ZooKeeper",
-                    e));
+        env.loops()
+            .start(
+                "mirror-claim",
+                (_, e) ->
+                    LOG.log(
+                        Level.ERROR,
+                        "a callback failed while looking up this node's number in ZooKeeper",
+                        e));
     try (loop) {
-      CompletableFuture<ZooKeeperStore> connecting = ZooKeeperStore.connect(sessionOptions(), loop);
+      Future<Store> connecting = connector.connect(sessionOptions(), loop).toCompletableFuture();
       try (Store store = connecting.get()) {
         return query.run(store);
       } catch (ExecutionException e) {
@@ -121,10 +126,7 @@ record ClusterJoiner(
             ClusterNode.join(
                 self,
                 config.settings(number),
-                loop ->
-                    timeout ->
-                        ZooKeeperStore.connect(servers.withSessionTimeout(timeout), loop)
-                            .thenApply(store -> store),
+                loop -> timeout -> connector.connect(servers.withSessionTimeout(timeout), loop),
                 new ClusterNode.FailurePolicy(arbiter, fence),
                 config.paths(),
                 env,
@@ -156,9 +158,7 @@ record ClusterJoiner(
     Executor io = env.io();
     CompletableFuture<T> result = Await.start(io, step);
     while (true) {
-      var pollDelay =
-          new CompletableFuture<Void>().completeOnTimeout(null, POLL_MILLIS, TimeUnit.MILLISECONDS);
-      CompletableFuture.anyOf(result.handle((_, _) -> null), pollDelay).join();
+      Await.atMost(result, POLL_INTERVAL, env);
       if (result.isDone()) {
         return Await.join(result);
       }

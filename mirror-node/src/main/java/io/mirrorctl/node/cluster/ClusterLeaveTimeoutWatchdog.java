@@ -36,7 +36,7 @@ final class ClusterLeaveTimeoutWatchdog implements AutoCloseable {
     this.env = env;
     this.startMillis = env.millis();
     this.lastResponseMillis = startMillis;
-    this.polling = env.timer().scheduleAtFixedRate(this::poll, 1, 1, TimeUnit.SECONDS);
+    this.polling = env.timer().scheduleWithFixedDelay(this::poll, 1, 1, TimeUnit.SECONDS);
   }
 
   static ClusterLeaveTimeoutWatchdog start(ClusterNode node, String name, Env env) {

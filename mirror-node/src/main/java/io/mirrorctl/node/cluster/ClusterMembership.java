@@ -26,7 +26,6 @@ import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
 import java.util.concurrent.Executor;
-import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.BooleanSupplier;
 import java.util.function.Consumer;
@@ -96,6 +95,7 @@ public final class ClusterMembership implements Closeable {
   private ClusterMembership(
       ClusterConfig config,
       ClusterNode.NodeContext self,
+      ZooKeeperConnector connector,
       Env env,
       Consumer<ClusterEvent> events,
       Optional<EmbeddedZooKeeper> embedded) {
@@ -112,7 +112,7 @@ public final class ClusterMembership implements Closeable {
                 ZooKeeperOptions.of(
                     embedded.orElseThrow().connectString(), ClusterConfig.root(config.cluster())));
     this.incarnations =
-        new NodeIncarnationStarter(config, self, servers, env, events, eventExecutor);
+        new NodeIncarnationStarter(config, self, servers, connector, env, events, eventExecutor);
     embedded.ifPresent(zookeeper -> {
       BackgroundTasks.onSuccess(zookeeper.ended(), _ -> onZooKeeperStopped());
     });
@@ -148,11 +148,13 @@ public final class ClusterMembership implements Closeable {
   public static ClusterMembership join(
       ClusterConfig config,
       ClusterNode.NodeContext self,
+      ZooKeeperConnector connector,
       Env env,
       Consumer<ClusterEvent> events,
       BooleanSupplier cancelled)
       throws IOException {
-    var membership = new ClusterMembership(config, self, env, events, startEmbedded(config));
+    var membership =
+        new ClusterMembership(config, self, connector, env, events, startEmbedded(config));
     boolean joined = false;
     try {
       membership.transitionTo(new MembershipState.In(membership.incarnations.joinOnce(cancelled)));
@@ -265,7 +267,7 @@ public final class ClusterMembership implements Closeable {
    */
   private Optional<NodeIncarnationStarter.Joined> replace(
       ClusterNode halted, CompletableFuture<Void> stopped, boolean lostArbitration) {
-    stopped.copy().completeOnTimeout(null, STOP_WAIT.toMillis(), TimeUnit.MILLISECONDS).join();
+    Await.atMost(stopped, STOP_WAIT, env);
     Optional<NodeIncarnationStarter.Joined> next = incarnations.rejoin(lostArbitration, closing);
     next.ifPresent(_ -> halted.onSuperseded());
     try {

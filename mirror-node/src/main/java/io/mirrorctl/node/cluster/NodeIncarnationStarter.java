@@ -7,7 +7,6 @@ import io.mirrorctl.dlm.cluster.ClusterNode;
 import io.mirrorctl.dlm.member.Diagnostics;
 import io.mirrorctl.dlm.store.SessionLostException;
 import io.mirrorctl.dlm.store.Store;
-import io.mirrorctl.dlm.zookeeper.EnsembleProbe;
 import io.mirrorctl.dlm.zookeeper.ZooKeeperOptions;
 import io.mirrorctl.node.answer.CommandException;
 import java.io.IOException;
@@ -18,7 +17,6 @@ import java.time.Duration;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Executor;
-import java.util.concurrent.TimeUnit;
 import java.util.function.BooleanSupplier;
 import java.util.function.Consumer;
 
@@ -66,6 +64,7 @@ final class NodeIncarnationStarter {
       ClusterConfig config,
       ClusterNode.NodeContext self,
       ZooKeeperOptions servers,
+      ZooKeeperConnector connector,
       Env env,
       Consumer<ClusterEvent> events,
       Executor eventExecutor) {
@@ -75,7 +74,7 @@ final class NodeIncarnationStarter {
     this.events = events;
     this.eventExecutor = eventExecutor;
 
-    this.joiner = new ClusterJoiner(config, servers, self, env);
+    this.joiner = new ClusterJoiner(config, servers, connector, self, env);
   }
 
   /**
@@ -108,7 +107,7 @@ final class NodeIncarnationStarter {
     Duration pause = BACKOFF.first();
     mayRejoin = !lostArbitration;
     String logged = "";
-    while (!sleepUnlessClosed(pause.toMillis(), closing)) {
+    while (!sleepUnlessClosed(pause, closing)) {
       pause = BACKOFF.after(pause);
       try {
         if (!mayRejoin) {
@@ -131,10 +130,8 @@ final class NodeIncarnationStarter {
    * Waits for the given time or until {@code closing} completes. Returns whether {@code closing}
    * has completed.
    */
-  private static boolean sleepUnlessClosed(long millis, CompletableFuture<?> closing) {
-    var pause =
-        new CompletableFuture<Void>().completeOnTimeout(null, millis, TimeUnit.MILLISECONDS);
-    CompletableFuture.anyOf(pause, closing).join();
+  private boolean sleepUnlessClosed(Duration time, CompletableFuture<?> closing) {
+    Await.atMost(closing, time, env);
     return closing.isDone();
   }
 
@@ -277,7 +274,9 @@ final class NodeIncarnationStarter {
 
   private void warnAboutSlowFailover(Duration session) {
     try {
-      EnsembleProbe.failoverExceeding(session, servers)
+      joiner
+          .connector()
+          .failoverExceeding(session, servers)
           .ifPresent(failover ->
               LOG.log(
                   Level.WARNING,

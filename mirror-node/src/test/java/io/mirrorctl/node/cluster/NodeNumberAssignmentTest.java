@@ -219,7 +219,12 @@ class NodeNumberAssignmentTest {
 
   private ClusterMembership joinCluster(ClusterConfig config) throws IOException {
     return ClusterMembership.join(
-        config, ClusterMembership.newSelf(config), Env.system(), _ -> {}, () -> false);
+        config,
+        ClusterMembership.newSelf(config),
+        ZooKeeperConnector.NETWORK,
+        Env.system(),
+        _ -> {},
+        () -> false);
   }
 
   @Tag("slow")

@@ -107,7 +107,12 @@ class RejoinWithOldWritesTest {
     var config = ClusterConfig.of("c", name, zooKeeper.connectString());
     ClusterMembership membership =
         ClusterMembership.join(
-            config, ClusterMembership.newSelf(config), env, _ -> {}, () -> false);
+            config,
+            ClusterMembership.newSelf(config),
+            ZooKeeperConnector.NETWORK,
+            env,
+            _ -> {},
+            () -> false);
     closer.register(membership::kill);
     return membership;
   }

@@ -1,9 +1,15 @@
 package io.mirrorctl.dlm.simulation;
 
+import io.mirrorctl.core.env.Await;
+import java.time.Duration;
 import java.util.concurrent.ArrayBlockingQueue;
 import java.util.concurrent.BlockingQueue;
+import java.util.concurrent.CompletionStage;
+import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.Executor;
+import java.util.concurrent.Future;
 import java.util.concurrent.TimeUnit;
+import java.util.concurrent.TimeoutException;
 
 /**
  * An executor that provides the threads of a simulated node, for code that blocks. Each thread is a
@@ -46,9 +52,23 @@ final class SimulatedThreads implements Executor {
 
   private void run(Runnable task) {
     try {
-      task.run();
+      Await.runWith(this::await, task);
     } catch (RuntimeException | Error e) {
       simulation.fail(new AssertionError("node %s: %s".formatted(node, e), e));
+    }
+  }
+
+  private void await(Future<?> future, Duration timeout)
+      throws InterruptedException, TimeoutException {
+    if (future.isDone()) {
+      return;
+    }
+    var wakeUp = new CountDownLatch(1);
+    var _ = ((CompletionStage<?>) future).whenComplete((_, _) -> wakeUp.countDown());
+    simulation.afterNanos(node.trueNanos(timeout), wakeUp::countDown);
+    wakeUp.await();
+    if (!future.isDone()) {
+      throw new TimeoutException();
     }
   }
 

@@ -147,7 +147,7 @@ public final class SimulatedZooKeeper {
     sessions.values().forEach(SimulatedStoreSession::updateExpiryTimer);
   }
 
-  boolean isStopped() {
+  public boolean isStopped() {
     return stopped;
   }
 

@@ -11,7 +11,7 @@ import java.util.List;
 import java.util.SequencedMap;
 
 /** A backup of all data in the simulated ZooKeeper. */
-final class SimulatedZooKeeperBackup {
+public final class SimulatedZooKeeperBackup {
   private static final long NO_SESSION = 0;
 
   private final SimulatedZooKeeper servers;
@@ -21,7 +21,7 @@ final class SimulatedZooKeeperBackup {
    * Takes a backup of the current entries. The backup omits ephemeral entries, which would expire
    * after a restore.
    */
-  SimulatedZooKeeperBackup(SimulatedZooKeeper servers) {
+  public SimulatedZooKeeperBackup(SimulatedZooKeeper servers) {
     this.servers = servers;
     this.saved = entriesBelow(StorePath.ROOT);
     saved.values().removeIf(entry -> entry.session() != NO_SESSION);
@@ -42,7 +42,7 @@ final class SimulatedZooKeeperBackup {
    * Replaces all entries and their versions with the saved ones. The caller must ensure that no
    * node is running.
    */
-  void restore() {
+  public void restore() {
     List<StoreOp> ops = new ArrayList<>();
     entriesBelow(StorePath.ROOT)
         .reversed()

@@ -85,12 +85,12 @@ public final class Simulation {
    * Returns a uniformly distributed value from {@code min} (inclusive) to {@code limit}
    * (exclusive).
    */
-  long randomBetween(long min, long limit) {
+  public long randomBetween(long min, long limit) {
     return limit <= min ? min : random.nextLong(min, limit);
   }
 
   /** Fails the run after the current event has finished. */
-  void fail(Throwable cause) {
+  public void fail(Throwable cause) {
     if (failure == null) {
       failure = cause;
     }

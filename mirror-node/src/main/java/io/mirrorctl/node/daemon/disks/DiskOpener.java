@@ -11,9 +11,7 @@ import io.mirrorctl.core.env.HostName;
 import io.mirrorctl.core.format.MemberMetadata;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.core.format.SuperblockReadResult;
-import io.mirrorctl.core.pool.DirectoryPool;
 import io.mirrorctl.core.pool.MemberFileName;
-import io.mirrorctl.core.pool.OpenMembers;
 import io.mirrorctl.core.pool.Pool;
 import io.mirrorctl.nbd.NbdClientTls;
 import io.mirrorctl.nbd.NbdUri;
@@ -22,7 +20,6 @@ import io.mirrorctl.nbd.client.NbdClientConfig;
 import io.mirrorctl.nbd.client.NbdDevice;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
-import io.mirrorctl.node.daemon.PoolConfig;
 import java.io.IOException;
 import java.nio.file.InvalidPathException;
 import java.nio.file.Path;
@@ -47,6 +44,7 @@ public final class DiskOpener {
 
   private final NbdClientTls tls;
   private final String clientDescription;
+  private final DiskConnector connector;
 
   /** The pools in directories of this host, if the opener writes to no other member files. */
   private final Optional<List<Pool>> pools;
@@ -72,10 +70,16 @@ public final class DiskOpener {
     this(
         tls,
         "%s (process %d on %s)".formatted(clientDescription, ProcessHandle.current().pid(), HOST),
+        DiskConnector.HOST,
         Optional.empty());
   }
 
-  private DiskOpener(NbdClientTls tls, String clientDescription, Optional<List<Pool>> pools) {
+  private DiskOpener(
+      NbdClientTls tls,
+      String clientDescription,
+      DiskConnector connector,
+      Optional<List<Pool>> pools) {
+    this.connector = connector;
     this.tls = tls;
     this.clientDescription = clientDescription;
     this.pools = pools;
@@ -85,16 +89,8 @@ public final class DiskOpener {
    * Returns an opener that opens a local member file of a volume for writing only through one of
    * the given pools, which checks its marker. Any such file can still be inspected.
    */
-  public DiskOpener withPools(List<PoolConfig> configured, Env env) {
-    return new DiskOpener(
-        tls,
-        clientDescription,
-        Optional.of(
-            configured.stream()
-                .filter(pool -> !pool.isServed())
-                .<Pool>map(
-                    pool -> DirectoryPool.standalone(Path.of(pool.location()), pool.uuid(), env))
-                .toList()));
+  public DiskOpener through(DiskConnector disks, List<Pool> localPools) {
+    return new DiskOpener(tls, clientDescription, disks, Optional.of(List.copyOf(localPools)));
   }
 
   /** Returns false for a local member file of a volume that is not in an available pool. */
@@ -130,7 +126,7 @@ public final class DiskOpener {
     Optional<Pool> pool = access instanceof DeviceAccess.ReadOnly ? Optional.empty() : poolOf(disk);
     return pool.isPresent()
         ? pool.get().open(PoolFileNames.of(disk).orElseThrow(), access)
-        : OpenMembers.open(path(disk), access);
+        : connector.open(path(disk), access);
   }
 
   /**
@@ -188,8 +184,8 @@ public final class DiskOpener {
    */
   public BlockDevice openReserved(String disk, NodeIdentity self) throws IOException {
     if (NbdUri.hasNbdScheme(disk)) {
-      NbdDevice device = connect(disk, config().withNode(self));
-      if (!device.supportsFencing()) {
+      BlockDevice device = connect(disk, config().withNode(self));
+      if (!(device instanceof NbdDevice export && export.supportsFencing())) {
         device.close();
         throw new CommandException(
             ExitCode.PROTECTED,
@@ -247,10 +243,10 @@ public final class DiskOpener {
     return NbdClientConfig.DEFAULT.withTls(tls).withUser(clientDescription);
   }
 
-  private static NbdDevice connect(String disk, NbdClientConfig config) throws IOException {
-    NbdDevice device;
+  private BlockDevice connect(String disk, NbdClientConfig config) throws IOException {
+    BlockDevice device;
     try {
-      device = NbdDevice.connect(NbdUri.parse(disk), config, Env.system());
+      device = connector.connect(NbdUri.parse(disk), config);
     } catch (DeviceException e) {
       if (e.failure() == IoFailure.BUSY) {
         throw new CommandException(ExitCode.PROTECTED, e.getMessage(), e);

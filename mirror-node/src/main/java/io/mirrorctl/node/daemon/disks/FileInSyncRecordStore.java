@@ -3,6 +3,7 @@ package io.mirrorctl.node.daemon.disks;
 import com.google.common.util.concurrent.MoreExecutors;
 import io.mirrorctl.core.block.StateFile;
 import io.mirrorctl.core.block.StateFile.FailurePolicy;
+import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.cluster.LocalInSyncRecordStore;
 import io.mirrorctl.dlm.record.ClusterTextRecordStore;
@@ -17,7 +18,6 @@ import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.Executor;
-import java.util.concurrent.TimeUnit;
 import java.util.stream.Stream;
 
 /**
@@ -38,6 +38,7 @@ public final class FileInSyncRecordStore implements LocalInSyncRecordStore {
 
   private final Optional<Path> directory;
   private final List<Executor> writers;
+  private final Env env;
 
   /**
    * The latest in-sync record of each array. These records take precedence over the files, which
@@ -53,6 +54,7 @@ public final class FileInSyncRecordStore implements LocalInSyncRecordStore {
    */
   public FileInSyncRecordStore(Optional<Path> stateFile, Env env) {
     this.directory = stateFile.map(file -> file.resolveSibling(file.getFileName() + ".in-sync"));
+    this.env = env;
     this.writers =
         Stream.generate(() -> MoreExecutors.newSequentialExecutor(env::ioWhenPossible))
             .limit(WRITERS)
@@ -94,9 +96,12 @@ public final class FileInSyncRecordStore implements LocalInSyncRecordStore {
     StateFile file = file(directory.get(), array);
     Executor writer = writers.get(Math.floorMod(array.hashCode(), WRITERS));
     // Concurrent calls can queue their writes in either order, so each writes the latest copy.
-    CompletableFuture.runAsync(changed ? () -> write(file, load(array)) : () -> {}, writer)
-        .completeOnTimeout(null, WRITE_TIMEOUT.toMillis(), TimeUnit.MILLISECONDS)
-        .join();
+    CompletableFuture<Void> written =
+        CompletableFuture.runAsync(changed ? () -> write(file, load(array)) : () -> {}, writer);
+    Await.atMost(written, WRITE_TIMEOUT, env);
+    if (written.isDone()) {
+      written.join();
+    }
   }
 
   private static StateFile file(Path directory, UUID array) {

@@ -6,6 +6,7 @@ import com.google.common.collect.ImmutableList;
 import com.google.common.collect.Streams;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceAccess;
+import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.BackgroundTasks;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BadBlockLogReadResult;
@@ -30,7 +31,6 @@ import java.util.Set;
 import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
-import java.util.concurrent.TimeUnit;
 import java.util.function.Predicate;
 import java.util.stream.IntStream;
 import java.util.stream.Stream;
@@ -288,7 +288,7 @@ public final class MemberDiskScanner {
    * Waits for all probes, but only for {@link #UNRELATED_DISK_TIMEOUT} once the members that have
    * been found are sufficient.
    */
-  private static void awaitProbes(
+  private void awaitProbes(
       List<CompletableFuture<ProbeResult>> probes, Predicate<ScannedDiskSet> isSufficient) {
     var sufficient = new CompletableFuture<Void>();
     for (CompletableFuture<ProbeResult> probe : probes) {
@@ -302,7 +302,7 @@ public final class MemberDiskScanner {
     }
     CompletableFuture<Void> all = CompletableFuture.allOf(probes.toArray(CompletableFuture[]::new));
     CompletableFuture.anyOf(all, sufficient).join();
-    all.completeOnTimeout(null, UNRELATED_DISK_TIMEOUT.toMillis(), TimeUnit.MILLISECONDS).join();
+    Await.atMost(all, UNRELATED_DISK_TIMEOUT, env);
   }
 
   /**
@@ -415,9 +415,7 @@ public final class MemberDiskScanner {
     }
     CompletableFuture<ProbeResult> probe =
         CompletableFuture.supplyAsync(() -> probeDisk(disk, checkForReuse), env.ioOrHere());
-    return probe
-        .copy()
-        .completeOnTimeout(timedOut, probeTimeout.toMillis(), TimeUnit.MILLISECONDS)
+    return Await.completeOnTimeout(probe.copy(), timedOut, probeTimeout, env)
         .whenComplete((result, _) -> {
           if (timedOut.equals(result)) {
             unresponsive.add(disk);

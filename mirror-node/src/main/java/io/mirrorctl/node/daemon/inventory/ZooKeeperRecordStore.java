@@ -13,6 +13,7 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.TreeMap;
 import java.util.concurrent.Future;
+import java.util.concurrent.locks.ReentrantLock;
 import org.jspecify.annotations.Nullable;
 
 /** A record store in ZooKeeper. All nodes of a cluster share its records. */
@@ -21,6 +22,7 @@ final class ZooKeeperRecordStore implements NamedTextRecordStore {
 
   private final Await.Task<ClusterNode> incarnation;
   private final String kind;
+  private final ReentrantLock watchLock = new ReentrantLock();
   private @Nullable Incarnation watchingIncarnation;
 
   ZooKeeperRecordStore(ClusterMembership membership, String kind) {
@@ -37,12 +39,17 @@ final class ZooKeeperRecordStore implements NamedTextRecordStore {
    * already has the listener. The listener is also called once for each new session, because
    * changes might have been missed between sessions.
    */
-  synchronized void watch(Runnable listener) throws IOException {
-    Incarnation self = incarnation.run().self();
-    if (!self.equals(watchingIncarnation)) {
-      var _ = await(records().watch(listener));
-      watchingIncarnation = self;
-      listener.run();
+  void watch(Runnable listener) throws IOException {
+    watchLock.lock();
+    try {
+      Incarnation self = incarnation.run().self();
+      if (!self.equals(watchingIncarnation)) {
+        var _ = await(records().watch(listener));
+        watchingIncarnation = self;
+        listener.run();
+      }
+    } finally {
+      watchLock.unlock();
     }
   }
 

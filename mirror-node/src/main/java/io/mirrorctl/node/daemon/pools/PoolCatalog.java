@@ -83,12 +83,13 @@ public final class PoolCatalog implements AutoCloseable {
   private boolean closed;
 
   /** Creates the catalog without accessing any pool. */
-  public PoolCatalog(NodeConfig config, Optional<ClusterMembership> membership, Env env) {
+  public PoolCatalog(
+      NodeConfig config, Optional<ClusterMembership> membership, PoolConnector connector, Env env) {
     this.config = config;
     this.membership = membership;
     this.registry = membership.map(PoolRegistry::new);
     this.env = env;
-    this.context = new PoolProbe.Context(config.diskTls(), this::identity, this::onChange, env);
+    this.context = new PoolProbe.Context(connector, this::identity, this::onChange, env);
     for (PoolConfig pool : config.volumes().pools()) {
       probes.put(
           new Key(config.name(), pool),

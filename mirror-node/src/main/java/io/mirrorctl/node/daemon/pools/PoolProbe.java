@@ -4,18 +4,14 @@ import com.google.errorprone.annotations.concurrent.GuardedBy;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.core.pool.DirectoryPool;
 import io.mirrorctl.core.pool.Pool;
 import io.mirrorctl.core.pool.PoolException;
 import io.mirrorctl.core.pool.PoolException.Reason;
 import io.mirrorctl.core.pool.PoolStatus;
-import io.mirrorctl.nbd.NbdClientTls;
-import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.nbd.NodeIdentity;
 import io.mirrorctl.nbd.client.RemotePool;
 import io.mirrorctl.node.daemon.PoolConfig;
 import java.lang.System.Logger.Level;
-import java.nio.file.Path;
 import java.time.Duration;
 import java.util.List;
 import java.util.Optional;
@@ -57,7 +53,10 @@ final class PoolProbe {
    * @param onChange runs after a pool's availability or files have changed
    */
   record Context(
-      NbdClientTls tls, Supplier<Optional<NodeIdentity>> identity, Runnable onChange, Env env) {}
+      PoolConnector connector,
+      Supplier<Optional<NodeIdentity>> identity,
+      Runnable onChange,
+      Env env) {}
 
   private final PoolConfig config;
   private final Optional<String> claimFor;
@@ -91,10 +90,7 @@ final class PoolProbe {
 
   /** Returns the pool as the given incarnation uses it. */
   Pool pool(Optional<NodeIdentity> node) {
-    return config.isServed()
-        ? new RemotePool(
-            NbdUri.parse(config.location()), config.uuid(), context.tls(), node, context.env())
-        : DirectoryPool.standalone(Path.of(config.location()), config.uuid(), context.env());
+    return context.connector().pool(config, node);
   }
 
   synchronized Result result() {

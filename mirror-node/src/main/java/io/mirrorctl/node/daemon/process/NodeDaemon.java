@@ -11,7 +11,6 @@ import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.HostName;
-import io.mirrorctl.core.env.PendingTasks;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.net.TlsKeys;
 import io.mirrorctl.node.answer.CommandFailure;
@@ -22,15 +21,9 @@ import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.NodeEvent;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.Problem;
-import io.mirrorctl.node.daemon.arrays.ArrayAssembler;
 import io.mirrorctl.node.daemon.arrays.ArrayScanCommand;
-import io.mirrorctl.node.daemon.arrays.AutomaticReAddStarter;
-import io.mirrorctl.node.daemon.arrays.DegradedStartPolicy;
-import io.mirrorctl.node.daemon.arrays.DesiredArrays;
-import io.mirrorctl.node.daemon.arrays.OverwrittenCopyFileStore;
 import io.mirrorctl.node.daemon.arrays.PeerAddedDiskLocator;
 import io.mirrorctl.node.daemon.arrays.ProtocolFrontEnd;
-import io.mirrorctl.node.daemon.arrays.RestartStateRecorder;
 import io.mirrorctl.node.daemon.arrays.RestartTolerantArrayDevice;
 import io.mirrorctl.node.daemon.arrays.RunningArray;
 import io.mirrorctl.node.daemon.arrays.RunningArrayRegistry;
@@ -40,14 +33,9 @@ import io.mirrorctl.node.daemon.control.ControlServer;
 import io.mirrorctl.node.daemon.control.ControlSocketFile;
 import io.mirrorctl.node.daemon.disks.AutoAssemblyDecision;
 import io.mirrorctl.node.daemon.disks.ConcurrentDiskAccessCheck;
-import io.mirrorctl.node.daemon.disks.DiskCatalog;
 import io.mirrorctl.node.daemon.disks.DiskOpener;
-import io.mirrorctl.node.daemon.disks.LastKnownDisks;
-import io.mirrorctl.node.daemon.disks.MemberDiskScanner;
 import io.mirrorctl.node.daemon.disks.OpenDiskSet;
-import io.mirrorctl.node.daemon.disks.PersistentDeviceNameResolver;
 import io.mirrorctl.node.daemon.events.EventFeed;
-import io.mirrorctl.node.daemon.failover.NodeFailover;
 import io.mirrorctl.node.daemon.health.ArrayHolderMonitor;
 import io.mirrorctl.node.daemon.health.NodeHealthMonitor;
 import io.mirrorctl.node.daemon.inventory.NodeAddressRegistry;
@@ -55,20 +43,15 @@ import io.mirrorctl.node.daemon.inventory.RememberedArrays;
 import io.mirrorctl.node.daemon.inventory.ShortDiskNameReader;
 import io.mirrorctl.node.daemon.iscsi.IscsiFrontEnd;
 import io.mirrorctl.node.daemon.nbd.NbdFrontEnd;
-import io.mirrorctl.node.daemon.pools.PoolCatalog;
-import io.mirrorctl.node.daemon.sharing.AttachLocks;
 import io.mirrorctl.node.daemon.status.HttpEndpoint;
 import io.mirrorctl.node.daemon.status.NodeStatusPublisher;
 import io.mirrorctl.node.daemon.volumes.NodeVolumes;
-import io.mirrorctl.node.daemon.volumes.VolumeUsers;
 import io.mirrorctl.node.daemon.why.LockAndWaitReportCollector;
 import java.io.Closeable;
 import java.io.IOException;
 import java.io.InterruptedIOException;
 import java.lang.System.Logger.Level;
 import java.nio.file.Path;
-import java.time.Duration;
-import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
 import java.util.function.BooleanSupplier;
@@ -85,24 +68,15 @@ import java.util.function.Consumer;
 public final class NodeDaemon implements Closeable {
   private static final System.Logger LOG = System.getLogger(NodeDaemon.class.getName());
 
-  /** The maximum time that a stop waits for steps that may hang on a pool or a file system. */
-  private static final Duration RECORD_TASKS_TIMEOUT = Duration.ofSeconds(3);
-
   private final NodeConfig config;
   private final Optional<ControlSocketFile> socket;
   private final Optional<HttpEndpoint> http;
   private final Optional<ClusterMembership> membership;
   private final EventFeed events;
   private final Env env;
-  private final DiskOpener disks;
-
+  private final NodeCore core;
   private final RunningArrayRegistry arrays;
-
-  private final PendingTasks recordTasks;
-  private final RememberedArrays remembered;
   private final NodeVolumes volumes;
-  private final NodeAddressRegistry addressRegistry;
-  private final Optional<NodeFailover> failover;
   private final NbdFrontEnd nbd;
   private final IscsiFrontEnd iscsi;
   private final LockAndWaitReportCollector waitReports;
@@ -126,67 +100,18 @@ public final class NodeDaemon implements Closeable {
     this.membership = membership;
     this.events = events;
     this.env = env;
-    this.disks =
-        new DiskOpener(config.diskTls(), "node " + config.name())
-            .withPools(config.volumes().pools(), env);
-    var scanner = new MemberDiskScanner(config.scan().disks(), disks, env);
-    var startup = DesiredArrays.atStartup(config.arrays(), config.scan());
-    var lastKnownDisks = new LastKnownDisks(config.scan().last());
-    var catalog =
-        new DiskCatalog(
-            scanner, startup, lastKnownDisks, PersistentDeviceNameResolver.HOST::blockDevices);
-    var peerDiskLocator = new PeerAddedDiskLocator(disks, scanner, events, env);
-    var pools = new PoolCatalog(config, membership, env);
-    var starter =
-        new ArrayAssembler(
-            config.name(),
-            config.diskTimeout(),
-            disks,
-            membership,
-            peerDiskLocator,
-            new DegradedStartPolicy(config.scan(), membership, env),
-            pools::earlierReleases,
-            env);
-    var restartState = new RestartStateRecorder(catalog, events, env);
-    this.arrays = new RunningArrayRegistry(starter, catalog, restartState, events, env);
-    arrays.addStartListener(array -> OverwrittenCopyFileStore.attach(config, array));
-    var reAdd = new AutomaticReAddStarter(config, arrays, disks, scanner, env);
-    arrays.addStartListener(reAdd::startFor);
+    this.core =
+        new NodeCore(config, socket(), membership, NodeCore.Access.of(config, env), events, env);
+    this.arrays = core.arrays();
+    this.volumes = core.volumes();
+    this.nbd = core.nbd();
+    this.iscsi = core.iscsi();
+    RememberedArrays remembered = core.remembered();
+    NodeAddressRegistry addressRegistry = core.addressRegistry();
+    PeerAddedDiskLocator peerDiskLocator = core.peerDiskLocator();
     var scanningNode =
         new AutoAssemblyDecision.ScanningNode(
             membership.map(ClusterMembership::cluster), HostName.local());
-    startup.forEach(arrays.reconciler()::declare);
-    this.recordTasks = new PendingTasks(env);
-    this.remembered = new RememberedArrays(config, membership, arrays, scanner, recordTasks.env());
-    this.addressRegistry = new NodeAddressRegistry(config, membership);
-    this.failover = membership.map(cluster -> new NodeFailover(cluster, arrays, env));
-    this.nbd =
-        new NbdFrontEnd(
-            config,
-            socket(),
-            array ->
-                AttachLocks.start(
-                    array,
-                    restartState.attachLock(array, uuid -> failover.orElseThrow().admission(uuid)),
-                    membership),
-            starter::nameOf,
-            addressRegistry::publish,
-            addressRegistry::nbdAddresses,
-            env);
-    failover.ifPresent(nbd.exports()::offerFailover);
-    this.iscsi = new IscsiFrontEnd(config, arrays, nbd.writeGuard(), membership, events, env);
-    arrays.addFrontEnd(nbd);
-    arrays.addFrontEnd(iscsi);
-    var users =
-        new VolumeUsers(
-            config.name(),
-            arrays,
-            nbd.exports(),
-            iscsi,
-            uuid -> failover.orElseThrow().admission(uuid));
-    this.volumes =
-        new NodeVolumes(
-            config, membership, pools, arrays, remembered, reAdd, users, recordTasks.env());
     var slots = new SlotOwnerLookup(config.name(), membership);
     this.waitReports =
         new LockAndWaitReportCollector(
@@ -201,7 +126,7 @@ public final class NodeDaemon implements Closeable {
             new ArrayHolderMonitor(
                 arrays,
                 nbd.exports(),
-                array -> failover.flatMap(records -> records.view(array)),
+                array -> core.failover().flatMap(records -> records.view(array)),
                 env),
             addressRegistry::nbdAddresses,
             events,
@@ -215,7 +140,8 @@ public final class NodeDaemon implements Closeable {
             config,
             slots,
             arrays,
-            new ArrayScanCommand(config.name(), config.scan(), catalog, scanningNode, arrays, env),
+            new ArrayScanCommand(
+                config.name(), config.scan(), core.catalog(), scanningNode, arrays, env),
             iscsi,
             waitReports,
             health,
@@ -256,45 +182,10 @@ public final class NodeDaemon implements Closeable {
 
   void serve(BooleanSupplier cancelled) throws IOException, InterruptedException {
     http.ifPresent(endpoint -> endpoint.setSource(status));
-    failover.ifPresent(NodeFailover::start);
-    for (ProtocolFrontEnd frontEnd : arrays.frontEnds()) {
-      frontEnd.load();
-    }
-    // The node does not start without these arrays, so they are not retried.
-    for (NodeRequest.Assemble array : config.arrays()) {
-      checkNotCancelled(cancelled);
-      arrays.assemble(array, Optional.empty());
-    }
-    checkNotCancelled(cancelled);
-    remembered.start();
-    volumes.start();
-    arrays.reconciler().begin();
-    arrays.reconciler().awaitAttempts(cancelled);
-    for (RunningArray array : arrays.all()) {
-      remembered.onAssembled(array);
-    }
-    for (ProtocolFrontEnd frontEnd : arrays.frontEnds()) {
-      frontEnd.configure();
-    }
-    checkNotCancelled(cancelled);
-    for (ProtocolFrontEnd frontEnd : arrays.frontEnds()) {
-      frontEnd.serve(cancelled);
-    }
-    membership.ifPresent(cluster -> {
-      List<ClusterMembership.MembershipListener> tenants = new ArrayList<>();
-      failover.ifPresent(tenants::add);
-      tenants.addAll(iscsi.tenantsInOrder(arrays));
-      cluster.startAutoRejoin(tenants);
-    });
+    core.start(cancelled);
     waitReports.start();
     status.start();
     control.ifPresent(ControlServer::start);
-  }
-
-  private void checkNotCancelled(BooleanSupplier cancelled) throws InterruptedIOException {
-    if (cancelled.getAsBoolean()) {
-      throw new InterruptedIOException("node %s was asked to stop".formatted(name()));
-    }
   }
 
   Optional<ClusterMembership> membership() {
@@ -368,7 +259,7 @@ public final class NodeDaemon implements Closeable {
   private void createOnDisks(NewArray spec) throws IOException {
     Optional<String> cluster =
         spec.nodes() == 1 ? Optional.empty() : membership.map(ClusterMembership::cluster);
-    try (OpenDiskSet open = OpenDiskSet.openForOverwrite(disks, spec.allDisks())) {
+    try (OpenDiskSet open = OpenDiskSet.openForOverwrite(core.disks(), spec.allDisks())) {
       if (cluster.isPresent() && !spec.force()) {
         ConcurrentDiskAccessCheck.check(open.devices());
       }
@@ -508,29 +399,15 @@ public final class NodeDaemon implements Closeable {
     }
   }
 
-  /** Waits for the tasks that write to the state directory, which another node may use next. */
-  private void awaitRecordTasks() {
-    if (!recordTasks.awaitIdle(RECORD_TASKS_TIMEOUT)) {
-      LOG.log(Level.INFO, "node {0} no longer waits for its unfinished work on volumes", name());
-    }
-  }
-
   /** Closes all components. The arrays are stopped even if another component fails to close. */
   private void closeComponents() throws IOException {
-    remembered.close();
-    volumes.close();
-    arrays.prepareToStop();
     try (Closer closer = Closer.create()) {
       http.ifPresent(closer::register);
       closer.register(events::close);
       socket.ifPresent(closer::register);
-      closer.register(this::awaitRecordTasks);
-      failover.ifPresent(closer::register);
-      membership.ifPresent(closer::register);
-      arrays.frontEnds().forEach(closer::register);
-      closer.register(arrays::shutDown);
-      arrays.frontEnds().forEach(frontEnd -> closer.register(frontEnd::disconnectClients));
+      closer.register(core);
       control.ifPresent(closer::register);
+      core.prepareToStop();
     }
   }
 }

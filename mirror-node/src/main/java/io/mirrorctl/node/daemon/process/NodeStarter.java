@@ -10,6 +10,7 @@ import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.cluster.ClusterEvent;
 import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.cluster.MembershipLostException;
+import io.mirrorctl.node.cluster.ZooKeeperConnector;
 import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.control.ControlSocketFile;
 import io.mirrorctl.node.daemon.events.EventFeed;
@@ -98,7 +99,12 @@ final class NodeStarter {
           self.isPresent()
               ? Optional.of(
                   ClusterMembership.join(
-                      config.cluster().orElseThrow(), self.get(), env, this::report, cancelled))
+                      config.cluster().orElseThrow(),
+                      self.get(),
+                      ZooKeeperConnector.NETWORK,
+                      env,
+                      this::report,
+                      cancelled))
               : Optional.empty();
       return new NodeDaemon(config, socket, http, membership, events, env);
     } catch (IOException | RuntimeException | Error e) {

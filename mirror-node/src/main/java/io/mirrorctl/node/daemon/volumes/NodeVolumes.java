@@ -2,8 +2,10 @@ package io.mirrorctl.node.daemon.volumes;
 
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.reconcile.DesiredArray;
+import io.mirrorctl.dlm.volume.VolumeHost;
 import io.mirrorctl.dlm.volume.VolumeRecord;
 import io.mirrorctl.dlm.volume.VolumeReport;
+import io.mirrorctl.dlm.volume.VolumeStore;
 import io.mirrorctl.dlm.volume.Volumes;
 import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.daemon.NodeConfig;
@@ -29,6 +31,7 @@ import java.util.UUID;
 import java.util.concurrent.Future;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.locks.ReentrantLock;
+import java.util.function.Supplier;
 
 /**
  * The volumes of one node. This class connects {@link Volumes} to the node's pools, records and
@@ -59,6 +62,13 @@ public final class NodeVolumes implements Closeable {
   private volatile Optional<Future<?>> periodic = Optional.empty();
   private volatile boolean closed;
 
+  /** Creates the node's {@link Volumes}. A simulation injects faults into the store here. */
+  @FunctionalInterface
+  public interface Factory {
+    Volumes create(
+        VolumeStore store, VolumeHost host, Supplier<Optional<Duration>> replaceAfter, Env env);
+  }
+
   /** Creates the components, and registers them with the arrays. Nothing is accessed yet. */
   public NodeVolumes(
       NodeConfig config,
@@ -68,6 +78,7 @@ public final class NodeVolumes implements Closeable {
       RememberedArrays remembered,
       AutomaticReAddStarter reAdd,
       VolumeUsers users,
+      Factory factory,
       Env env) {
     this.arrays = arrays;
     this.users = users;
@@ -75,7 +86,7 @@ public final class NodeVolumes implements Closeable {
     this.pools = pools;
     store = remembered.newVolumeStore();
     host = new NodeVolumeHost(membership, pools, arrays, remembered, env);
-    volumes = new Volumes(store, host, config.volumes()::replaceAfter, env);
+    volumes = factory.create(store, host, config.volumes()::replaceAfter, env);
     declarations = new VolumeDeclarations(store, arrays, remembered);
     guard = new DeletionGuard(membership, users, new GuardContext(), env);
     eraser = new LocalStateEraser(config, arrays, reAdd, pools);

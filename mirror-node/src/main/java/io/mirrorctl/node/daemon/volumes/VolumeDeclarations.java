@@ -1,5 +1,6 @@
 package io.mirrorctl.node.daemon.volumes;
 
+import com.google.common.collect.ImmutableMap;
 import com.google.errorprone.annotations.concurrent.GuardedBy;
 import io.mirrorctl.dlm.reconcile.ArrayReconciler;
 import io.mirrorctl.dlm.reconcile.DesiredArray;
@@ -16,7 +17,7 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.UUID;
 import java.util.concurrent.atomic.AtomicBoolean;
-import java.util.stream.Collectors;
+import java.util.concurrent.locks.ReentrantLock;
 
 /**
  * Declares the ready volumes to the node's reconciler, and withdraws the others.
@@ -31,6 +32,7 @@ final class VolumeDeclarations {
   private final RunningArrayRegistry arrays;
   private final RememberedArrays remembered;
   private final AtomicBoolean outdated = new AtomicBoolean(true);
+  private final ReentrantLock lock = new ReentrantLock();
 
   /** The records by UUID, or empty until they have been read. */
   private volatile Optional<Map<UUID, VolumeRecord>> records = Optional.empty();
@@ -58,7 +60,17 @@ final class VolumeDeclarations {
   }
 
   /** Applies the records, which are read again only if one may have changed. */
-  synchronized void update() throws IOException {
+  void update() throws IOException {
+    lock.lock();
+    try {
+      readIfOutdated();
+      apply(records.orElseThrow());
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  private void readIfOutdated() throws IOException {
     if (outdated.getAndSet(false)) {
       try {
         records = Optional.of(byUuid(store.readAll().values()));
@@ -67,20 +79,19 @@ final class VolumeDeclarations {
         throw e;
       }
     }
-    apply(records.orElseThrow());
   }
 
   /** A deleted record has two keys while it moves, and an adopted volume may have left one. */
   private static Map<UUID, VolumeRecord> byUuid(Collection<VolumeRecord> all) {
     return all.stream()
         .collect(
-            Collectors.toUnmodifiableMap(
+            ImmutableMap.toImmutableMap(
                 VolumeRecord::uuid,
                 record -> record,
                 (first, second) -> first.state() == State.READY ? first : second));
   }
 
-  @GuardedBy("this")
+  @GuardedBy("lock")
   private void apply(Map<UUID, VolumeRecord> current) {
     for (ArrayReconciler.Entry<RunningArray> entry : arrays.table()) {
       Optional<UUID> declared = declared(entry.name());

@@ -19,6 +19,7 @@ import io.mirrorctl.nbd.server.NbdServerConfig;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.node.cluster.ClusterConfig;
 import io.mirrorctl.node.cluster.ClusterMembership;
+import io.mirrorctl.node.cluster.ZooKeeperConnector;
 import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.PoolConfig;
 import io.mirrorctl.node.daemon.VolumeConfig;
@@ -54,7 +55,9 @@ class PoolCatalogTest {
   }
 
   private PoolCatalog catalog(NodeConfig node, Optional<ClusterMembership> in, PoolConfig... own) {
-    var catalog = new PoolCatalog(node.withVolumes(VolumeConfig.of(own)), in, env);
+    var catalog =
+        new PoolCatalog(
+            node.withVolumes(VolumeConfig.of(own)), in, PoolConnector.of(node.diskTls(), env), env);
     closer.register(catalog::close);
     catalog.start();
     return catalog;
@@ -130,7 +133,12 @@ class PoolCatalogTest {
   private ClusterMembership join(ClusterConfig config) throws IOException {
     ClusterMembership membership =
         ClusterMembership.join(
-            config, ClusterMembership.newSelf(config), env, _ -> {}, () -> false);
+            config,
+            ClusterMembership.newSelf(config),
+            ZooKeeperConnector.NETWORK,
+            env,
+            _ -> {},
+            () -> false);
     closer.register(membership::kill);
     return membership;
   }
