@@ -1,13 +1,13 @@
-package io.mirrorctl.dlm.simulation;
+package io.mirrorctl.node.simulation;
 
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import io.mirrorctl.core.Seeds;
-import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.resync.SyncSpeed;
+import io.mirrorctl.dlm.simulation.SimulatedZooKeeperBackup;
 import io.mirrorctl.dlm.volume.VolumeReport.StrayFile;
 import io.mirrorctl.dlm.volume.VolumeReport.StrayKind;
 import io.mirrorctl.dlm.volume.VolumeReport.WaitKind;
@@ -23,21 +23,20 @@ import java.util.TreeSet;
 import java.util.UUID;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
-import org.junit.jupiter.api.extension.ExtendWith;
 
 /** Tests volumes that some nodes do not run, that are forgotten, or whose name was reused. */
-@ExtendWith(SuppressLogging.class)
+@SimulatesNodes
 class VolumeMaintenanceSimulationTest {
-  private static final String TEST = "dlm.simulation.VolumeMaintenanceSimulationTest#";
+  private static final String TEST = "node.simulation.VolumeMaintenanceSimulationTest#";
 
   private final SimulatedVolumes world = SimulatedVolumes.cluster(Seeds.first(), 3);
 
-  private void stop(String name, SimulatedVolumeNode node) throws IOException {
+  private void stop(String name, SimulatedNodeProcess node) throws IOException {
     boolean _ =
         world.call(
             node,
             _ -> {
-              node.arrays().stopByOperator(name);
+              node.stopByOperator(name);
               return true;
             });
   }
@@ -45,8 +44,8 @@ class VolumeMaintenanceSimulationTest {
   @Test
   void aVolumeThatTheCoordinatorDoesNotRunIsRepairedAndCleanedUp() throws IOException {
     UUID array = world.create("v", "h1:p", "h2:p");
-    SimulatedVolumeNode coordinator =
-        world.nodes().stream().filter(SimulatedVolumeNode::isCoordinator).findAny().orElseThrow();
+    SimulatedNodeProcess coordinator =
+        world.nodes().stream().filter(SimulatedNodeProcess::isCoordinator).findAny().orElseThrow();
     stop("v", coordinator);
     world.pool("h1:p").setReachable(false);
     world.write("v");
@@ -57,7 +56,7 @@ class VolumeMaintenanceSimulationTest {
     world.awaitTidy();
 
     assertThat(coordinator.isCoordinator()).isTrue();
-    assertThat(coordinator.arrays().isOpen(array)).isFalse();
+    assertThat(coordinator.running("v")).isEmpty();
     assertThat(world.poolsOf(array)).containsExactly("h2:p", "h3:p");
     world.verify("v");
   }
@@ -69,7 +68,7 @@ class VolumeMaintenanceSimulationTest {
     List<String> names = List.of("a", "b", "c");
     for (String name : names) {
       var _ = world.create(name, "h1:p", "h2:p");
-      for (SimulatedVolumeNode node : world.nodes()) {
+      for (SimulatedNodeProcess node : world.nodes()) {
         if (world.nodes().indexOf(node) != names.indexOf(name)) {
           stop(name, node);
         }

@@ -1,9 +1,8 @@
-package io.mirrorctl.dlm.simulation;
+package io.mirrorctl.node.simulation;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.Seeds;
-import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.dlm.volume.SnapshotInfo;
 import java.io.IOException;
 import java.time.Duration;
@@ -14,14 +13,13 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.Tag;
-import org.junit.jupiter.api.extension.ExtendWith;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.Arguments;
 import org.junit.jupiter.params.provider.MethodSource;
 
 /** Injects a fault before and after every step of a snapshot, while two nodes write. */
 @Tag("slow")
-@ExtendWith(SuppressLogging.class)
+@SimulatesNodes
 class SnapshotCrashSimulationTest {
   /** An ordinary build tests a sample of the steps, and a full run tests all of them. */
   private static final int STRIDE = Seeds.isFullRun() ? 1 : 5;
@@ -48,7 +46,7 @@ class SnapshotCrashSimulationTest {
   private SimulatedSnapshots snapshots;
 
   /** The nodes whose clients may see errors, because a fault was injected into them. */
-  private final List<SimulatedVolumeNode> victims = new ArrayList<>();
+  private final List<SimulatedNodeProcess> victims = new ArrayList<>();
 
   private static int firstStep(Fault fault, long seed) {
     return Math.floorMod(seed + fault.name().hashCode(), STRIDE);
@@ -102,7 +100,7 @@ class SnapshotCrashSimulationTest {
         inject(fault, reached);
       }
     });
-    SimulatedVolumeNode node = world.nodeRunning("v");
+    SimulatedNodeProcess node = world.nodeRunning("v");
     CompletableFuture<?> result = world.submit(node, command);
     world.await("the step is reached", () -> remaining.get() < 0 || result.isDone());
     snapshots.setStepListener(_ -> {});
@@ -116,7 +114,7 @@ class SnapshotCrashSimulationTest {
         .as("the nodes on which writes failed")
         .isSubsetOf(victims);
     if (fault == Fault.KILL_POOL || fault == Fault.RESTART_POOL || fault == Fault.HANG_POOL) {
-      assertThat(world.incarnations()).as("no node has halted").hasSize(3);
+      assertThat(world.hasAnyNodeHalted()).as("no node has halted").isFalse();
     }
     if (result.isDone() && !result.isCompletedExceptionally()) {
       results.add(result.join());

@@ -1,18 +1,17 @@
-package io.mirrorctl.dlm.simulation;
+package io.mirrorctl.node.simulation;
 
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import io.mirrorctl.core.Seeds;
-import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.copy.CopyFault;
 import io.mirrorctl.core.copy.SnapshotReader;
-import io.mirrorctl.dlm.simulation.VolumeCrashSimulationTest.Fault;
 import io.mirrorctl.dlm.volume.VolumeCopies;
 import io.mirrorctl.dlm.volume.VolumeRequest;
 import io.mirrorctl.dlm.volume.Volumes;
+import io.mirrorctl.node.simulation.VolumeCrashSimulationTest.Fault;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.time.Duration;
@@ -26,7 +25,6 @@ import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
-import org.junit.jupiter.api.extension.ExtendWith;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.Arguments;
 import org.junit.jupiter.params.provider.MethodSource;
@@ -34,7 +32,7 @@ import org.junit.jupiter.params.provider.ValueSource;
 
 /** Simulates clones, imports and exports with damaged snapshots, and with a fault at every step. */
 @Tag("slow")
-@ExtendWith(SuppressLogging.class)
+@SimulatesNodes
 class VolumeCopySimulationTest {
   /** An ordinary build tests a sample of the steps, and a full run tests all of them. */
   private static final int STRIDE = Seeds.isFullRun() ? 1 : 7;
@@ -173,7 +171,7 @@ class VolumeCopySimulationTest {
       })
   void nothingPartialRemainsIfZooKeeperIsErasedAfterACrash(String lastStep) throws IOException {
     SimulatedVolumes world = withSnapshot(SimulatedVolumes.cluster(Seeds.first(), 3));
-    SimulatedVolumeNode creator = world.anyNode();
+    SimulatedNodeProcess creator = world.anyNode();
     world.setCountsFileWrites(true);
     world.setStepListener(step -> {
       if (step.what().equals(lastStep)) {

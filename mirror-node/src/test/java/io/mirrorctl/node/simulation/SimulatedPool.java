@@ -1,4 +1,4 @@
-package io.mirrorctl.dlm.simulation;
+package io.mirrorctl.node.simulation;
 
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceAccess;
@@ -12,7 +12,7 @@ import io.mirrorctl.core.pool.PoolImages;
 import io.mirrorctl.core.pool.PoolSpace;
 import io.mirrorctl.core.pool.PoolStatus;
 import io.mirrorctl.core.pool.SnapshotId;
-import io.mirrorctl.dlm.volume.KnownPool;
+import io.mirrorctl.node.daemon.PoolConfig;
 import java.io.IOException;
 import java.time.Duration;
 import java.time.Instant;
@@ -25,10 +25,9 @@ import java.util.Optional;
 import java.util.TreeMap;
 import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
-import java.util.function.Supplier;
 
 /** A pool in memory, which can become unreachable, hang, fill up, or show another disk. */
-final class SimulatedPool {
+public final class SimulatedPool {
   /** The time within which a paused node is expelled, and fenced at a pool with a kept file. */
   private static final Duration FENCING_TIME = Duration.ofSeconds(30);
 
@@ -51,6 +50,7 @@ final class SimulatedPool {
   private final SimulatedVolumes world;
   private final String host;
   private final String name;
+  private final String location;
   private final UUID uuid;
   private final Map<Integer, Long> fenced = new HashMap<>();
   private final SimulatedImages images;
@@ -63,7 +63,8 @@ final class SimulatedPool {
   private long lastAvailableNanos;
   private CompletableFuture<Void> responding = CompletableFuture.completedFuture(null);
 
-  SimulatedPool(SimulatedVolumes world, String host, String name, Disk disk) {
+  SimulatedPool(SimulatedVolumes world, String host, String name, String location, Disk disk) {
+    this.location = location;
     this.world = world;
     this.host = host;
     this.name = name;
@@ -84,6 +85,18 @@ final class SimulatedPool {
     return host + ":" + name;
   }
 
+  String host() {
+    return host;
+  }
+
+  String location() {
+    return location;
+  }
+
+  PoolConfig config() {
+    return new PoolConfig(name, uuid, location);
+  }
+
   UUID uuid() {
     return uuid;
   }
@@ -98,7 +111,7 @@ final class SimulatedPool {
     disk = next;
   }
 
-  void setReachable(boolean next) {
+  public void setReachable(boolean next) {
     touch();
     reachable = next;
   }
@@ -127,13 +140,13 @@ final class SimulatedPool {
   }
 
   /** Makes every request wait until {@link #heal}. */
-  void hang() {
+  public void hang() {
     if (responding.isDone()) {
       responding = new CompletableFuture<>();
     }
   }
 
-  void heal() {
+  public void heal() {
     setReachable(true);
     responding.complete(null);
   }
@@ -160,14 +173,13 @@ final class SimulatedPool {
   }
 
   /** Waits for a message to arrive. */
-  void travel(SimulatedVolumeNode.Incarnation user) {
+  void travel(PoolCaller user) {
     user.delay();
     responding.join();
   }
 
-  /** Returns the pool as a node sees it. Each call carries the node's incarnation of that time. */
-  KnownPool seenBy(Supplier<SimulatedVolumeNode.Incarnation> caller) {
-    return new KnownPool(host, name, new Client(caller));
+  Pool seenBy(PoolCaller caller) {
+    return new Client(caller);
   }
 
   private PoolSpace space() {
@@ -188,14 +200,14 @@ final class SimulatedPool {
   }
 
   private final class Client implements Pool, PoolImages {
-    private final Supplier<SimulatedVolumeNode.Incarnation> caller;
+    private final PoolCaller caller;
 
-    Client(Supplier<SimulatedVolumeNode.Incarnation> caller) {
+    Client(PoolCaller caller) {
       this.caller = caller;
     }
 
-    private void arrive(SimulatedVolumeNode.Incarnation user) throws PoolException {
-      travel(user);
+    private void arrive() throws PoolException {
+      travel(caller);
       if (!isAvailable()) {
         throw failure(PoolException.Reason.UNAVAILABLE);
       }
@@ -203,15 +215,20 @@ final class SimulatedPool {
 
     /** Runs a change, with an opportunity for a fault before it and before its response. */
     private void change(String operation, Effect effect) throws PoolException {
-      SimulatedVolumeNode.Incarnation user = caller.get();
-      user.onStep("before " + operation, Optional.of(SimulatedPool.this));
-      arrive(user);
-      if (user.number() <= fenced.getOrDefault(user.nodeNumber(), -1L)) {
+      caller.onStep("before " + operation, Optional.of(SimulatedPool.this));
+      arrive();
+      if (world.isClustered() && caller.identity().isEmpty()) {
+        throw failure(PoolException.Reason.NOT_OWNER);
+      }
+      if (caller
+          .identity()
+          .filter(self -> self.incarnation() <= fenced.getOrDefault(self.node(), -1L))
+          .isPresent()) {
         throw failure(PoolException.Reason.FENCED);
       }
       effect.run();
-      user.onStep("after " + operation, Optional.of(SimulatedPool.this));
-      arrive(user);
+      caller.onStep("after " + operation, Optional.of(SimulatedPool.this));
+      arrive();
     }
 
     private SimulatedPoolFile existing(MemberFileName file) throws PoolException {
@@ -235,19 +252,19 @@ final class SimulatedPool {
 
     @Override
     public String location(MemberFileName file) {
-      return label() + "/" + file;
+      return location + "/" + file;
     }
 
     @Override
     public PoolStatus status() throws PoolException {
-      arrive(caller.get());
+      arrive();
       List<PoolFile> files = new ArrayList<>();
       disk.files()
           .forEach((file, content) ->
               files.add(new PoolFile(file, content.size(), content.allocated())));
       var status =
           new PoolStatus(sectorBytes, List.of(name), space(), files, reflinks, images.list());
-      caller.get().delay();
+      caller.delay();
       return status;
     }
 
@@ -309,11 +326,13 @@ final class SimulatedPool {
 
     @Override
     public BlockDevice open(MemberFileName file, DeviceAccess access) throws IOException {
-      SimulatedVolumeNode.Incarnation user = caller.get();
-      arrive(user);
+      arrive();
       return existing(file)
           .open(
-              location(file), SimulatedPool.this, user, !(access instanceof DeviceAccess.ReadOnly));
+              location(file),
+              SimulatedPool.this,
+              caller,
+              !(access instanceof DeviceAccess.ReadOnly));
     }
 
     @Override
@@ -339,8 +358,8 @@ final class SimulatedPool {
 
     @Override
     public ImageProgress progress(SnapshotId id) throws PoolException {
-      caller.get().onStep("before progress", Optional.of(SimulatedPool.this));
-      arrive(caller.get());
+      caller.onStep("before progress", Optional.of(SimulatedPool.this));
+      arrive();
       return images.progress(id);
     }
 
@@ -373,12 +392,12 @@ final class SimulatedPool {
 
     @Override
     public boolean isInUse(SnapshotId id) throws PoolException {
-      arrive(caller.get());
+      arrive();
       return isOpen(id);
     }
 
     private SimulatedImages.Files finished(SnapshotId id) throws PoolException {
-      arrive(caller.get());
+      arrive();
       return Optional.ofNullable(disk.images().get(id))
           .orElseThrow(() -> failure(PoolException.Reason.NO_SUCH_FILE));
     }
@@ -387,14 +406,14 @@ final class SimulatedPool {
     public BlockDevice openImage(SnapshotId id) throws PoolException {
       return finished(id)
           .image()
-          .open(label() + "/" + id.imageFileName(), SimulatedPool.this, caller.get(), false);
+          .open(label() + "/" + id.imageFileName(), SimulatedPool.this, caller, false);
     }
 
     @Override
     public BlockDevice openManifest(SnapshotId id) throws PoolException {
       return finished(id)
           .manifest()
-          .open(label() + "/" + id.manifestFileName(), SimulatedPool.this, caller.get(), false);
+          .open(label() + "/" + id.manifestFileName(), SimulatedPool.this, caller, false);
     }
 
     @Override
@@ -409,7 +428,7 @@ final class SimulatedPool {
 
     @Override
     public void fence(Map<Integer, Long> departed) throws PoolException {
-      arrive(caller.get());
+      arrive();
       departed.forEach((node, incarnation) -> fenced.merge(node, incarnation, Math::max));
     }
   }

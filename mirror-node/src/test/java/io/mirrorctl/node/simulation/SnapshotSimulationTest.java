@@ -1,13 +1,12 @@
-package io.mirrorctl.dlm.simulation;
+package io.mirrorctl.node.simulation;
 
-import static io.mirrorctl.dlm.simulation.SimulatedDependentWrites.VOLUME_BYTES;
-import static io.mirrorctl.dlm.simulation.SimulatedVolumes.DATA_OFFSET;
+import static io.mirrorctl.node.simulation.SimulatedDependentWrites.VOLUME_BYTES;
+import static io.mirrorctl.node.simulation.SimulatedVolumes.DATA_OFFSET;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import static org.assertj.core.api.Assertions.catchThrowable;
 
 import io.mirrorctl.core.Seeds;
-import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.array.MirrorArray;
@@ -15,6 +14,7 @@ import io.mirrorctl.core.array.SnapshotHold;
 import io.mirrorctl.core.array.SnapshotHold.Obstacle;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.resync.SyncSpeed;
+import io.mirrorctl.dlm.simulation.SimulatedZooKeeperBackup;
 import io.mirrorctl.dlm.volume.SnapshotInfo;
 import io.mirrorctl.dlm.volume.SnapshotInfo.Copy;
 import io.mirrorctl.dlm.volume.SnapshotInfo.CopyState;
@@ -28,11 +28,10 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.atomic.AtomicReference;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
-import org.junit.jupiter.api.extension.ExtendWith;
 
 /** Takes snapshots in the states that a volume and its cluster can be in. */
 @Tag("slow")
-@ExtendWith(SuppressLogging.class)
+@SimulatesNodes
 class SnapshotSimulationTest {
   /** The offset in a member of a block that no client writes. */
   private static final long UNUSED_BLOCK = DATA_OFFSET + (512 << 10);
@@ -62,8 +61,8 @@ class SnapshotSimulationTest {
     return pool(pool).disk().files().values().iterator().next();
   }
 
-  private static MirrorArray array(SimulatedVolumeNode node) {
-    return node.arrays().running("v").orElseThrow().array();
+  private static MirrorArray array(SimulatedNodeProcess node) {
+    return node.running("v").orElseThrow().mirror();
   }
 
   private void slowDownSweeps() {
@@ -88,7 +87,7 @@ class SnapshotSimulationTest {
     snapshots.writes().awaitBurst();
     assertThat(snapshots.writes().failedOn()).isEmpty();
     assertThat(world.status("v").orElseThrow().degraded()).isFalse();
-    assertThat(world.incarnations()).hasSize(world.isClustered() ? 3 : 0);
+    assertThat(world.hasAnyNodeHalted()).isFalse();
   }
 
   @Test
@@ -224,7 +223,7 @@ class SnapshotSimulationTest {
     world.run(Duration.ofSeconds(60));
     member(0).poke(UNUSED_BLOCK, new byte[] {1});
     member(1).poke(UNUSED_BLOCK, new byte[] {1});
-    world.execute(node -> node.arrays().running("v").orElseThrow().check());
+    world.execute(node -> node.check("v"));
     assertRefused("s", "a snapshot of damaged sectors");
   }
 
@@ -317,7 +316,7 @@ class SnapshotSimulationTest {
   @Test
   void aNodeCleansUpAfterItsOwnCommandEvenIfItIsNotTheCoordinator() throws IOException {
     startCluster();
-    SimulatedVolumeNode node =
+    SimulatedNodeProcess node =
         world.nodes().stream().filter(one -> !one.isCoordinator()).findFirst().orElseThrow();
     snapshots.once(
         "after update",
@@ -346,7 +345,8 @@ class SnapshotSimulationTest {
     SnapshotRecord record = snapshots.take("s").record();
     BlockDevice reader =
         world.call(
-            world.node(1), node -> node.pools().getLast().pool().images().openImage(record.id()));
+            world.node(1),
+            node -> node.host().pools().getLast().pool().images().openImage(record.id()));
     CompletableFuture<?> refused =
         world.submit(world.node(1), node -> node.volumes().snapshots().delete("v", "s", false));
     world.await("the command has ended", refused::isDone);
@@ -369,15 +369,15 @@ class SnapshotSimulationTest {
     assertThatThrownBy(() -> world.execute(node -> node.volumes().snapshots().ready("v", "s")))
         .isInstanceOf(ArrayException.class);
 
-    SimulatedPool removed = world.pools().removeLast();
+    SimulatedPool removed = world.pools().getLast();
+    world.removePool(removed);
     assertThat(snapshots.list().getFirst().copies())
         .extracting(Copy::state)
         .contains(CopyState.POOL_REMOVED);
     snapshots.delete("s");
     assertThat(snapshots.awaitSettled()).isEmpty();
 
-    removed.heal();
-    world.pools().add(removed);
+    world.addPool(removed.host(), "p", removed.disk());
     assertThat(snapshots.list()).extracting(SnapshotInfo::recorded).containsExactly(false);
   }
 
@@ -386,9 +386,9 @@ class SnapshotSimulationTest {
     startCluster();
     var _ = snapshots.take("s");
     var _ = snapshots.awaitSettled();
+    world.removePool(world.pool("h2:p"));
     world.zooKeeper().stop();
-    world.await("the node has lost its lease", () -> !world.node(1).mayAct());
-    world.pools().clear();
+    world.await("the node has lost its lease", () -> !world.node(1).host().mayAct());
     assertThat(
             world
                 .call(world.node(1), node -> node.volumes().snapshots().list())

@@ -1,9 +1,9 @@
-package io.mirrorctl.dlm.simulation;
+package io.mirrorctl.node.simulation;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
+import com.google.common.io.MoreFiles;
 import io.mirrorctl.core.Seeds;
-import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.resync.SyncSpeed;
 import io.mirrorctl.dlm.volume.VolumeReport.StrayFile;
@@ -11,6 +11,7 @@ import io.mirrorctl.dlm.volume.VolumeReport.StrayKind;
 import io.mirrorctl.dlm.volume.VolumeReport.WaitKind;
 import java.io.IOException;
 import java.nio.ByteBuffer;
+import java.nio.file.Path;
 import java.time.Duration;
 import java.util.Collections;
 import java.util.List;
@@ -21,10 +22,9 @@ import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
-import org.junit.jupiter.api.extension.ExtendWith;
 
 /** Tests the automatic replacement of lost copies, and the rules that keep replaced files. */
-@ExtendWith(SuppressLogging.class)
+@SimulatesNodes
 class VolumeReplacementSimulationTest {
   private static final Duration LONG_TIME = SimulatedVolumes.REPLACE_AFTER.multipliedBy(3);
 
@@ -92,7 +92,7 @@ class VolumeReplacementSimulationTest {
 
     world.await(
         "all nodes run the volume without a new copy",
-        () -> world.nodes().stream().allMatch(node -> node.arrays().running("v").isPresent()));
+        () -> world.nodes().stream().allMatch(node -> node.running("v").isPresent()));
     assertThat(world.poolsOf(array)).hasSize(2);
     world.verify("v");
     world.await("the new copy exists", () -> world.poolsOf(array).contains("h3:p"));
@@ -117,13 +117,13 @@ class VolumeReplacementSimulationTest {
   void anOperatorStartsAVolumeWithoutAFileWithADamagedSuperblock() throws IOException {
     SimulatedVolumes host = SimulatedVolumes.singleHost(Seeds.first(), 2);
     UUID array = host.create("v", "h1:p1", "h1:p2");
-    host.execute(node -> node.arrays().stopByOperator("v"));
+    host.execute(node -> node.stopByOperator("v"));
     damageSuperblock(host.pool("h1:p1"));
 
     host.execute(node -> {
       assertThat(node.volumes().disksToStart("v", array, true)).as("unprobed files").hasSize(2);
       assertThat(node.volumes().disksToStart("v", array, false)).as("intact files").hasSize(1);
-      node.arrays().startByOperator("v", false);
+      node.startByOperator("v", false);
     });
     host.verify("v");
   }
@@ -291,7 +291,7 @@ class VolumeReplacementSimulationTest {
     world.run(Duration.ofSeconds(15));
     world.pool("h1:p").setReachable(true);
     world.restart(2);
-    world.await("node 2 runs the volume", () -> world.node(2).arrays().running("v").isPresent());
+    world.await("node 2 runs the volume", () -> world.node(2).running("v").isPresent());
     world.pool("h1:p").setReachable(false);
     String old = world.fileOf(array, "h2:p");
     var _ =
@@ -306,10 +306,10 @@ class VolumeReplacementSimulationTest {
   }
 
   /** Returns the node that is paused after it has decided to remove the file in h1:p. */
-  private SimulatedVolumeNode pauseBeforeRemovalAndLoseACopy() throws IOException {
+  private SimulatedNodeProcess pauseBeforeRemovalAndLoseACopy() throws IOException {
     awaitReplacement(createAndLoseFirstPool());
     world.setReplaceAfter(Optional.empty());
-    var remover = new CompletableFuture<SimulatedVolumeNode>();
+    var remover = new CompletableFuture<SimulatedNodeProcess>();
     world.setStepListener(step -> {
       if (step.what().equals("before remove") && remover.complete(step.node())) {
         step.node().process().pause();
@@ -324,7 +324,7 @@ class VolumeReplacementSimulationTest {
   @Tag("slow")
   @Test
   void theLateRemovalOfAnExpelledNodeIsRefused() throws IOException {
-    SimulatedVolumeNode remover = pauseBeforeRemovalAndLoseACopy();
+    SimulatedNodeProcess remover = pauseBeforeRemovalAndLoseACopy();
     world.run(Duration.ofSeconds(40));
     remover.process().resume();
     world.run(Duration.ofSeconds(30));
@@ -336,7 +336,7 @@ class VolumeReplacementSimulationTest {
 
   @Test
   void aCopyThatIsLostDuringARemovalIsRecovered() throws IOException {
-    SimulatedVolumeNode remover = pauseBeforeRemovalAndLoseACopy();
+    SimulatedNodeProcess remover = pauseBeforeRemovalAndLoseACopy();
     world.run(Duration.ofSeconds(2));
     remover.process().resume();
     world.await("the file is removed", () -> world.pool("h1:p").disk().files().isEmpty());
@@ -383,7 +383,7 @@ class VolumeReplacementSimulationTest {
           .values()
           .forEach(file -> file.poke(SimulatedVolumes.DATA_OFFSET, new byte[] {1}));
     }
-    host.execute(node -> node.arrays().running("v").orElseThrow().check());
+    host.execute(node -> node.check("v"));
     host.run(Duration.ofSeconds(10));
     host.pool("h1:p1").setReachable(true);
     host.run(LONG_TIME);
@@ -408,11 +408,10 @@ class VolumeReplacementSimulationTest {
     elsewhere.addPool("h1", "p1", taken);
     elsewhere.adopt("v", Optional.empty());
     elsewhere.execute(node -> {
-      node.arrays().startByOperator("v", false);
-      node.arrays()
-          .running("v")
+      node.startByOperator("v", false);
+      node.running("v")
           .orElseThrow()
-          .device()
+          .clientDevice()
           .write(0, ByteBuffer.allocate(4096).putLong(0, -1));
     });
     lost.disk().files().replaceAll((_, _) -> List.copyOf(taken.files().values()).getFirst().copy());
@@ -448,14 +447,14 @@ class VolumeReplacementSimulationTest {
   void aMemberThatAnOperatorFailedIsNeitherReplacedNorDiscarded() throws IOException {
     UUID array = world.create("v", "h1:p", "h2:p");
     String failed = world.fileOf(array, "h1:p");
-    world.execute(node -> node.arrays().running("v").orElseThrow().array().members().fail(failed));
+    world.execute(node -> node.running("v").orElseThrow().mirror().members().fail(failed));
     world.run(LONG_TIME);
     assertThat(world.poolsOf(array)).as("after an operator's fail").containsExactly("h1:p", "h2:p");
     assertThat(world.waits("v")).containsExactly(WaitKind.OPERATOR_NEEDED);
 
     world.execute(node -> node.volumes().addMember("v", "h3:p", false));
     world.awaitInSync("v");
-    world.execute(node -> node.arrays().running("v").orElseThrow().remove(failed));
+    world.execute(node -> node.running("v").orElseThrow().members().remove(failed));
     world.run(LONG_TIME);
     assertThat(world.strays(StrayKind.KEPT)).extracting(StrayFile::pool).containsExactly("h1:p");
     world.deleteFile(world.strays(StrayKind.KEPT).getFirst());
@@ -469,12 +468,7 @@ class VolumeReplacementSimulationTest {
     UUID array = createAndLoseFirstPool();
     world.await("the rebuild runs", () -> isRebuilding("v"));
     world.execute(node ->
-        node.arrays()
-            .running("v")
-            .orElseThrow()
-            .array()
-            .members()
-            .fail(world.fileOf(array, "h1:p")));
+        node.running("v").orElseThrow().mirror().members().fail(world.fileOf(array, "h1:p")));
     world.heal();
     world.awaitInSync("v");
     world.run(LONG_TIME);
@@ -488,7 +482,7 @@ class VolumeReplacementSimulationTest {
     world.stopNodes();
     world.pool("h1:p").setReachable(false);
     world.startNodes();
-    world.execute(node -> node.arrays().startByOperator("v", false));
+    world.execute(node -> node.startByOperator("v", false));
     world.run(LONG_TIME);
 
     assertThat(world.poolsOf(array)).as("after a start with --run").containsExactly("h1:p", "h2:p");
@@ -519,7 +513,7 @@ class VolumeReplacementSimulationTest {
     host.write("v");
     host.run(Duration.ofSeconds(2));
     host.stopNodes();
-    host.node(1).arrays().state().failures().clear();
+    MoreFiles.deleteRecursively(Path.of(host.node(1).stateFile() + ".failures"));
     host.startNodes();
     host.run(LONG_TIME);
 

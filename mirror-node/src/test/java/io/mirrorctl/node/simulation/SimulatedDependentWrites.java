@@ -1,4 +1,4 @@
-package io.mirrorctl.dlm.simulation;
+package io.mirrorctl.node.simulation;
 
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.WriteOption;
@@ -31,7 +31,7 @@ final class SimulatedDependentWrites {
   private final SimulatedVolumes world;
   private final String volume;
   private final List<Chain> chains = IntStream.range(0, CHAINS).mapToObj(Chain::new).toList();
-  private final List<SimulatedVolumeNode> failedOn = new ArrayList<>();
+  private final List<SimulatedNodeProcess> failedOn = new ArrayList<>();
   private long longestNanos;
 
   SimulatedDependentWrites(SimulatedVolumes world, String volume) {
@@ -64,7 +64,7 @@ final class SimulatedDependentWrites {
   }
 
   /** Returns the node of each operation that has failed. */
-  List<SimulatedVolumeNode> failedOn() {
+  List<SimulatedNodeProcess> failedOn() {
     return failedOn;
   }
 
@@ -115,7 +115,7 @@ final class SimulatedDependentWrites {
     private final int number;
     private long acknowledged;
     private int remaining;
-    private Optional<SimulatedVolumeNode> writer = Optional.empty();
+    private Optional<SimulatedNodeProcess> writer = Optional.empty();
 
     Chain(int number) {
       this.number = number;
@@ -124,20 +124,18 @@ final class SimulatedDependentWrites {
     /** Starts the next operation, or repeats one whose node was killed. */
     void next() {
       writer = writer.filter(node -> !node.process().isKilled());
-      List<SimulatedVolumeNode> nodes =
+      List<SimulatedNodeProcess> nodes =
           world.nodes().stream()
               .limit(2)
               .filter(node ->
-                  node.isMember()
-                      && node.process().isRunning()
-                      && node.arrays().running(volume).isPresent())
+                  node.isMember() && node.process().isRunning() && node.running(volume).isPresent())
               .toList();
       if (writer.isPresent() || remaining <= 0 || nodes.isEmpty()) {
         return;
       }
       long operation = acknowledged + 1;
-      SimulatedVolumeNode node = nodes.get((int) ((operation + number) % nodes.size()));
-      BlockDevice device = node.arrays().running(volume).orElseThrow().device();
+      SimulatedNodeProcess node = nodes.get((int) ((operation + number) % nodes.size()));
+      BlockDevice device = node.running(volume).orElseThrow().clientDevice();
       long start = world.simulation().nanos();
       writer = Optional.of(node);
       BackgroundTasks.onCompletion(

@@ -1,4 +1,4 @@
-package io.mirrorctl.dlm.simulation;
+package io.mirrorctl.node.simulation;
 
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.BlockSizes;
@@ -160,8 +160,7 @@ final class SimulatedPoolFile {
     public void close() {}
   }
 
-  BlockDevice open(
-      String name, SimulatedPool pool, SimulatedVolumeNode.Incarnation user, boolean writable) {
+  BlockDevice open(String name, SimulatedPool pool, PoolCaller user, boolean writable) {
     var handle = new Handle(name, pool, user, writable);
     handles.add(handle);
     return handle;
@@ -171,13 +170,12 @@ final class SimulatedPoolFile {
   private final class Handle implements VolatileCacheDevice {
     private final String name;
     private final SimulatedPool pool;
-    private final SimulatedVolumeNode.Incarnation user;
+    private final PoolCaller user;
     private final boolean writable;
     private long knownSize = size;
     private boolean closed;
 
-    Handle(
-        String name, SimulatedPool pool, SimulatedVolumeNode.Incarnation user, boolean writable) {
+    Handle(String name, SimulatedPool pool, PoolCaller user, boolean writable) {
       this.name = name;
       this.pool = pool;
       this.user = user;

@@ -1,4 +1,4 @@
-package io.mirrorctl.dlm.simulation;
+package io.mirrorctl.node.simulation;
 
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceException;

@@ -1,4 +1,4 @@
-package io.mirrorctl.dlm.simulation;
+package io.mirrorctl.node.simulation;
 
 import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.planted.PlantedBug;
@@ -132,6 +132,6 @@ class PlantedSnapshotBugsTest {
   @ParameterizedTest
   @MethodSource("bugs")
   void theSimulationFindsTheBug(PlantedBug bug, String test, String symptom) throws Exception {
-    bug.assertFoundBy("dlm.simulation.SnapshotSimulationTest#" + test, symptom);
+    bug.assertFoundBy("node.simulation.SnapshotSimulationTest#" + test, symptom);
   }
 }

@@ -1,10 +1,9 @@
-package io.mirrorctl.dlm.simulation;
+package io.mirrorctl.node.simulation;
 
-import static io.mirrorctl.dlm.simulation.SimulatedVolumes.SIZE;
+import static io.mirrorctl.node.simulation.SimulatedVolumes.SIZE;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.Seeds;
-import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.core.resync.SyncSpeed;
 import io.mirrorctl.dlm.volume.VolumeRecord;
 import io.mirrorctl.dlm.volume.VolumeRecord.State;
@@ -15,12 +14,11 @@ import java.util.Optional;
 import java.util.SplittableRandom;
 import java.util.concurrent.CompletableFuture;
 import java.util.stream.LongStream;
-import org.junit.jupiter.api.extension.ExtendWith;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
 
 /** Runs random commands and writes under random faults, and then checks every volume. */
-@ExtendWith(SuppressLogging.class)
+@SimulatesNodes
 class VolumeRandomSimulationTest {
   private static final List<String> NAMES = List.of("a", "b", "c");
 
@@ -68,7 +66,7 @@ class VolumeRandomSimulationTest {
 
   private static void act(SimulatedVolumes world, String name) {
     SplittableRandom random = world.simulation().random();
-    SimulatedVolumeNode node = world.anyNode();
+    SimulatedNodeProcess node = world.anyNode();
     SimulatedPool pool = world.pools().get(random.nextInt(world.pools().size()));
     Optional<VolumeRecord> record =
         node.volumes().records().stream()
@@ -107,11 +105,11 @@ class VolumeRandomSimulationTest {
   }
 
   private static void start(
-      SimulatedVolumes world, SimulatedVolumeNode node, SimulatedVolumes.Command<?> command) {
+      SimulatedVolumes world, SimulatedNodeProcess node, SimulatedVolumes.Command<?> command) {
     var _ = world.submit(node, command);
   }
 
-  private static void injectBriefly(SimulatedVolumes world, SimulatedVolumeNode node) {
+  private static void injectBriefly(SimulatedVolumes world, SimulatedNodeProcess node) {
     SplittableRandom random = world.simulation().random();
     Duration time = Duration.ofMillis(random.nextInt(100, 12_000));
     if (random.nextBoolean()) {
@@ -119,7 +117,7 @@ class VolumeRandomSimulationTest {
       world.simulation().after(time, node.process()::resume);
     } else {
       node.process().kill();
-      world.simulation().after(time, () -> world.restart(node.current().nodeNumber()));
+      world.simulation().after(time, () -> world.restart(node.number()));
     }
   }
 }

@@ -1,12 +1,12 @@
-package io.mirrorctl.dlm.simulation;
+package io.mirrorctl.node.simulation;
 
-import static io.mirrorctl.dlm.simulation.SimulatedVolumes.SIZE;
+import static io.mirrorctl.node.simulation.SimulatedVolumes.SIZE;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import io.mirrorctl.core.Seeds;
-import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.dlm.simulation.SimulatedZooKeeperBackup;
 import io.mirrorctl.dlm.volume.VolumeReport.StrayFile;
 import io.mirrorctl.dlm.volume.VolumeReport.StrayKind;
 import io.mirrorctl.dlm.volume.VolumeReport.WaitKind;
@@ -18,10 +18,9 @@ import java.util.Optional;
 import java.util.UUID;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
-import org.junit.jupiter.api.extension.ExtendWith;
 
 /** Erases and restores ZooKeeper, and unmounts, swaps and copies pools. */
-@ExtendWith(SuppressLogging.class)
+@SimulatesNodes
 class VolumeRecoverySimulationTest {
   private static final Duration SETTLING_TIME = Duration.ofSeconds(25);
 
@@ -44,7 +43,7 @@ class VolumeRecoverySimulationTest {
    */
   private void adoptAfterErasure() throws IOException {
     world.adopt("v", Optional.empty());
-    world.execute(node -> node.arrays().startByOperator("v", true));
+    world.execute(node -> node.startByOperator("v", true));
     world.awaitInSync("v");
   }
 
@@ -216,11 +215,11 @@ class VolumeRecoverySimulationTest {
 
   @Test
   void aReformattedPoolTakesANewCopy() throws IOException {
-    world.pools().remove(world.pool("h3:p"));
+    world.removePool(world.pool("h3:p"));
     UUID array = world.create("v");
     SimulatedPool old = world.pool("h1:p");
     old.mount(world.blankDisk());
-    world.pools().remove(old);
+    world.removePool(old);
     world.addPool("h1", "p", old.disk());
     world.write("v");
 
@@ -242,7 +241,7 @@ class VolumeRecoverySimulationTest {
         .containsExactly("h1:p", "h4:p");
     assertThat(world.call(world.anyNode(), world.creating("w")).pools())
         .containsExactly("h2:p", "h3:p");
-    world.pools().remove(world.pool("h4:p"));
+    world.removePool(world.pool("h4:p"));
     world.awaitTidy();
   }
 

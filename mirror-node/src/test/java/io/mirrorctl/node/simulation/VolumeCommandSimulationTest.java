@@ -1,11 +1,10 @@
-package io.mirrorctl.dlm.simulation;
+package io.mirrorctl.node.simulation;
 
-import static io.mirrorctl.dlm.simulation.SimulatedVolumes.SIZE;
+import static io.mirrorctl.node.simulation.SimulatedVolumes.SIZE;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import io.mirrorctl.core.Seeds;
-import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.format.VolumeLayout;
 import io.mirrorctl.dlm.volume.VolumeReport.StrayFile;
@@ -22,12 +21,11 @@ import java.util.concurrent.CompletableFuture;
 import java.util.stream.LongStream;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
-import org.junit.jupiter.api.extension.ExtendWith;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
 
 /** Tests the commands for volumes, their refusals, and the races between them. */
-@ExtendWith(SuppressLogging.class)
+@SimulatesNodes
 class VolumeCommandSimulationTest {
   static LongStream seeds() {
     return Seeds.of(36);
@@ -202,12 +200,7 @@ class VolumeCommandSimulationTest {
           .isInstanceOf(ArrayException.class);
     }
     world.execute(node ->
-        node.arrays()
-            .running("v")
-            .orElseThrow()
-            .array()
-            .members()
-            .fail(world.fileOf(array, "h2:p")));
+        node.running("v").orElseThrow().mirror().members().fail(world.fileOf(array, "h2:p")));
     assertThatThrownBy(() -> world.execute(node -> node.volumes().grow("v", 2 * SIZE, false)))
         .isInstanceOf(ArrayException.class);
 

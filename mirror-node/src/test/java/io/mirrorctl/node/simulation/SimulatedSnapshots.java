@@ -1,4 +1,4 @@
-package io.mirrorctl.dlm.simulation;
+package io.mirrorctl.node.simulation;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
@@ -126,7 +126,7 @@ final class SimulatedSnapshots {
         () ->
             images().stream().noneMatch(PoolImage::temporary)
                 && world.nodes().stream()
-                    .filter(SimulatedVolumeNode::isMember)
+                    .filter(SimulatedNodeProcess::isMember)
                     .allMatch(node ->
                         node.volumes().snapshots().list().stream()
                             .allMatch(one -> one.record().state() == State.READY)));

@@ -1,4 +1,4 @@
-package io.mirrorctl.dlm.simulation;
+package io.mirrorctl.node.simulation;
 
 import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.planted.PlantedBug;
@@ -142,6 +142,6 @@ class PlantedVolumeBugsTest {
   @ParameterizedTest
   @MethodSource("bugs")
   void theSimulationFindsTheBug(PlantedBug bug, String test, String symptom) throws Exception {
-    bug.assertFoundBy("dlm.simulation." + test, symptom);
+    bug.assertFoundBy("node.simulation." + test, symptom);
   }
 }

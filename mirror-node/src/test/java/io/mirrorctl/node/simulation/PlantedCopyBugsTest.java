@@ -1,4 +1,4 @@
-package io.mirrorctl.dlm.simulation;
+package io.mirrorctl.node.simulation;
 
 import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.planted.PlantedBug;
@@ -42,6 +42,7 @@ class PlantedCopyBugsTest {
   @MethodSource("bugs")
   void theSimulationFindsTheBug(PlantedBug bug, String symptom) throws Exception {
     bug.assertFoundBy(
-        "dlm.simulation.VolumeCopySimulationTest#damagedCopiesYieldCorrectDataOrAFailure", symptom);
+        "node.simulation.VolumeCopySimulationTest#damagedCopiesYieldCorrectDataOrAFailure",
+        symptom);
   }
 }

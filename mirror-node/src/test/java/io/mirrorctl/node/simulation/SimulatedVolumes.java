@@ -1,13 +1,21 @@
-package io.mirrorctl.dlm.simulation;
+package io.mirrorctl.node.simulation;
 
+import static java.util.Objects.requireNonNull;
+
+import com.google.common.collect.Streams;
+import com.google.common.io.MoreFiles;
 import com.google.errorprone.annotations.FormatMethod;
 import io.mirrorctl.core.array.ArrayStatus;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Invariant;
+import io.mirrorctl.core.format.MdUuid;
 import io.mirrorctl.core.format.VolumeLayout;
 import io.mirrorctl.core.pool.MemberFileName;
 import io.mirrorctl.core.resync.SyncSpeed;
+import io.mirrorctl.dlm.simulation.SimulatedZooKeeper;
+import io.mirrorctl.dlm.simulation.SimulatedZooKeeperBackup;
+import io.mirrorctl.dlm.simulation.Simulation;
 import io.mirrorctl.dlm.volume.VolumeFile;
 import io.mirrorctl.dlm.volume.VolumeRecord;
 import io.mirrorctl.dlm.volume.VolumeRecord.State;
@@ -18,8 +26,11 @@ import io.mirrorctl.dlm.volume.VolumeReport.Wait;
 import io.mirrorctl.dlm.volume.VolumeReport.WaitKind;
 import io.mirrorctl.dlm.volume.VolumeRequest;
 import io.mirrorctl.dlm.volume.Volumes;
+import io.mirrorctl.node.daemon.arrays.RunningArray;
 import java.io.IOException;
 import java.nio.ByteBuffer;
+import java.nio.file.Files;
+import java.nio.file.Path;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.HashMap;
@@ -34,15 +45,15 @@ import java.util.concurrent.CompletableFuture;
 import java.util.function.BooleanSupplier;
 import java.util.function.Consumer;
 import java.util.function.Supplier;
-import java.util.stream.IntStream;
+import java.util.stream.Stream;
 
 /**
  * A simulated cluster or single host with pools and volumes, and its operator. A seed determines
  * the schedule. The simulation knows what each volume must contain, and fails the run if a needed
  * file is removed or stale data is served.
  */
-final class SimulatedVolumes {
-  static final long SIZE = 256 << 10;
+public final class SimulatedVolumes {
+  public static final long SIZE = 256 << 10;
   static final Duration REPLACE_AFTER = Duration.ofSeconds(15);
 
   private static final int BLOCK = 4096;
@@ -52,28 +63,30 @@ final class SimulatedVolumes {
   private static final Duration TIMEOUT = Duration.ofSeconds(150);
 
   /** A point before or after a change of a record or a pool. */
-  record Step(SimulatedVolumeNode node, String what, Optional<SimulatedPool> pool) {}
+  record Step(SimulatedNodeProcess node, String what, Optional<SimulatedPool> pool) {}
 
   /** An operator's command. */
   @FunctionalInterface
-  interface Command<T> {
-    T run(SimulatedVolumeNode node) throws IOException, InterruptedException;
+  public interface Command<T> {
+    T run(SimulatedNodeProcess node) throws IOException, InterruptedException;
   }
 
   /** An operator's command without a result. */
   @FunctionalInterface
-  interface Action {
-    void run(SimulatedVolumeNode node) throws IOException, InterruptedException;
+  public interface Action {
+    void run(SimulatedNodeProcess node) throws IOException, InterruptedException;
   }
 
   private final Simulation simulation;
   private final SimulatedZooKeeper zooKeeper;
   private final boolean clustered;
   private final SimulatedZooKeeperBackup emptyZooKeeper;
-  private final SimulatedVolumeStore.Shared store = new SimulatedVolumeStore.Shared();
+  private final Map<Integer, Path> stateDirectories = new HashMap<>();
   private final List<SimulatedPool> pools = new ArrayList<>();
-  private final List<SimulatedVolumeNode> nodes = new ArrayList<>();
-  private final List<SimulatedVolumeNode.Incarnation> incarnations = new ArrayList<>();
+  private final List<SimulatedNodeProcess> nodes = new ArrayList<>();
+
+  /** All pools that have ever existed. */
+  private final Map<String, SimulatedPool> locations = new HashMap<>();
 
   /** The values that each written block of each array may have. Other blocks contain zeroes. */
   private final Map<UUID, Map<Long, Set<Long>>> contents = new HashMap<>();
@@ -85,7 +98,6 @@ final class SimulatedVolumes {
   private final Set<Object> released = new HashSet<>();
 
   private final List<String> recentEvents = new ArrayList<>();
-  private final Set<UUID> purged = new HashSet<>();
   private Optional<Duration> replaceAfter = Optional.of(REPLACE_AFTER);
   private SyncSpeed syncSpeed = SyncSpeed.DEFAULT;
   private Consumer<Step> stepListener = _ -> {};
@@ -94,36 +106,36 @@ final class SimulatedVolumes {
   private boolean restored;
   private long lastValue;
 
-  private SimulatedVolumes(long seed, int nodeCount, boolean clustered) {
+  private SimulatedVolumes(long seed, int poolCount, boolean clustered) {
     this.simulation = new Simulation(seed);
     this.zooKeeper = new SimulatedZooKeeper(simulation);
     this.clustered = clustered;
     this.emptyZooKeeper = new SimulatedZooKeeperBackup(zooKeeper);
-    for (int number = 1; number <= nodeCount; number++) {
-      nodes.add(new SimulatedVolumeNode(number, this, new SimulatedVolumeArrays.StateDirectory()));
+    for (int pool = 1; pool <= poolCount; pool++) {
+      install(clustered ? "h" + pool : "h1", clustered ? "p" : "p" + pool, blankDisk());
     }
-    awaitMembers();
+    while (nodes.size() < (clustered ? Math.max(3, poolCount) : 1)) {
+      addHost();
+    }
   }
 
-  /** Returns a cluster of three nodes, with the pools {@code h1:p}, {@code h2:p} and so on. */
-  static SimulatedVolumes cluster(long seed, int poolCount) {
-    var world = new SimulatedVolumes(seed, 3, true);
-    IntStream.rangeClosed(1, poolCount).forEach(host -> world.addPool("h" + host, "p"));
-    return world;
+  /**
+   * Returns a cluster of at least three hosts, with the pools {@code h1:p}, {@code h2:p} and so on.
+   */
+  public static SimulatedVolumes cluster(long seed, int poolCount) {
+    return new SimulatedVolumes(seed, poolCount, true);
   }
 
   /** Returns a single host with the pools {@code h1:p1}, {@code h1:p2} and so on. */
-  static SimulatedVolumes singleHost(long seed, int poolCount) {
-    var world = new SimulatedVolumes(seed, 1, false);
-    IntStream.rangeClosed(1, poolCount).forEach(pool -> world.addPool("h1", "p" + pool));
-    return world;
+  public static SimulatedVolumes singleHost(long seed, int poolCount) {
+    return new SimulatedVolumes(seed, poolCount, false);
   }
 
-  Simulation simulation() {
+  public Simulation simulation() {
     return simulation;
   }
 
-  SimulatedZooKeeper zooKeeper() {
+  public SimulatedZooKeeper zooKeeper() {
     return zooKeeper;
   }
 
@@ -131,27 +143,33 @@ final class SimulatedVolumes {
     return clustered;
   }
 
-  SimulatedVolumeStore.Shared store() {
-    return store;
-  }
-
-  List<SimulatedPool> pools() {
+  public List<SimulatedPool> pools() {
     return pools;
   }
 
-  List<SimulatedVolumeNode> nodes() {
+  public List<SimulatedNodeProcess> nodes() {
     return nodes;
   }
 
-  List<SimulatedVolumeNode.Incarnation> incarnations() {
-    return incarnations;
+  boolean hasAnyNodeHalted() {
+    return nodes.stream().anyMatch(SimulatedNodeProcess::hasHalted);
+  }
+
+  Path stateDirectory(int host) {
+    return stateDirectories.computeIfAbsent(host, _ -> StateDirectories.create());
+  }
+
+  /** Returns whether any node has seen an incarnation leave, and has therefore fenced it. */
+  boolean hasDeparted(long incarnation) {
+    return nodes.stream()
+        .anyMatch(node -> !node.process().isKilled() && node.hasSeenDeparture(incarnation));
   }
 
   Optional<Duration> replaceAfter() {
     return replaceAfter;
   }
 
-  void setReplaceAfter(Optional<Duration> next) {
+  public void setReplaceAfter(Optional<Duration> next) {
     replaceAfter = next;
   }
 
@@ -166,7 +184,7 @@ final class SimulatedVolumes {
 
   /** Notes an event for the message of a timeout. */
   @FormatMethod
-  void log(String format, Object... arguments) {
+  public void log(String format, Object... arguments) {
     if (recentEvents.size() == RECENT_EVENTS) {
       recentEvents.removeFirst();
     }
@@ -184,44 +202,84 @@ final class SimulatedVolumes {
     addPool(host, name, blankDisk());
   }
 
+  /** Adds a pool, and starts or restarts the node of its host as {@code setup} does. */
   void addPool(String host, String name, SimulatedPool.Disk disk) {
-    pools.add(new SimulatedPool(this, host, name, disk));
+    install(host, name, disk);
+    reconfigure(host);
   }
 
-  SimulatedPool pool(String label) {
+  void removePool(SimulatedPool pool) {
+    pool.setReachable(false);
+    pools.remove(pool);
+    reconfigure(pool.host());
+  }
+
+  private void install(String host, String name, SimulatedPool.Disk disk) {
+    String location =
+        clustered
+            ? "nbd://%s.invalid:%d".formatted(host, 10900 + locations.size())
+            : "/simulated-pools/" + name;
+    pools.add(new SimulatedPool(this, host, name, location, disk));
+    locations.put(location, pools.getLast());
+    locations.put(pools.getLast().config().location(), pools.getLast());
+  }
+
+  private void reconfigure(String host) {
+    int number = Integer.parseInt(host.substring(1));
+    if (number > nodes.size()) {
+      addHost();
+    } else {
+      node(number).stop();
+      restart(number);
+      awaitStart(number);
+    }
+  }
+
+  private void addHost() {
+    nodes.add(new SimulatedNodeProcess(nodes.size() + 1, this));
+    awaitStart(nodes.size());
+  }
+
+  private void awaitStart(int number) {
+    await("node " + number + " has started", () -> node(number).isLive());
+    run(Duration.ofMillis(200)); // The others learn its pools.
+  }
+
+  SimulatedPool poolAt(String location) {
+    return requireNonNull(locations.get(location), location);
+  }
+
+  public SimulatedPool pool(String label) {
     return pools.stream().filter(pool -> pool.label().equals(label)).findFirst().orElseThrow();
   }
 
-  SimulatedVolumeNode node(int number) {
+  public SimulatedNodeProcess node(int number) {
     return nodes.get(number - 1);
   }
 
   /** Returns a node that is running and is in the cluster. */
-  SimulatedVolumeNode anyNode() {
+  public SimulatedNodeProcess anyNode() {
     await("a node is up", () -> !liveNodes().isEmpty());
     return liveNodes().get(simulation.random().nextInt(liveNodes().size()));
   }
 
-  private List<SimulatedVolumeNode> liveNodes() {
-    return nodes.stream()
-        .filter(
-            node -> node.isMember() && node.process().isRunning() && node.current().hasSession())
-        .toList();
+  public List<SimulatedNodeProcess> liveNodes() {
+    return nodes.stream().filter(SimulatedNodeProcess::isLive).toList();
   }
 
-  void restart(int number) {
+  public void restart(int number) {
     if (node(number).process().isKilled()) {
-      nodes.set(number - 1, new SimulatedVolumeNode(number, this, node(number).arrays().state()));
+      nodes.set(number - 1, new SimulatedNodeProcess(number, this));
     }
   }
 
   /** Ends all faults of nodes, pools and ZooKeeper, except for swapped disks. */
-  void heal() {
+  public void heal() {
     pools.forEach(SimulatedPool::heal);
     startNodes();
   }
 
-  void startNodes() {
+  public void startNodes() {
     if (zooKeeper.isStopped()) {
       zooKeeper.start();
     }
@@ -237,7 +295,7 @@ final class SimulatedVolumes {
     await("all nodes are members", () -> liveNodes().size() == nodes.size());
   }
 
-  void stopNodes() {
+  public void stopNodes() {
     nodes.forEach(node -> node.process().kill());
     run(Duration.ofSeconds(15));
   }
@@ -251,7 +309,6 @@ final class SimulatedVolumes {
     stopNodes();
     backup.restore();
     restored = true;
-    incarnations.clear();
     pools.forEach(SimulatedPool::resetFences);
   }
 
@@ -261,12 +318,12 @@ final class SimulatedVolumes {
 
   // Time and faults.
 
-  void run(Duration time) {
+  public void run(Duration time) {
     simulation.run(time);
   }
 
   /** Runs until a condition holds, and returns whether it did so within the time. */
-  boolean runUntil(Duration time, BooleanSupplier condition) {
+  public boolean runUntil(Duration time, BooleanSupplier condition) {
     long end = simulation.nanos() + time.toNanos();
     while (!condition.getAsBoolean()) {
       if (simulation.nanos() >= end) {
@@ -277,7 +334,7 @@ final class SimulatedVolumes {
     return true;
   }
 
-  void await(String what, BooleanSupplier condition) {
+  public void await(String what, BooleanSupplier condition) {
     if (!runUntil(TIMEOUT, condition)) {
       throw new AssertionError(
           "%s: timed out waiting until %s%nfiles: %s%n%s%n%s"
@@ -325,7 +382,7 @@ final class SimulatedVolumes {
   // Commands.
 
   /** Starts a command. The result never completes if the node is killed. */
-  <T> CompletableFuture<T> submit(SimulatedVolumeNode node, Command<T> command) {
+  public <T> CompletableFuture<T> submit(SimulatedNodeProcess node, Command<T> command) {
     var result = new CompletableFuture<T>();
     node.env()
         .io()
@@ -340,7 +397,7 @@ final class SimulatedVolumes {
     return result;
   }
 
-  <T> T call(SimulatedVolumeNode node, Command<T> command) throws IOException {
+  public <T> T call(SimulatedNodeProcess node, Command<T> command) throws IOException {
     CompletableFuture<T> result = submit(node, command);
     await("the command has ended", () -> result.isDone() || node.process().isKilled());
     if (!result.isDone()) {
@@ -349,7 +406,7 @@ final class SimulatedVolumes {
     return Await.join(result);
   }
 
-  void execute(Action action) throws IOException {
+  public void execute(Action action) throws IOException {
     boolean _ =
         call(
             anyNode(),
@@ -360,7 +417,7 @@ final class SimulatedVolumes {
   }
 
   /** Returns the command that creates a volume, in the given pools if there are any. */
-  Command<Volumes.Created> creating(String name, String... labels) {
+  public Command<Volumes.Created> creating(String name, String... labels) {
     return node -> {
       Volumes.Created created =
           node.volumes().create(new VolumeRequest(name, SIZE, 2, 0, List.of(labels), false), false);
@@ -371,7 +428,7 @@ final class SimulatedVolumes {
   }
 
   /** Creates a volume, waits until it runs, and writes to it. */
-  UUID create(String name, String... labels) throws IOException {
+  public UUID create(String name, String... labels) throws IOException {
     UUID uuid = call(anyNode(), creating(name, labels)).record().uuid();
     awaitInSync(name);
     write(name);
@@ -410,9 +467,8 @@ final class SimulatedVolumes {
   /** Returns the command that checks some blocks of a volume, and writes new values to them. */
   Command<Boolean> writing(String name) {
     return node -> {
-      var volume =
-          node.arrays().running(name).orElseThrow(() -> new IOException(name + " is not running"));
-      long blocks = volume.device().sizeBytes() / BLOCK;
+      var volume = node.running(name).orElseThrow(() -> new IOException(name + " is not running"));
+      long blocks = volume.clientDevice().sizeBytes() / BLOCK;
       for (long block : List.of(0L, simulation.randomBetween(0, blocks), blocks - 1)) {
         check(volume, block);
         long value = ++lastValue;
@@ -422,7 +478,7 @@ final class SimulatedVolumes {
                 .computeIfAbsent(block, _ -> new HashSet<>(Set.of(0L)));
         allowed.add(value);
         volume
-            .device()
+            .clientDevice()
             .write(
                 block * BLOCK,
                 ByteBuffer.allocate(BLOCK).putLong(0, value),
@@ -444,11 +500,10 @@ final class SimulatedVolumes {
             nodeRunning(name),
             node -> {
               var volume =
-                  node.arrays()
-                      .running(name)
-                      .orElseThrow(() -> new IOException(name + " has stopped"));
-              ByteBuffer all = ByteBuffer.allocate(Math.toIntExact(volume.device().sizeBytes()));
-              volume.device().read(0, all);
+                  node.running(name).orElseThrow(() -> new IOException(name + " has stopped"));
+              ByteBuffer all =
+                  ByteBuffer.allocate(Math.toIntExact(volume.clientDevice().sizeBytes()));
+              volume.clientDevice().read(0, all);
               for (int block = 0; block < all.capacity() / BLOCK; block++) {
                 check(volume.uuid(), block, all.slice(block * BLOCK, BLOCK));
               }
@@ -456,9 +511,9 @@ final class SimulatedVolumes {
             });
   }
 
-  private void check(SimulatedVolumeArrays.Started volume, long block) throws IOException {
+  private void check(RunningArray volume, long block) throws IOException {
     ByteBuffer data = ByteBuffer.allocate(BLOCK);
-    volume.device().read(block * BLOCK, data);
+    volume.clientDevice().read(block * BLOCK, data);
     check(volume.uuid(), block, data.flip());
   }
 
@@ -524,17 +579,31 @@ final class SimulatedVolumes {
     }
   }
 
-  void onPurged(UUID array) {
-    purged.add(array);
-  }
-
+  /** Returns whether ZooKeeper, or else the state directory, has no entry named after an array. */
   boolean isPurged(UUID array) {
-    return purged.contains(array);
+    return storedEntries()
+        .noneMatch(path -> path.contains(array.toString()) || path.contains(MdUuid.format(array)));
   }
 
-  SimulatedVolumeNode nodeRunning(String name) {
-    Supplier<List<SimulatedVolumeNode>> running =
-        () -> liveNodes().stream().filter(node -> node.arrays().running(name).isPresent()).toList();
+  private Stream<String> storedEntries() {
+    return clustered ? entriesBelow("") : stateFiles(1);
+  }
+
+  Stream<String> stateFiles(int host) {
+    return Streams.stream(MoreFiles.fileTraverser().breadthFirst(stateDirectory(host)))
+        .filter(Files::isRegularFile)
+        .map(Path::toString);
+  }
+
+  private Stream<String> entriesBelow(String parent) {
+    return zooKeeper.peekChildren(parent.isEmpty() ? "/" : parent).stream()
+        .map(name -> parent + "/" + name)
+        .flatMap(path -> Stream.concat(Stream.of(path), entriesBelow(path)));
+  }
+
+  public SimulatedNodeProcess nodeRunning(String name) {
+    Supplier<List<SimulatedNodeProcess>> running =
+        () -> liveNodes().stream().filter(node -> node.running(name).isPresent()).toList();
     await(name + " runs", () -> !running.get().isEmpty());
     return running.get().get(simulation.random().nextInt(running.get().size()));
   }
@@ -544,12 +613,12 @@ final class SimulatedVolumes {
     return liveNodes().stream().flatMap(node -> status(node, name).stream()).findFirst();
   }
 
-  private Optional<ArrayStatus> status(SimulatedVolumeNode node, String name) {
-    return node.arrays().running(name).flatMap(volume -> query(node, volume.array()::status));
+  private Optional<ArrayStatus> status(SimulatedNodeProcess node, String name) {
+    return node.running(name).flatMap(volume -> query(node, volume.mirror()::status));
   }
 
   /** Evaluates a query in a node, because the simulation's own thread must not wait for a lock. */
-  private <T> Optional<T> query(SimulatedVolumeNode node, Supplier<T> query) {
+  private <T> Optional<T> query(SimulatedNodeProcess node, Supplier<T> query) {
     CompletableFuture<T> result = submit(node, _ -> query.get());
     return simulation.runUntil(result::isDone, Duration.ofSeconds(1))
         ? Optional.of(result.join())
@@ -557,7 +626,7 @@ final class SimulatedVolumes {
   }
 
   /** Waits until every live node runs a volume with all its copies. */
-  void awaitInSync(String name) {
+  public void awaitInSync(String name) {
     await(
         name + " is in sync",
         () ->
@@ -586,20 +655,25 @@ final class SimulatedVolumes {
         .toList();
   }
 
-  /** Returns the file that an array has in a pool, as {@code HOST:POOL/FILE}. */
+  /** Returns the path or URL of the file that an array has in a pool. */
   String fileOf(UUID array, String label) {
-    return files().stream()
-        .filter(file -> file.startsWith(label + "/") && file.contains(array.toString()))
-        .findFirst()
-        .orElseThrow();
+    SimulatedPool pool = pool(label);
+    return pool.location()
+        + "/"
+        + pool.disk().files().keySet().stream()
+            .filter(file -> file.array().equals(array))
+            .findFirst()
+            .orElseThrow();
   }
 
   boolean hasRecords() {
-    return !store.isEmpty() || !zooKeeper.peekChildren("/" + SimulatedVolumeStore.KIND).isEmpty();
+    return clustered
+        ? !zooKeeper.peekChildren("/remembered").isEmpty()
+        : !anyNode().volumes().records().isEmpty();
   }
 
   VolumeReport report() {
-    SimulatedVolumeNode node = anyNode();
+    SimulatedNodeProcess node = anyNode();
     return query(node, node.volumes()::report).orElseThrow();
   }
 

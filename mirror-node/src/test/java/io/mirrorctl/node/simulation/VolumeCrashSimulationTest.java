@@ -1,10 +1,9 @@
-package io.mirrorctl.dlm.simulation;
+package io.mirrorctl.node.simulation;
 
-import static io.mirrorctl.dlm.simulation.SimulatedVolumes.SIZE;
+import static io.mirrorctl.node.simulation.SimulatedVolumes.SIZE;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.Seeds;
-import io.mirrorctl.core.SuppressLogging;
 import java.io.IOException;
 import java.time.Duration;
 import java.util.Optional;
@@ -16,14 +15,13 @@ import java.util.function.BooleanSupplier;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
-import org.junit.jupiter.api.extension.ExtendWith;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.Arguments;
 import org.junit.jupiter.params.provider.MethodSource;
 
 /** Injects a fault before and after every step of each operation on a volume. */
 @Tag("slow")
-@ExtendWith(SuppressLogging.class)
+@SimulatesNodes
 class VolumeCrashSimulationTest {
   /** An ordinary build tests a sample of the steps, and a full run tests all of them. */
   private static final int STRIDE = Seeds.isFullRun() ? 1 : 5;
@@ -80,7 +78,7 @@ class VolumeCrashSimulationTest {
         fault.inject(world, reached);
       }
     });
-    SimulatedVolumeNode node = world.anyNode();
+    SimulatedNodeProcess node = world.anyNode();
     CompletableFuture<?> result = world.submit(node, command);
     world.await(
         "the step is reached",
@@ -215,7 +213,7 @@ class VolumeCrashSimulationTest {
   @Test
   void aPausedCreatorIsFencedBeforeItsFilesAreDiscarded() throws IOException {
     SimulatedVolumes world = SimulatedVolumes.cluster(Seeds.first(), 2);
-    SimulatedVolumeNode creator = world.node(3);
+    SimulatedNodeProcess creator = world.node(3);
     var paused = new AtomicBoolean();
     world.setStepListener(step -> {
       if (step.what().equals("before rename") && !paused.getAndSet(true)) {
@@ -242,7 +240,7 @@ class VolumeCrashSimulationTest {
       boolean isCreator = step % 2 == 0;
       SimulatedVolumes.Command<?> command =
           isCreator ? world.creating("v") : world.deleting("v", world.create("v"));
-      SimulatedVolumeNode slow = world.anyNode();
+      SimulatedNodeProcess slow = world.anyNode();
       var remaining = new AtomicInteger(isCreator ? step : step / 2);
       world.setStepListener(reached -> {
         if (reached.node() == slow && remaining.getAndDecrement() == 0) {
