@@ -5,6 +5,7 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.member.ClusterRoster;
 import io.mirrorctl.dlm.store.Bytes;
 import io.mirrorctl.dlm.store.CommitResult;
+import io.mirrorctl.dlm.store.Reconnection;
 import io.mirrorctl.dlm.store.Store;
 import io.mirrorctl.dlm.store.StoreOp;
 import io.mirrorctl.dlm.store.StorePath;
@@ -36,8 +37,8 @@ final class NodeNumberReservation {
       String prefix = "claim-" + number + "-";
       String name = prefix + env.randomUuid();
       var create = new StoreOp.Create("/" + name, Bytes.EMPTY, StoreOp.Lifetime.EPHEMERAL);
-      if (Await.uninterruptibly(store.commit(List.of(create)), ACTION)
-          instanceof CommitResult.Refused refused) {
+      if (commit(store, create) instanceof CommitResult.Refused refused
+          && refused.reason() != CommitResult.Reason.EXISTS) {
         throw new IOException(
             "%s failed (%s); check that no other program deletes the root path"
                 .formatted(ACTION, refused.reason()));
@@ -50,7 +51,12 @@ final class NodeNumberReservation {
           && !Await.uninterruptibly(ClusterRoster.read(store), ACTION).nodes().contains(number)) {
         return number;
       }
-      Await.uninterruptibly(store.commit(List.of(new StoreOp.Delete(create.path(), 0))), ACTION);
+      var _ = commit(store, new StoreOp.Delete(create.path(), 0));
     }
+  }
+
+  /** The name of a claim is unique, so only an earlier attempt can have made the same change. */
+  private static CommitResult commit(Store store, StoreOp change) throws IOException {
+    return Await.despiteInterrupts(() -> Reconnection.commit(store, List.of(change), ACTION));
   }
 }

@@ -27,6 +27,9 @@ final class FailoverCluster implements AutoCloseable {
   /** How long a waiting command tolerates that no node responds, which covers an election. */
   private static final Duration OUTAGE_TIMEOUT = Duration.ofMinutes(1);
 
+  /** How long a request is repeated while the nodes respond, but cannot reach ZooKeeper. */
+  private static final Duration RECONNECTION_TIMEOUT = Duration.ofSeconds(20);
+
   private final UUID uuid;
   private final List<FailoverClient> clients;
   private final Env env;
@@ -63,10 +66,18 @@ final class FailoverCluster implements AutoCloseable {
   }
 
   private FailoverView view(FailoverRequest request) throws IOException, InterruptedException {
-    try {
-      return FailoverCommands.run(clients, request);
-    } catch (FailoverCommands.RefusedException e) {
-      throw new CommandException(ExitCode.FAILED, String.valueOf(e.getMessage()), e);
+    long deadline = env.millis() + RECONNECTION_TIMEOUT.toMillis();
+    while (true) {
+      try {
+        return FailoverCommands.run(clients, request);
+      } catch (FailoverCommands.RefusedException e) {
+        throw new CommandException(ExitCode.FAILED, String.valueOf(e.getMessage()), e);
+      } catch (FailoverCommands.UnavailableException e) {
+        if (env.millis() >= deadline) {
+          throw e;
+        }
+        env.sleep(POLL_INTERVAL);
+      }
     }
   }
 

@@ -8,6 +8,7 @@ import io.mirrorctl.cli.turn.RestartVerdict.Effect;
 import io.mirrorctl.cli.turn.RestartVerdict.Objection;
 import io.mirrorctl.core.block.LockFile;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.dlm.store.Reconnection;
 import io.mirrorctl.dlm.store.Store;
 import io.mirrorctl.dlm.upgrade.TurnState;
 import io.mirrorctl.dlm.upgrade.TurnTaker;
@@ -170,6 +171,10 @@ public final class HostUpgradeTurn implements UpgradeTurn {
                     ExitCode.USAGE, "this host belongs to no cluster, so it takes no turns"))
             .session()
             .store();
+    return Reconnection.retry(store, () -> release(host, store));
+  }
+
+  private static String release(String host, Store store) throws IOException {
     TurnState state = TurnState.read(store);
     if (state.isFree()) {
       return "No host has the turn.";

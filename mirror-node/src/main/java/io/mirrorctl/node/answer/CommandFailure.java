@@ -4,12 +4,15 @@ import com.google.common.base.Strings;
 import com.google.common.base.Throwables;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.dlm.store.OutcomeUnknownException;
+import io.mirrorctl.dlm.store.SessionLostException;
 import java.io.IOException;
 import java.io.InterruptedIOException;
 import java.io.UncheckedIOException;
 import java.nio.file.AccessDeniedException;
 import java.nio.file.FileSystemException;
 import java.nio.file.NoSuchFileException;
+import java.util.Optional;
 
 /**
  * The exit status and error message that the user sees when a command fails with an exception. No
@@ -20,12 +23,33 @@ import java.nio.file.NoSuchFileException;
  */
 public record CommandFailure(ExitCode code, String text) {
 
+  /** Replaces the store's own text, whose paths and session IDs do not help an operator. */
+  private static final String NO_ZOOKEEPER =
+      "contact with ZooKeeper was lost; mirrorctl nodes shows when the node is back in its cluster";
+
   public CommandFailure {
     text = TerminalTextEscaper.escape(text);
   }
 
   /** Converts any exception to a failure. */
   public static CommandFailure of(Throwable e) {
+    CommandFailure failure = describe(e);
+    return lostZooKeeper(e)
+        .map(Throwable::getMessage)
+        .map(detail ->
+            new CommandFailure(failure.code(), failure.text().replace(detail, NO_ZOOKEEPER)))
+        .orElse(failure);
+  }
+
+  /** Returns the cause of a failure that reports the loss of a ZooKeeper connection or session. */
+  public static Optional<Throwable> lostZooKeeper(Throwable e) {
+    return Throwables.getCausalChain(e).stream()
+        .filter(cause ->
+            cause instanceof SessionLostException || cause instanceof OutcomeUnknownException)
+        .findFirst();
+  }
+
+  private static CommandFailure describe(Throwable e) {
     return switch (e) {
       case CommandException c -> new CommandFailure(c.code(), c.getMessage());
       case ArrayException a ->

@@ -9,6 +9,7 @@ import io.mirrorctl.dlm.member.Incarnation;
 import io.mirrorctl.dlm.member.Membership;
 import io.mirrorctl.dlm.store.Bytes;
 import io.mirrorctl.dlm.store.CommitResult;
+import io.mirrorctl.dlm.store.Reconnection;
 import io.mirrorctl.dlm.store.Store;
 import io.mirrorctl.dlm.store.StoreEntry;
 import io.mirrorctl.dlm.store.StoreOp;
@@ -66,7 +67,7 @@ record NodeDepartureRecorder(Store store, int ownNumber, InstantSource clock) {
     try {
       var mark = new StoreOp.Create(ejectionPath(victim), Bytes.EMPTY, StoreOp.Lifetime.EPHEMERAL);
       // The entry may already exist.
-      CommitResult _ = Await.response(store.commit(List.of(mark)), TIMEOUT, QUERY_DESCRIPTION);
+      CommitResult _ = Reconnection.commit(store, List.of(mark), QUERY_DESCRIPTION);
       var _ = clearLost(victim.node());
     } catch (IOException e) {
       LOG.log(Level.DEBUG, "cannot record that {0} was ejected: {1}", victim, e.getMessage());
@@ -91,11 +92,15 @@ record NodeDepartureRecorder(Store store, int ownNumber, InstantSource clock) {
    * expecting the node to return.
    */
   boolean clearLost(int number) throws IOException {
-    boolean lost = readLastSeen(store).isLost(number);
-    if (lost) {
-      update(lastSeen -> lastSeen.withLostCleared(number));
+    if (readLastSeen(store).isLost(number)) {
+      return Reconnection.retry(
+          store,
+          () -> {
+            update(lastSeen -> lastSeen.withLostCleared(number));
+            return true;
+          });
     }
-    return lost;
+    return false;
   }
 
   /**

@@ -26,6 +26,15 @@ public final class FailoverCommands {
     }
   }
 
+  /** Signals that a node responds, but cannot access the record now, as during a reconnection. */
+  public static final class UnavailableException extends IOException {
+    private static final long serialVersionUID = 1;
+
+    UnavailableException(String message) {
+      super(message);
+    }
+  }
+
   /**
    * Tries the nodes in turn, and returns the record after the request. This method blocks.
    *
@@ -35,6 +44,7 @@ public final class FailoverCommands {
   public static FailoverView run(List<? extends FailoverService> nodes, FailoverRequest request)
       throws IOException, InterruptedException {
     List<String> errors = new ArrayList<>();
+    boolean hasReply = false;
     for (FailoverService node : nodes) {
       FailoverReply reply;
       try {
@@ -43,6 +53,7 @@ public final class FailoverCommands {
         errors.add(e.getMessage());
         continue;
       }
+      hasReply = true;
       switch (reply) {
         case FailoverReply.Accepted accepted -> {
           return accepted.view();
@@ -53,8 +64,9 @@ public final class FailoverCommands {
             throw new RefusedException(code, message);
       }
     }
-    throw new IOException(
+    String message =
         "no node can access the failover record (%s); check mirrorctl status, and try again"
-            .formatted(String.join("; ", errors.stream().distinct().toList())));
+            .formatted(String.join("; ", errors.stream().distinct().toList()));
+    throw hasReply ? new UnavailableException(message) : new IOException(message);
   }
 }

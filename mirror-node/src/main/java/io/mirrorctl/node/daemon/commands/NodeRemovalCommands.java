@@ -1,5 +1,6 @@
 package io.mirrorctl.node.daemon.commands;
 
+import io.mirrorctl.dlm.store.Reconnection;
 import io.mirrorctl.dlm.store.Store;
 import io.mirrorctl.dlm.upgrade.TurnState;
 import io.mirrorctl.node.cluster.ClusterMembership;
@@ -50,10 +51,14 @@ record NodeRemovalCommands(ClusterMembership membership, NodeTargetManager targe
   private String endTurn(String node) {
     try {
       Store store = membership.node().membership().store();
-      TurnState turn = TurnState.read(store);
-      return turn.isHeldBy(node) && !turn.isRunning() && turn.release(store)
-          ? "; its interrupted upgrade no longer has the turn"
-          : "";
+      return Reconnection.retry(
+          store,
+          () -> {
+            TurnState turn = TurnState.read(store);
+            return turn.isHeldBy(node) && !turn.isRunning() && turn.release(store)
+                ? "; its interrupted upgrade no longer has the turn"
+                : "";
+          });
     } catch (IOException e) {
       return ""; // The status keeps reporting the turn, with the command that ends it.
     }

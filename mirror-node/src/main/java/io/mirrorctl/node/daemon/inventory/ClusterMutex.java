@@ -6,6 +6,7 @@ import io.mirrorctl.core.env.Backoff;
 import io.mirrorctl.dlm.lock.Lockspace;
 import io.mirrorctl.dlm.store.Bytes;
 import io.mirrorctl.dlm.store.CommitResult;
+import io.mirrorctl.dlm.store.Reconnection;
 import io.mirrorctl.dlm.store.StoreEntry;
 import io.mirrorctl.dlm.store.StoreOp;
 import java.io.IOException;
@@ -30,7 +31,9 @@ record ClusterMutex(Lockspace.Node node, String parent, String name) {
   /** Acquires the lock. After a failure, the lock may be held nevertheless. */
   void acquire(Duration timeout) throws IOException {
     long start = node.env().millis();
-    for (Duration pause = POLLS.first(); !tryAcquire(); pause = POLLS.after(pause)) {
+    for (Duration pause = POLLS.first();
+        !Reconnection.retry(node.store(), this::tryAcquire);
+        pause = POLLS.after(pause)) {
       if (node.env().millis() - start >= timeout.toMillis()) {
         throw ArrayException.failed(
             "another node has kept the records of the volumes locked for %d s; check the nodes with mirrorctl status, and try again"
@@ -59,10 +62,14 @@ record ClusterMutex(Lockspace.Node node, String parent, String name) {
 
   /** Releases the lock if this incarnation holds it. After a failure, call this method again. */
   void release() throws IOException {
+    boolean _ = Reconnection.retry(node.store(), this::removeOwnEntry);
+  }
+
+  private boolean removeOwnEntry() throws IOException {
     Optional<StoreEntry> own = ownEntry();
-    if (own.isPresent()) {
-      var _ = commit(new StoreOp.Delete(path(), own.get().version()));
-    }
+    return own.isPresent()
+        && commit(new StoreOp.Delete(path(), own.get().version()))
+            instanceof CommitResult.Committed;
   }
 
   private Optional<StoreEntry> ownEntry() throws IOException {
