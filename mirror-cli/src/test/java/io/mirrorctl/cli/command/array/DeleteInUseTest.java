@@ -31,6 +31,7 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.UUID;
 import java.util.concurrent.Callable;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.atomic.AtomicReference;
 import org.apache.zookeeper.CreateMode;
 import org.apache.zookeeper.ZooKeeper;
@@ -202,6 +203,23 @@ class DeleteInUseTest {
     eventually(() -> serving.run(0, "delete", "db", "--force"));
     eventually(
         () -> assertThat(hosts.entries()).noneMatch(path -> path.contains(array.toString())));
+  }
+
+  @Test
+  void aDryRunOrARefusedDeletionTurnsNoClientAway() throws Exception {
+    assertAdmitsClientsDuring("--dry-run");
+    assertAdmitsClientsDuring("--force");
+  }
+
+  private void assertAdmitsClientsDuring(String option) throws Exception {
+    try (BlockDevice _ = serving.node().device("db")) {
+      var command =
+          CompletableFuture.supplyAsync(() -> deleting.run(4, "delete", "db", option), env.io());
+      while (!command.isDone()) {
+        serving.node().device("db").close();
+      }
+      var _ = command.join();
+    }
   }
 
   @Test

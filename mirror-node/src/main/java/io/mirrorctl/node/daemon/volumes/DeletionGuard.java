@@ -86,11 +86,23 @@ final class DeletionGuard {
    * @throws ArrayException if the volume has a user, or a node does not answer
    */
   Closeable hold(String volume, UUID uuid) throws IOException, InterruptedException {
+    // A bar can make a takeover fail, so a volume that is known to be in use never gets one.
+    checkUnused(volume, uuid);
+    return ask(volume, uuid, true);
+  }
+
+  /** Fails like {@link #hold}, but no node refuses a client, so the result can be outdated. */
+  void checkUnused(String volume, UUID uuid) throws IOException, InterruptedException {
+    ask(volume, uuid, false).close();
+  }
+
+  private Closeable ask(String volume, UUID uuid, boolean bars)
+      throws IOException, InterruptedException {
     Optional<ClusterNode> node =
         membership.isPresent() ? Optional.of(membership.get().node()) : Optional.empty();
     Request request =
-        node.map(self -> requests(self).newRequest(volume, uuid))
-            .orElseGet(() -> new Request(env.randomUuid().toString(), volume, uuid));
+        node.map(self -> requests(self).newRequest(volume, uuid, bars))
+            .orElseGet(() -> new Request(env.randomUuid().toString(), volume, uuid, bars));
     own.add(request);
     try {
       if (node.isPresent()) {
@@ -216,7 +228,7 @@ final class DeletionGuard {
 
   @GuardedBy("refreshing")
   private void honour(Set<Request> current) throws IOException {
-    honoured.addAll(current);
+    current.stream().filter(Request::bars).forEach(honoured::add);
     try {
       for (Request request : List.copyOf(honoured)) {
         if (!current.contains(request) && !context.isRunningAfterDeletion(request.uuid())) {
@@ -237,6 +249,7 @@ final class DeletionGuard {
       requests.answer(request, users.find(request.volume(), request.uuid()).orElse(""));
     } catch (IOException e) {
       answered.remove(request);
+      outdated.set(true);
       LOG.log(Level.DEBUG, "cannot answer a request to delete a volume; will retry", e);
     }
   }

@@ -4,6 +4,7 @@ import io.mirrorctl.core.env.Await;
 import io.mirrorctl.dlm.lock.Lockspace;
 import io.mirrorctl.dlm.store.Bytes;
 import io.mirrorctl.dlm.store.CommitResult;
+import io.mirrorctl.dlm.store.Reconnection;
 import io.mirrorctl.dlm.store.StoreEntry;
 import io.mirrorctl.dlm.store.StoreOp;
 import io.mirrorctl.dlm.store.WatchDepth;
@@ -25,12 +26,16 @@ record DeletionRequests(Lockspace.Node node) {
   private static final String ACTION = "exchanging requests to delete a volume";
   private static final char ANSWER_SEPARATOR = '@';
 
+  /** Precedes the name in a request that bars nothing. Earlier releases bar that unused name. */
+  private static final String QUERY_PREFIX = "?";
+
   /**
-   * A request to refuse new clients of a volume, and to report its existing ones.
+   * A request to report the clients of a volume.
    *
    * @param id distinguishes this request from all others
+   * @param bars whether the nodes must also refuse new clients
    */
-  record Request(String id, String volume, UUID uuid) {}
+  record Request(String id, String volume, UUID uuid, boolean bars) {}
 
   /** Calls a listener, which must not block, whenever an entry may have changed. */
   void watch(Runnable listener) throws IOException {
@@ -40,14 +45,16 @@ record DeletionRequests(Lockspace.Node node) {
   }
 
   /** Returns a request that has not been published yet. */
-  Request newRequest(String volume, UUID uuid) {
-    return new Request(ownPrefix() + node.env().randomUuid(), volume, uuid);
+  Request newRequest(String volume, UUID uuid, boolean bars) {
+    return new Request(ownPrefix() + node.env().randomUuid(), volume, uuid, bars);
   }
 
   /** Publishes a request. If this method fails, the request may exist nevertheless. */
   void publish(Request request) throws IOException {
     boolean _ = commit(new StoreOp.Create(ROOT, Bytes.EMPTY, StoreOp.Lifetime.PERSISTENT));
-    if (!create(request.id(), request.uuid() + " " + request.volume())) {
+    if (!create(
+        request.id(),
+        request.uuid() + " " + (request.bars() ? "" : QUERY_PREFIX) + request.volume())) {
       throw new IOException(ACTION + " failed, because this node is no longer in the cluster");
     }
   }
@@ -77,12 +84,15 @@ record DeletionRequests(Lockspace.Node node) {
 
   private static Optional<Request> decode(String id, String text) {
     int space = text.indexOf(' ');
+    String name = text.substring(space + 1);
+    boolean bars = !name.startsWith(QUERY_PREFIX);
     try {
       return Optional.of(
           new Request(
               id,
-              text.substring(space + 1),
-              UUID.fromString(text.substring(0, Math.max(0, space)))));
+              bars ? name : name.substring(QUERY_PREFIX.length()),
+              UUID.fromString(text.substring(0, Math.max(0, space))),
+              bars));
     } catch (IllegalArgumentException unreadable) {
       return Optional.empty();
     }
@@ -134,8 +144,11 @@ record DeletionRequests(Lockspace.Node node) {
     boolean _ = commit(new StoreOp.Delete(ROOT + "/" + name, 0));
   }
 
+  /** Returns whether the change was made. An existing entry stems from an earlier attempt. */
   private boolean commit(StoreOp change) throws IOException {
-    return Await.response(node.store().commit(List.of(node.standing().check(), change)), ACTION)
-        instanceof CommitResult.Committed;
+    CommitResult result =
+        Reconnection.commit(node.store(), List.of(node.standing().check(), change), ACTION);
+    return !(result instanceof CommitResult.Refused refused)
+        || refused.reason() == CommitResult.Reason.EXISTS;
   }
 }

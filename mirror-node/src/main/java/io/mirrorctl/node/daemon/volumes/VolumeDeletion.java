@@ -6,6 +6,7 @@ import io.mirrorctl.dlm.volume.SnapshotRecord;
 import io.mirrorctl.dlm.volume.VolumeFile;
 import io.mirrorctl.dlm.volume.VolumeRecord;
 import io.mirrorctl.dlm.volume.Volumes;
+import io.mirrorctl.dlm.volume.WorkState;
 import io.mirrorctl.node.answer.ByteSize;
 import io.mirrorctl.node.daemon.VolumeChange;
 import io.mirrorctl.node.daemon.arrays.RunningArray;
@@ -38,15 +39,18 @@ record VolumeDeletion(
         var _ = guard.hold(name, volume.uuid())) {
       VolumeRecord _ = volumes.delete(name, volume.uuid());
     }
-    declarations.reload();
-    List<VolumeFile> pending = volumes.awaitRemoval(volume.uuid(), REMOVAL_TIMEOUT);
+    List<VolumeFile> pending =
+        WorkState.CONTINUES.ifFails(() -> {
+          declarations.reload();
+          return volumes.awaitRemoval(volume.uuid(), REMOVAL_TIMEOUT);
+        });
     return new VolumeChange.Deleted(
         name, volume.uuid(), pending.stream().map(names::describe).toList());
   }
 
   String dryRun(String name) throws IOException, InterruptedException {
     VolumeRecord volume = find(name);
-    guard.hold(name, volume.uuid()).close();
+    guard.checkUnused(name, volume.uuid());
     boolean hasSnapshots =
         volumes.snapshots().list().stream()
             .map(SnapshotInfo::record)
