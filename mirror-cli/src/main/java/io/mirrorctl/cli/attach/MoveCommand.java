@@ -11,6 +11,7 @@ import io.mirrorctl.nbd.failover.FailoverRequest;
 import io.mirrorctl.nbd.failover.FailoverView;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.daemon.control.CommandWork;
 import java.io.IOException;
 import java.util.Optional;
 import picocli.CommandLine.Command;
@@ -48,8 +49,13 @@ public final class MoveCommand extends NodeSubcommand {
     Env env = Env.system();
     try (var cluster = FailoverCluster.open(array(name), node(), env)) {
       long id = env.random().nextLong(1, Long.MAX_VALUE);
+      work()
+          .begin(
+              new CommandWork(
+                  CommandWork.Kind.RECORDED, "the move of " + name, "failover " + name));
       FailoverRecord requested =
           cluster.run(new FailoverRequest.Move(cluster.uuid(), id, destination, force));
+      work().accept();
       String from = requested.holder().map(Holder::host).orElse("");
       String to = requested.move().map(FailoverRecord.Move::to).or(() -> destination).orElse("");
       console.note("%s: moving from %s to %s", name, from, to);
@@ -64,6 +70,10 @@ public final class MoveCommand extends NodeSubcommand {
               .data("to", to)
               .line("%s: moved from %s to %s".formatted(name, from, to))
               .build());
+    } catch (CommandException e) {
+      throw e;
+    } catch (IOException e) {
+      throw work().onContactLost(e);
     }
     return ExitCode.DONE;
   }

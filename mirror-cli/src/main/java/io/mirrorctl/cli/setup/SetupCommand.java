@@ -13,6 +13,7 @@ import io.mirrorctl.core.env.HostName;
 import io.mirrorctl.nbd.NbdTls;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.daemon.control.CommandWork;
 import io.mirrorctl.node.daemon.control.NodeClient;
 import java.io.IOException;
 import java.net.UnixDomainSocketAddress;
@@ -82,6 +83,7 @@ public final class SetupCommand extends Subcommand {
 
   @Override
   protected ExitCode run(Console console) throws IOException, InterruptedException {
+    work().begin(new CommandWork(CommandWork.Kind.FOREGROUND, "the setup of this host", "status"));
     if (force && !remove) {
       throw usage("--force requires --remove");
     }

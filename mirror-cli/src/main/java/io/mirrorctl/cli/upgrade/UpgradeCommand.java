@@ -13,6 +13,7 @@ import io.mirrorctl.core.env.BuildIdentity;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.daemon.control.CommandWork;
 import io.mirrorctl.node.daemon.control.NodeClient;
 import java.io.IOException;
 import java.nio.file.Files;
@@ -97,6 +98,8 @@ public final class UpgradeCommand extends Subcommand {
 
   @Override
   protected ExitCode run(Console console) throws IOException, InterruptedException {
+    work()
+        .begin(new CommandWork(CommandWork.Kind.FOREGROUND, "the upgrade of this host", "status"));
     Optional<Duration> limit = timeout.map(text -> parseDuration("--timeout", text));
     if (release.isPresent() && (dryRun.isGiven() || allowOutage)) {
       throw usage("--release cannot be combined with --dry-run or --allow-outage");

@@ -60,7 +60,7 @@ record SnapshotCreator(
         records.setOwned(id.uuid(), false);
       }
       if (isTaken) {
-        return infoOf(id, catalog.refresh());
+        return infoOf(id, WorkState.CONTINUES.ifFails(catalog::refresh));
       }
       Waits.sleep(ATTEMPT_INTERVAL, context.env());
     }
@@ -89,8 +89,10 @@ record SnapshotCreator(
         }
       } catch (IOException cleanupFailure) {
         e.addSuppressed(cleanupFailure);
+        throw WorkState.UNKNOWN.mark(e);
       }
-      throw e;
+      // A pool that is unavailable now may return with a finished image.
+      throw (taker.mayHaveFinishedAnImage() ? WorkState.UNKNOWN : WorkState.ENDED).mark(e);
     }
   }
 

@@ -56,6 +56,8 @@ final class SnapshotTaker {
 
   private boolean isLate;
 
+  private boolean isFinishing;
+
   /**
    * Creates the steps for a record that has been stored.
    *
@@ -89,6 +91,11 @@ final class SnapshotTaker {
   /** Returns whether {@link #run} has failed only because its hold took too long. */
   boolean isWorthRepeating() {
     return isLate && record.equals(records.cached().get(id.uuid()));
+  }
+
+  /** Returns whether {@link #run} has asked a pool to give its image the final name. */
+  boolean mayHaveFinishedAnImage() {
+    return isFinishing;
   }
 
   private void prepare(VolumeFile source) throws IOException {
@@ -230,6 +237,7 @@ final class SnapshotTaker {
     // A delete that comes after this check finds the images in the pools.
     var _ = records.latest();
     checkWanted();
+    isFinishing = true;
     List<IOException> failures = new ArrayList<>();
     for (UUID holder : record.pools()) {
       try {

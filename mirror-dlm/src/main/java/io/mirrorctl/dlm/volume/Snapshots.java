@@ -145,6 +145,8 @@ public final class Snapshots {
         boolean _ = cleaner.collect(id, holder);
       } catch (PoolException e) {
         LOG.log(Level.DEBUG, "an image of {0} is removed later: {1}", id.label(), e.getMessage());
+      } catch (IOException e) {
+        throw WorkState.CONTINUES.mark(e);
       }
     }
     var _ = context.pools().refresh();

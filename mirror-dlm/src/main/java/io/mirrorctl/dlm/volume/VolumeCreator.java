@@ -259,8 +259,14 @@ final class VolumeCreator {
       } catch (IOException discardFailure) {
         e.addSuppressed(discardFailure);
       }
-      throw e;
+      // No file has its final name, so the loop also discards the volume.
+      throw WorkState.ENDED.mark(e);
     }
+    return WorkState.UNKNOWN.ifFails(() -> publish(ownership, record));
+  }
+
+  private VolumeRecord publish(VolumeRecords.Ownership ownership, VolumeRecord record)
+      throws IOException {
     // The order of the renames matters to resolve.
     for (VolumeFile file : record.memberFiles()) {
       ownership.check();

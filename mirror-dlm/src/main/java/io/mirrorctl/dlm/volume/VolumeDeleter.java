@@ -44,9 +44,15 @@ final class VolumeDeleter {
               survey.unclaimed(current).stream()
                   .filter(file -> file.fileName().array().equals(array))
                   .toList();
-          return records.change(current, array, now -> deleted(now, unlisted)).orElseThrow();
+          return WorkState.UNKNOWN
+              .ifFails(() -> records.change(current, array, now -> deleted(now, unlisted)))
+              .orElseThrow();
         });
-    releaseKey(deleted);
+    try {
+      releaseKey(deleted);
+    } catch (IOException e) {
+      throw WorkState.CONTINUES.mark(e);
+    }
     return deleted;
   }
 

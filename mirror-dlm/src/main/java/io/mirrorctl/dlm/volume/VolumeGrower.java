@@ -50,16 +50,26 @@ final class VolumeGrower {
   }
 
   private void growNow(VolumeRecords.Ownership ownership, long size) throws IOException {
-    List<VolumeFile> files = check(ownership.record(), size);
     MirrorArray array = context.running(ownership.record()).array();
-    MemberFileSize fileSize = VolumeSizes.ofFile(size, array.status().slots());
-    for (VolumeFile file : files) {
-      ownership.check();
-      context.pools().run(file.pool(), pool -> pool.extend(file.fileName(), fileSize));
-    }
-    ownership.change(now -> now.withSize(size));
-    if (!files.isEmpty()) {
-      array.members().growZeroed(size / SectorRange.SECTOR_BYTES);
+    // An earlier command may have recorded this grow already.
+    boolean isPending =
+        size > MemberSnapshot.of(array).sizeBytes() && size <= ownership.record().sizeBytes();
+    WorkState state = isPending ? WorkState.CONTINUES : WorkState.ENDED;
+    try {
+      List<VolumeFile> files = check(ownership.record(), size);
+      MemberFileSize fileSize = VolumeSizes.ofFile(size, array.status().slots());
+      for (VolumeFile file : files) {
+        ownership.check();
+        context.pools().run(file.pool(), pool -> pool.extend(file.fileName(), fileSize));
+      }
+      state = WorkState.UNKNOWN;
+      ownership.change(now -> now.withSize(size));
+      state = WorkState.CONTINUES;
+      if (!files.isEmpty()) {
+        array.members().growZeroed(size / SectorRange.SECTOR_BYTES);
+      }
+    } catch (IOException e) {
+      throw state.mark(e);
     }
   }
 

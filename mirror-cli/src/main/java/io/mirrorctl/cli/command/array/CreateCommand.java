@@ -450,7 +450,7 @@ public final class CreateCommand extends DiskSubcommand {
 
   @Override
   protected NodeClient node() {
-    return socket.map(path -> new NodeClient(path.toAbsolutePath())).orElseGet(super::node);
+    return socket.map(path -> new NodeClient(path.toAbsolutePath(), work())).orElseGet(super::node);
   }
 
   /**

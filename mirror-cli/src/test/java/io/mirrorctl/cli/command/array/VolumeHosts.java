@@ -15,10 +15,12 @@ import io.mirrorctl.core.pool.MemberFileName;
 import io.mirrorctl.core.pool.MountedImage;
 import io.mirrorctl.core.pool.PoolMarker;
 import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
+import io.mirrorctl.dlm.zookeeper.TcpProxy;
 import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.nbd.server.NbdServerConfig;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.node.answer.ReportedState;
+import io.mirrorctl.node.cluster.ClusterConfig;
 import io.mirrorctl.node.daemon.ArrayDetail;
 import io.mirrorctl.node.daemon.ArraySummary;
 import io.mirrorctl.node.daemon.HttpAddress;
@@ -46,6 +48,7 @@ import java.util.List;
 import java.util.Optional;
 import java.util.OptionalDouble;
 import java.util.UUID;
+import java.util.function.UnaryOperator;
 import java.util.regex.Pattern;
 import java.util.stream.Stream;
 import org.apache.zookeeper.ZKUtil;
@@ -213,6 +216,7 @@ final class VolumeHosts implements AutoCloseable {
     private final List<PoolServer> servers = new ArrayList<>();
     private Optional<Duration> replaceAfter = Optional.empty();
     private Env env = Env.system();
+    private UnaryOperator<ClusterConfig> cluster = config -> config;
     private NodeDaemon node;
 
     private Host(String name) {
@@ -228,6 +232,15 @@ final class VolumeHosts implements AutoCloseable {
 
     Host with(Env nodeEnv) {
       env = nodeEnv;
+      return this;
+    }
+
+    /** Makes the node reach ZooKeeper through a proxy, with a session that outlasts its faults. */
+    Host through(TcpProxy proxy) {
+      cluster =
+          _ ->
+              ClusterConfig.of("c", name, proxy.connectString())
+                  .withSessionTimeout(Duration.ofSeconds(40));
       return this;
     }
 
@@ -255,7 +268,7 @@ final class VolumeHosts implements AutoCloseable {
       Files.createDirectories(state());
       NodeConfig config =
           zookeeper
-              .map(server -> NodeConfig.of(CommandRig.cluster(server, name)))
+              .map(server -> NodeConfig.of(cluster.apply(CommandRig.cluster(server, name))))
               .orElseGet(() -> NodeConfig.of(name));
       node =
           NodeDaemon.start(

@@ -30,7 +30,8 @@ public abstract class NodeSubcommand extends Subcommand {
     return new NodeClient(
         socket
             .map(path -> path.toAbsolutePath().normalize())
-            .orElseGet(ControlSocketFile::defaultClientPath));
+            .orElseGet(ControlSocketFile::defaultClientPath),
+        work());
   }
 
   /**

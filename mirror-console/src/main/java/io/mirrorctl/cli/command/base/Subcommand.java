@@ -28,6 +28,7 @@ public abstract class Subcommand implements Callable<Integer> {
   @Spec private CommandSpec spec;
 
   private @Nullable DiskAliases aliases;
+  private final WorkTracker work = new WorkTracker();
 
   /** The interface that the top-level {@code mirrorctl} command provides to its subcommands. */
   public interface Root {
@@ -41,9 +42,34 @@ public abstract class Subcommand implements Callable<Integer> {
   @Override
   public final Integer call() throws IOException, InterruptedException {
     Console console = root().console(spec.commandLine());
-    ExitCode code = run(console);
+    ExitCode code;
+    try (var _ = reportWorkOnSignal(console)) {
+      code = run(console);
+    } catch (IOException e) {
+      throw work.onFailure(e);
+    }
     console.checkOutputWritten();
     return code.code();
+  }
+
+  private ShutdownHook reportWorkOnSignal(Console console) throws InterruptedException {
+    try {
+      return new ShutdownHook(
+          "report-work",
+          () ->
+              work.onSignal()
+                  .ifPresent(text -> console.note("the command was interrupted. %s", text)));
+    } catch (IllegalStateException exiting) {
+      throw (InterruptedException) new InterruptedException().initCause(exiting);
+    }
+  }
+
+  /**
+   * Returns the tracker of this command's work, which must observe the clients that change
+   * something.
+   */
+  protected final WorkTracker work() {
+    return work;
   }
 
   protected final Root root() {
@@ -60,7 +86,7 @@ public abstract class Subcommand implements Callable<Integer> {
    * this method.
    */
   protected NodeClient node() {
-    return new NodeClient(ControlSocketFile.defaultClientPath());
+    return new NodeClient(ControlSocketFile.defaultClientPath(), work);
   }
 
   final DiskAliases aliases() {

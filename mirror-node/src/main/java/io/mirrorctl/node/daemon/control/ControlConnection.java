@@ -75,7 +75,7 @@ final class ControlConnection implements Runnable, ControlServer.Listener {
   private void handleRequest() throws IOException {
     NodeReply reply;
     try {
-      Object response = service.serve(readRequest(), this);
+      Object response = serve(readRequest());
       reply = new NodeReply.Done(ControlSocketJsonSettings.MAPPER.valueToTree(response));
     } catch (JacksonException e) {
       reply = new NodeReply.Failed(badRequest(e), ExitCode.USAGE.code());
@@ -92,6 +92,16 @@ final class ControlConnection implements Runnable, ControlServer.Listener {
       reply = new NodeReply.Failed(failure.text(), failure.code().code());
     }
     send(reply);
+  }
+
+  private Object serve(NodeRequest<?> request) throws IOException, InterruptedException {
+    try {
+      return service.serve(request, this);
+    } catch (ClientDisconnectedException e) {
+      throw e;
+    } catch (IOException e) {
+      throw CommandWork.explain(request, e);
+    }
   }
 
   private static String badRequest(JacksonException e) {

@@ -27,6 +27,7 @@ import tools.jackson.databind.JsonNode;
 /** The client side of the control socket, which sends requests to a node. */
 public final class NodeClient {
   private final Path socket;
+  private final Observer observer;
 
   /**
    * Creates a client.
@@ -34,7 +35,22 @@ public final class NodeClient {
    * @param socket the node's control socket
    */
   public NodeClient(Path socket) {
+    this(socket, new Observer() {});
+  }
+
+  /** Creates a client that reports its requests to an observer. */
+  public NodeClient(Path socket, Observer observer) {
     this.socket = socket;
+    this.observer = observer;
+  }
+
+  /** A listener for the stages of each request, which is called on the requesting thread. */
+  public interface Observer {
+    /** Is called when the client has connected. An exception prevents the request. */
+    default void onSending(NodeRequest<?> request) throws InterruptedException {}
+
+    /** Is called when the final reply has arrived. */
+    default void onReply(NodeRequest<?> request, boolean succeeded) {}
   }
 
   /** Returns the path of the node's control socket. */
@@ -49,7 +65,7 @@ public final class NodeClient {
     NodeDisconnectedException(Path socket) {
       super(
           ("the node at %s exited or closed the connection before it replied; check its"
-                  + " log for the reason, and to see whether the command took effect. A node that"
+                  + " log for the reason. A node that"
                   + " is still waiting for ZooKeeper accepts no commands")
               .formatted(socket));
     }
@@ -127,6 +143,7 @@ public final class NodeClient {
     // Encode the request before connecting, because the node waits only briefly for a request.
     byte[] request = encode(nodeRequest);
     try (SocketChannel channel = connect()) {
+      observer.onSending(nodeRequest);
       send(channel, request);
       var replies = new ControlStream(channel);
       while (replies.readPieces(image)) {
@@ -137,10 +154,14 @@ public final class NodeClient {
         switch (ControlSocketJsonSettings.MAPPER.readValue(line, NodeReply.class)) {
           case NodeReply.Progress p -> progress.onProgress(p.value(), channel);
           case NodeReply.Done done -> {
+            observer.onReply(nodeRequest, true);
             return ControlSocketJsonSettings.MAPPER.treeToValue(
                 done.value(), responseType(nodeRequest));
           }
-          case NodeReply.Failed failed -> throw toException(failed);
+          case NodeReply.Failed failed -> {
+            observer.onReply(nodeRequest, false);
+            throw toException(failed);
+          }
         }
       }
     } catch (JacksonException e) {

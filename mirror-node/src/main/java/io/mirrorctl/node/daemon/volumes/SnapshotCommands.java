@@ -4,6 +4,7 @@ import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.dlm.volume.SnapshotInfo;
 import io.mirrorctl.dlm.volume.SnapshotRecord;
 import io.mirrorctl.dlm.volume.Snapshots;
+import io.mirrorctl.dlm.volume.WorkState;
 import io.mirrorctl.node.answer.ByteSize;
 import io.mirrorctl.node.daemon.EventKind;
 import io.mirrorctl.node.daemon.NodeRequest;
@@ -124,7 +125,9 @@ public final class SnapshotCommands {
     return new SnapshotChange.Deleted(
         record.label(),
         record.uuid(),
-        snapshots.awaitRemoval(record.uuid(), VolumeDeletion.REMOVAL_TIMEOUT).stream()
+        WorkState.CONTINUES
+            .ifFails(() -> snapshots.awaitRemoval(record.uuid(), VolumeDeletion.REMOVAL_TIMEOUT))
+            .stream()
             .map(copy -> copy.label() + "/" + copy.file())
             .toList());
   }

@@ -1,12 +1,14 @@
 package io.mirrorctl.node.daemon.volumes;
 
 import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.env.Await;
 import io.mirrorctl.dlm.reconcile.ArrayState;
 import io.mirrorctl.dlm.volume.VolumeCopies;
 import io.mirrorctl.dlm.volume.VolumeFile;
 import io.mirrorctl.dlm.volume.VolumeRecord;
 import io.mirrorctl.dlm.volume.VolumeRequest;
 import io.mirrorctl.dlm.volume.Volumes;
+import io.mirrorctl.dlm.volume.WorkState;
 import io.mirrorctl.node.answer.ByteSize;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
@@ -22,6 +24,7 @@ import java.io.IOException;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
+import java.util.UUID;
 import java.util.function.Function;
 
 /**
@@ -66,14 +69,10 @@ public final class VolumeCommands {
       case VolumeChange.Create r -> start(volumes.create(requestOf(r), false));
       case VolumeChange.Delete r -> deletion.run(r.array());
       case VolumeChange.DeleteFile r -> deleteFile(r);
-      case VolumeChange.AddMember r -> {
-        String _ = add(r, false);
-        yield detail.apply(arrays.find(r.array()));
-      }
-      case VolumeChange.ReplaceMember r -> {
-        String _ = replace(r, false);
-        yield detail.apply(arrays.find(r.array()));
-      }
+      case VolumeChange.AddMember r ->
+          detail.apply(giveFile(r.array(), r.pool(), () -> add(r, false)));
+      case VolumeChange.ReplaceMember r ->
+          detail.apply(giveFile(r.array(), r.pool(), () -> replace(r, false)));
       case VolumeChange.Drain r -> drain(r);
       case VolumeChange.Start r -> detail.apply(starter.start(r));
       case VolumeChange.StartAll r -> starter.startAll(r.run());
@@ -113,7 +112,11 @@ public final class VolumeCommands {
   /** Waits until a volume that has just been created runs on this node. */
   VolumeChange.Created start(Volumes.Created created) throws IOException, InterruptedException {
     VolumeRecord volume = created.record();
-    declarations.reload();
+    try {
+      declarations.reload();
+    } catch (IOException e) {
+      throw WorkState.CONTINUES.mark(e);
+    }
     // A repeated command does not undo an operator's stop.
     if (!created.existed() || !(arrays.state(volume.name()) instanceof ArrayState.Stopped)) {
       RunningArray _ = awaitRunning(volume, created.existed() ? "exists" : "was created");
@@ -185,12 +188,40 @@ public final class VolumeCommands {
   private Outcome deleteFile(VolumeChange.DeleteFile request) throws IOException {
     VolumeFile file = volumes.deleteFile(names.pool(request.pool()).label(), request.file(), false);
     boolean isPending =
-        volumes
-            .awaitRemoval(file.fileName().array(), VolumeDeletion.REMOVAL_TIMEOUT)
+        WorkState.CONTINUES
+            .ifFails(
+                () -> volumes.awaitRemoval(file.fileName().array(), VolumeDeletion.REMOVAL_TIMEOUT))
             .contains(file);
     return new Outcome(
         names.describe(file)
             + (isPending ? " will be removed as soon as its pool allows it" : ": deleted"));
+  }
+
+  /** Runs a step that records and adds a new file. The loop resumes it if the file stays listed. */
+  private RunningArray giveFile(String name, String pool, Await.Task<String> step)
+      throws IOException {
+    checkIsVolume(name, pool);
+    UUID target = names.pool(pool).uuid();
+    List<VolumeFile> before = WorkState.ENDED.ifFails(() -> membersIn(name, target));
+    try {
+      String _ = step.run();
+    } catch (IOException e) {
+      WorkState state;
+      try {
+        state = before.containsAll(membersIn(name, target)) ? WorkState.ENDED : WorkState.CONTINUES;
+      } catch (IOException unreadable) {
+        state = WorkState.UNKNOWN;
+      }
+      throw state.mark(e);
+    }
+    return WorkState.CONTINUES.ifFails(() -> arrays.find(name));
+  }
+
+  private List<VolumeFile> membersIn(String name, UUID pool) throws IOException {
+    return volumes.find(name).stream()
+        .flatMap(volume -> volume.memberFiles().stream())
+        .filter(file -> file.pool().equals(pool))
+        .toList();
   }
 
   private String add(VolumeChange.AddMember request, boolean dryRun) throws IOException {
