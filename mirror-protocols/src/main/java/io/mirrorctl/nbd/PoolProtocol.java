@@ -16,6 +16,7 @@ import io.mirrorctl.core.pool.SnapshotId;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
+import java.util.OptionalLong;
 import java.util.TreeMap;
 import java.util.UUID;
 
@@ -55,9 +56,11 @@ public final class PoolProtocol {
         text.line("file", from);
         text.line("to", to);
       }
-      case PoolRequest.Remove(var file) -> {
+      case PoolRequest.RemovalTicket _ -> text.line("operation", "removal-ticket");
+      case PoolRequest.Remove(var file, var ticket) -> {
         text.line("operation", "remove");
         text.line("file", file);
+        ticket.ifPresent(value -> text.line("ticket", value));
       }
       case PoolRequest.Fence(var departed) -> {
         text.line("operation", "fence");
@@ -135,7 +138,13 @@ public final class PoolProtocol {
       case "create" -> new PoolRequest.Create(file(lines, "file"), size(lines));
       case "extend" -> new PoolRequest.Extend(file(lines, "file"), size(lines));
       case "rename" -> new PoolRequest.Rename(file(lines, "file"), file(lines, "to"));
-      case "remove" -> new PoolRequest.Remove(file(lines, "file"));
+      case "removal-ticket" -> new PoolRequest.RemovalTicket();
+      case "remove" ->
+          new PoolRequest.Remove(
+              file(lines, "file"),
+              lines.nextKeyIs("ticket")
+                  ? OptionalLong.of(amount(lines, lines.value("ticket")))
+                  : OptionalLong.empty());
       case "fence" -> {
         Map<Integer, Long> departed = new TreeMap<>();
         while (lines.nextKeyIs("departed")) {
@@ -205,6 +214,7 @@ public final class PoolProtocol {
         text.line("progress", progress.doneBytes(), progress.totalBytes());
         progress.digest().ifPresent(digest -> text.line("digest", digest));
       }
+      case PoolReply.Ticket(long ticket) -> text.line("ticket", ticket);
       case PoolReply.Use(boolean isInUse) -> text.line("open", isInUse ? "yes" : "no");
       case PoolReply.Cloned(long position) -> text.line("cloned", position);
     }
@@ -279,6 +289,9 @@ public final class PoolProtocol {
               amount(lines, words.get(0)),
               amount(lines, words.get(1)),
               lines.optional("digest", 1, digest -> printable(digest.getFirst()))));
+    }
+    if (lines.nextKeyIs("ticket")) {
+      return new PoolReply.Ticket(amount(lines, lines.value("ticket")));
     }
     if (lines.nextKeyIs("open")) {
       return new PoolReply.Use(lines.parseFlag(lines.value("open"), "yes", "no"));

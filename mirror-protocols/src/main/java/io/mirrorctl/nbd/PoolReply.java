@@ -11,6 +11,9 @@ public sealed interface PoolReply {
   /** The reply to {@link PoolRequest.Status}. */
   record Status(PoolStatus status) implements PoolReply {}
 
+  /** The reply to {@link PoolRequest.RemovalTicket}. */
+  record Ticket(long ticket) implements PoolReply {}
+
   /** The reply to {@link PoolRequest.QueryProgress}. */
   record Progress(ImageProgress progress) implements PoolReply {}
 

@@ -8,6 +8,7 @@ import io.mirrorctl.core.pool.SnapshotId;
 import java.time.Instant;
 import java.util.Map;
 import java.util.Optional;
+import java.util.OptionalLong;
 import java.util.UUID;
 
 /**
@@ -36,8 +37,13 @@ public record PoolRequest(UUID pool, Optional<NodeIdentity> node, Operation oper
   /** The operation {@link Pool#rename}. */
   public record Rename(MemberFileName from, MemberFileName to) implements Operation {}
 
-  /** The operation {@link Pool#remove}. */
-  public record Remove(MemberFileName file) implements Operation {}
+  /** The first step of {@link Pool#removeIf}. Earlier releases reject it as invalid. */
+  public record RemovalTicket() implements Operation {}
+
+  /**
+   * The operation {@link Pool#remove} or, with a ticket, the last step of {@link Pool#removeIf}.
+   */
+  public record Remove(MemberFileName file, OptionalLong ticket) implements Operation {}
 
   /** The operation {@link Pool#fence}. */
   public record Fence(Map<Integer, Long> departed) implements Operation {

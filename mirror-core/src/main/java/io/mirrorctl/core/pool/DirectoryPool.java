@@ -24,7 +24,9 @@ import java.util.Comparator;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
+import java.util.OptionalLong;
 import java.util.UUID;
+import java.util.function.BooleanSupplier;
 
 /**
  * A pool in a directory of this host.
@@ -41,6 +43,7 @@ public final class DirectoryPool implements Pool {
   private final boolean served;
   private final Env env;
   private final DirectoryImages images;
+  private final RemovalTimer removalTimer;
 
   /** The body of an operation, which runs after the marker has been checked. */
   interface Operation<T> {
@@ -58,6 +61,7 @@ public final class DirectoryPool implements Pool {
     this.served = served;
     this.env = env;
     this.images = new DirectoryImages(this, env);
+    this.removalTimer = new RemovalTimer(env);
   }
 
   /** Returns the pool of a standalone node, which is unavailable while a cluster owns it. */
@@ -270,14 +274,37 @@ public final class DirectoryPool implements Pool {
 
   @Override
   public void remove(MemberFileName name) throws PoolException {
+    remove(name, OptionalLong.empty());
+  }
+
+  /** Removes a file, unless the given {@linkplain #removalTicket ticket} has expired. */
+  public void remove(MemberFileName name, OptionalLong ticket) throws PoolException {
     change((directory, _) -> {
       if (exists(directory, name)) {
         try (DirectoryFile file = directory.openFile(name.toString())) {
           file.excludeAll(env);
+          if (ticket.isPresent()) {
+            removalTimer.check(ticket.getAsLong(), name);
+          }
           Files.delete(directory.resolve(name.toString()));
         }
       }
     });
+  }
+
+  /** Returns a ticket of the pool's {@link RemovalTimer}. This method does not block. */
+  public long removalTicket() {
+    return removalTimer.ticket();
+  }
+
+  @Override
+  public boolean removeIf(MemberFileName file, BooleanSupplier isNeedless) throws PoolException {
+    long ticket = removalTicket();
+    if (!isNeedless.getAsBoolean()) {
+      return false;
+    }
+    remove(file, OptionalLong.of(ticket));
+    return true;
   }
 
   @Override

@@ -7,6 +7,7 @@ import java.io.IOException;
 import java.util.List;
 import java.util.Map;
 import java.util.UUID;
+import java.util.function.BooleanSupplier;
 
 /**
  * A directory of member files, on this host or behind a server.
@@ -71,6 +72,21 @@ public interface Pool {
    * @throws PoolException with {@link Reason#IN_USE} if the file is open, even only for reading
    */
   void remove(MemberFileName file) throws PoolException;
+
+  /**
+   * Removes a file like {@link #remove}, provided that a check finds it needless. The pool measures
+   * the time since the start of the check, so a caller that is paused cannot act on an old result.
+   *
+   * @return the result of the check
+   * @throws PoolException with {@link Reason#EXPIRED} after {@link RemovalTimer#LIMIT}
+   */
+  default boolean removeIf(MemberFileName file, BooleanSupplier isNeedless) throws PoolException {
+    if (!isNeedless.getAsBoolean()) {
+      return false;
+    }
+    remove(file);
+    return true;
+  }
 
   /**
    * Opens a file, and never creates it. In a served pool, every access other than {@link

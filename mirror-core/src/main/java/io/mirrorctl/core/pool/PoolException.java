@@ -34,6 +34,9 @@ public final class PoolException extends DeviceException {
     DUPLICATE(IoFailure.READ_ONLY),
     /** The pool's file system has no reflinks. */
     NOT_SUPPORTED(IoFailure.NOT_SUPPORTED),
+    /** The check of {@link Pool#removeIf} is too old, and must be repeated. */
+    EXPIRED(IoFailure.TIMEOUT),
+
     /** The request is malformed. */
     INVALID(IoFailure.INVALID),
     /** The storage reported an error. The operation may have taken effect in part. */

@@ -3,6 +3,7 @@ package io.mirrorctl.core.pool;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatIOException;
 
+import com.google.common.base.Ticker;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.pool.PoolException.Reason;
 import java.io.IOException;
@@ -12,6 +13,7 @@ import java.nio.file.attribute.PosixFilePermissions;
 import java.util.Optional;
 import java.util.OptionalDouble;
 import java.util.UUID;
+import java.util.concurrent.atomic.AtomicLong;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
@@ -47,6 +49,28 @@ class DirectoryPoolTest extends PoolContract {
       Files.move(directory, root.resolve("away"));
       Files.createDirectory(directory);
     }
+  }
+
+  @Test
+  void aRemovalIsRefusedAfterAPause() throws IOException {
+    var nanos = new AtomicLong();
+    var ticker =
+        new Ticker() {
+          @Override
+          public long read() {
+            return nanos.get();
+          }
+        };
+    Pool paused =
+        DirectoryPool.standalone(
+            directory,
+            pool.uuid(),
+            new Env(ticker, ENV.wallClock(), ENV.random(), ENV.io(), ENV.timer()));
+    pool.create(FILE, SMALL);
+
+    long pause = RemovalTimer.LIMIT.plusMillis(1).toNanos();
+    assertRefused(Reason.EXPIRED, () -> paused.removeIf(FILE, () -> nanos.addAndGet(pause) > 0));
+    assertThat(pool.list()).hasSize(1);
   }
 
   @Test

@@ -110,6 +110,16 @@ public abstract class PoolContract {
   }
 
   @Test
+  public void aCheckDecidesOnARemoval() throws IOException {
+    pool().create(FILE, SMALL);
+
+    assertThat(pool().removeIf(FILE, () -> false)).isFalse();
+    assertThat(pool().list()).hasSize(1);
+    assertThat(pool().removeIf(FILE, () -> true)).isTrue();
+    assertThat(pool().list()).isEmpty();
+  }
+
+  @Test
   public void onlyCreateCreatesAFile() throws IOException {
     assertRefused(Reason.NO_SUCH_FILE, () -> pool().open(FILE, WRITE).close());
     assertRefused(Reason.NO_SUCH_FILE, () -> pool().open(FILE, READ).close());

@@ -1,13 +1,15 @@
 package io.mirrorctl.dlm.volume;
 
+import com.google.errorprone.annotations.CanIgnoreReturnValue;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.ArrayStatus;
 import io.mirrorctl.core.array.ArrayStatus.MemberStatus;
+import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.array.MirrorArray;
 import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.format.SuperblockReadResult;
 import io.mirrorctl.core.pool.MemberFileSize;
 import io.mirrorctl.core.pool.Pool;
-import io.mirrorctl.core.pool.PoolException;
 import io.mirrorctl.dlm.log.Slf4jLoggerBridge;
 import io.mirrorctl.dlm.volume.VolumeRecord.Copy;
 import io.mirrorctl.dlm.volume.VolumeRecord.Reason;
@@ -21,6 +23,7 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
+import java.util.Set;
 import java.util.UUID;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.locks.ReentrantLock;
@@ -44,15 +47,23 @@ final class MemberReplacer {
 
   private final VolumeContext context;
   private final VolumeRecords records;
+  private final TrashCollector collector;
   private final Supplier<Optional<Duration>> replaceAfter;
   private final ReentrantLock startLock = new ReentrantLock();
   private final Map<UUID, Long> startingSince = new ConcurrentHashMap<>();
+  private final Map<VolumeFile, FailedAttempts> attempts = new ConcurrentHashMap<>();
+
+  /** The lost files whose replacement had begun, so that they have already had time to return. */
+  private final Set<VolumeFile> overdue = ConcurrentHashMap.newKeySet();
+
   private volatile Map<VolumeFile, Long> lostSince = Map.of();
   private long movesYieldUntil = Long.MIN_VALUE;
 
-  MemberReplacer(VolumeContext context, Supplier<Optional<Duration>> replaceAfter) {
+  MemberReplacer(
+      VolumeContext context, TrashCollector collector, Supplier<Optional<Duration>> replaceAfter) {
     this.context = context;
     this.records = context.records();
+    this.collector = collector;
     this.replaceAfter = replaceAfter;
   }
 
@@ -62,6 +73,19 @@ final class MemberReplacer {
     Map<VolumeFile, Long> next = new HashMap<>();
     files.forEach(file -> next.put(file, lostSince.getOrDefault(file, now)));
     lostSince = next;
+    overdue.retainAll(files);
+  }
+
+  /** Forgets the attempts for files that are no longer members. */
+  void retain(VolumeRecords.Snapshot current) {
+    attempts
+        .keySet()
+        .removeIf(file ->
+            current.find(file.fileName().array()).flatMap(record -> record.copy(file)).isEmpty());
+  }
+
+  private FailedAttempts attemptsFor(VolumeFile old) {
+    return attempts.getOrDefault(old, FailedAttempts.NONE);
   }
 
   ReplacementRules rules(MemberSnapshot members) {
@@ -71,7 +95,8 @@ final class MemberReplacer {
         members,
         records.drainedPools(),
         replaceAfter.get(),
-        file -> Duration.ofMillis(now - since.getOrDefault(file, now)));
+        file -> Duration.ofMillis(now - since.getOrDefault(file, now)),
+        overdue::contains);
   }
 
   /** Chooses the pool for the replacement of a file, or throws an exception with the reasons. */
@@ -82,7 +107,9 @@ final class MemberReplacer {
       PoolListings pools,
       VolumeRecords.Snapshot current)
       throws ArrayException {
-    return placement(pools, current).forReplacement(record, old, needOf(array));
+    return placement(pools, current)
+        .forReplacement(
+            record, old, needOf(array), attemptsFor(old).pools(), collector::mayBeFailedAttempt);
   }
 
   private Placement placement(PoolListings pools, VolumeRecords.Snapshot current) {
@@ -128,7 +155,7 @@ final class MemberReplacer {
       return;
     }
     ReplacementRules rules = rules(MemberSnapshot.read(running.array()));
-    VolumeRecord record = ownership.change(rules::updated);
+    VolumeRecord record = change(ownership, rules::updated);
     removeDiscarded(record, running, rules.members());
     if (!mayStart) {
       return;
@@ -157,12 +184,32 @@ final class MemberReplacer {
     }
   }
 
+  /** Changes the record, and notes the replacements that the change has given up. */
+  @CanIgnoreReturnValue
+  private VolumeRecord change(VolumeRecords.Ownership ownership, VolumeRecords.Mutation mutation)
+      throws IOException {
+    VolumeRecord before = ownership.record();
+    VolumeRecord after = ownership.change(mutation);
+    Duration limit = replaceAfter.get().orElse(Volumes.DEFAULT_REPLACE_AFTER);
+    for (Copy copy : before.files()) {
+      if (copy.replaces().isPresent() && after.copy(copy.file()).isEmpty()) {
+        VolumeFile old = copy.replaces().get();
+        attempts.put(old, attemptsFor(old).plus(copy.file().pool(), context.env().millis(), limit));
+        overdue.add(old);
+      }
+    }
+    return after;
+  }
+
   /** Returns the first step for which a pool is eligible. */
   private Optional<ReplacementRules.Step> nextStep(
       VolumeRecord record, RunningVolume running, ReplacementRules rules) {
     for (ReplacementRules.Step step : rules.steps(record)) {
       try {
         if (step instanceof ReplacementRules.Step.Replace(VolumeFile old)) {
+          if (!attemptsFor(old).allowsNext(context.env().millis())) {
+            continue;
+          }
           var _ =
               choosePool(record, old, running.array(), context.pools().cached(), records.cached());
         }
@@ -265,6 +312,41 @@ final class MemberReplacer {
     }
   }
 
+  /** Returns the faulty members whose files have been discarded. This method does not block. */
+  List<String> leftovers(VolumeRecord record, MemberSnapshot members) {
+    return members.status().members().stream()
+        .filter(member -> member.state() instanceof MemberState.Faulty)
+        .map(MemberStatus::disk)
+        .filter(disk -> isDiscarded(disk, record, members))
+        .toList();
+  }
+
+  private boolean isDiscarded(String disk, VolumeRecord record, MemberSnapshot members) {
+    if (record.claimedFiles().anyMatch(file -> file.matches(disk))) {
+      return record.trash().stream()
+          .anyMatch(entry -> entry.file().matches(disk) && entry.reason() != Reason.KEPT);
+    }
+    // The entry is dropped when the file or its pool is gone, which this node may have missed.
+    return !members.status().degraded()
+        && context.pools().cached().files().noneMatch(file -> file.matches(disk));
+  }
+
+  /** Removes the {@link #leftovers} from the array, and returns false if that has to wait. */
+  boolean removeLeftovers(UUID array, RunningVolume running) throws IOException {
+    MemberSnapshot members = MemberSnapshot.of(running.array());
+    Optional<VolumeRecord> record =
+        records.latest().find(array).filter(one -> one.exists() && !records.isBusy(one));
+    try {
+      for (String disk : record.map(one -> leftovers(one, members)).orElse(List.of())) {
+        running.remove(disk);
+      }
+      return true;
+    } catch (ArrayException e) {
+      LOG.log(Level.DEBUG, "cannot remove a discarded member yet; will retry", e);
+      return false;
+    }
+  }
+
   private Copy recordNew(
       VolumeRecords.Ownership ownership,
       Optional<VolumeFile> old,
@@ -283,23 +365,26 @@ final class MemberReplacer {
     VolumeFile file = copy.file();
     try {
       createFile(ownership, file, running);
-    } catch (PoolException e) {
-      // The next pass chooses a pool again.
-      ownership.change(record -> record.withTrash(file, Reason.REPLACED));
+      if (!(context.pools().readSuperblock(file) instanceof SuperblockReadResult.Absent)) {
+        // Other nodes may have the file from an interrupted attempt. A restored record can also
+        // show a former member as new, and adding it would overwrite it.
+        giveUp(ownership, file, running);
+        return;
+      }
+      // The old member may have returned, or an operator may have failed it, in the meantime.
+      VolumeRecord now = rules(MemberSnapshot.read(running.array())).updated(ownership.record());
+      if (now.copy(file).isEmpty()) {
+        return;
+      }
+      join(ownership, copy, running);
+    } catch (IOException e) {
+      try {
+        giveUp(ownership, file, running);
+      } catch (IOException discardFailure) {
+        e.addSuppressed(discardFailure);
+      }
       throw e;
     }
-    if (ReplacedFileRule.wasMember(context.pools().readSuperblock(file))) {
-      // A restored record can show a former member as new, and adding it would overwrite it.
-      ownership.change(
-          record -> record.withCopy(file, entry -> entry.withReplaces(Optional.empty())));
-      return;
-    }
-    // The old member may have returned, or an operator may have failed it, in the meantime.
-    VolumeRecord now = rules(MemberSnapshot.read(running.array())).updated(ownership.record());
-    if (now.copy(file).isEmpty()) {
-      return;
-    }
-    join(ownership, copy, running);
     PoolListings pools = context.pools().cached();
     LOG.log(
         Level.INFO,
@@ -309,6 +394,15 @@ final class MemberReplacer {
         ownership.record().name(),
         pools.label(copy.replaces().orElseThrow().pool()),
         pools.label(file.pool()));
+  }
+
+  /** Discards a new file unless it is in use, so that a later pass chooses a pool again. */
+  private void giveUp(VolumeRecords.Ownership ownership, VolumeFile file, RunningVolume running)
+      throws IOException {
+    ReplacementRules rules = rules(MemberSnapshot.read(running.array()));
+    if (!rules.members().isInUse(file) && !rules.members().isSpare(file)) {
+      change(ownership, record -> rules.withoutAttempt(record, file));
+    }
   }
 
   private void createFile(VolumeRecords.Ownership ownership, VolumeFile file, RunningVolume running)

@@ -39,7 +39,10 @@ record MemberSnapshot(
         failures.merge(entry.disk().name(), entry.cause(), DiskFailureCause::combinedWith);
       }
     }
-    return new MemberSnapshot(status, array.availableDisks(), failures);
+    // A member that was re-added in the meantime would appear to have failed without a cause.
+    return array.status().events() == status.events()
+        ? new MemberSnapshot(status, array.availableDisks(), failures)
+        : read(array);
   }
 
   long sizeBytes() {

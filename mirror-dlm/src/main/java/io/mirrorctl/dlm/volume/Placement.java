@@ -4,6 +4,7 @@ import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.pool.PoolStatus;
 import io.mirrorctl.dlm.volume.VolumeRecord.Copy;
 import io.mirrorctl.dlm.volume.VolumeRecord.State;
+import io.mirrorctl.dlm.volume.VolumeRecord.Trash;
 import io.mirrorctl.dlm.volume.VolumeReport.PoolState;
 import java.util.ArrayList;
 import java.util.Collections;
@@ -14,6 +15,8 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
 import java.util.UUID;
+import java.util.function.Predicate;
+import java.util.stream.Stream;
 
 /**
  * Chooses the pools for new files. It prefers the pools with the most unpromised space, and never
@@ -24,7 +27,9 @@ import java.util.UUID;
  * @param clustered whether the hosts form a cluster
  */
 record Placement(PoolListings pools, VolumeRecords.Snapshot records, boolean clustered) {
-  /** The number of a volume's discarded files in a pool at which it gets no further one there. */
+  /**
+   * The number of files from a volume's failed replacements at which a pool gets no further one.
+   */
   private static final int MAX_DISCARDED_FILES = 2;
 
   /**
@@ -97,9 +102,17 @@ record Placement(PoolListings pools, VolumeRecords.Snapshot records, boolean clu
   /**
    * Chooses the pool for the replacement of a file.
    *
+   * @param failedPools the pools in which earlier attempts have failed, the most recent one last
+   * @param isFailedAttempt tests whether a file in the trash counts as left from such an attempt
    * @throws ArrayException if no pool is eligible; the message is a clause that gives the reasons
    */
-  PoolState forReplacement(VolumeRecord volume, VolumeFile old, Need need) throws ArrayException {
+  PoolState forReplacement(
+      VolumeRecord volume,
+      VolumeFile old,
+      Need need,
+      List<UUID> failedPools,
+      Predicate<Trash> isFailedAttempt)
+      throws ArrayException {
     List<PoolState> staying =
         volume.memberFiles().stream()
             .filter(file -> !file.equals(old) && volume.replacementOf(file).isEmpty())
@@ -111,11 +124,13 @@ record Placement(PoolListings pools, VolumeRecords.Snapshot records, boolean clu
     candidates.removeIf(pool ->
         pool.pool().uuid().equals(old.pool())
             && (pool.status().isEmpty() || pools.listed(old).isPresent()));
-    candidates.sort(Comparator.comparingLong(pool -> discardedFiles(volume, pool)));
+    candidates.sort(Comparator.comparingLong(pool -> discardedFiles(volume, pool).count()));
+    candidates.sort(Comparator.comparingInt(pool -> failedPools.indexOf(pool.pool().uuid())));
     List<String> obstacles = new ArrayList<>();
     for (PoolState pool : candidates) {
       Optional<String> obstacle = obstacle(pool, need).or(() -> conflict(pool, staying));
-      if (obstacle.isEmpty() && discardedFiles(volume, pool) < MAX_DISCARDED_FILES) {
+      if (obstacle.isEmpty()
+          && discardedFiles(volume, pool).filter(isFailedAttempt).count() < MAX_DISCARDED_FILES) {
         return pool;
       }
       obstacles.add(
@@ -127,10 +142,8 @@ record Placement(PoolListings pools, VolumeRecords.Snapshot records, boolean clu
             : "no other pool can take a copy: " + String.join(", and ", obstacles));
   }
 
-  private static long discardedFiles(VolumeRecord volume, PoolState pool) {
-    return volume.trash().stream()
-        .filter(entry -> entry.file().pool().equals(pool.pool().uuid()))
-        .count();
+  private static Stream<Trash> discardedFiles(VolumeRecord volume, PoolState pool) {
+    return volume.trash().stream().filter(entry -> entry.file().pool().equals(pool.pool().uuid()));
   }
 
   private List<PoolState> byFreeSpace() {

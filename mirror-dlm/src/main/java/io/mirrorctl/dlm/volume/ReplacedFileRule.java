@@ -4,105 +4,140 @@ import io.mirrorctl.core.array.ArrayStatus;
 import io.mirrorctl.core.array.ArrayStatus.MemberStatus;
 import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.array.MirrorArray;
-import io.mirrorctl.core.array.internal.assembly.SplitBrainDetection;
-import io.mirrorctl.core.array.internal.metadata.SuperblockWriter;
+import io.mirrorctl.core.format.BadBlockLog;
+import io.mirrorctl.core.format.DamageRecord;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.core.format.SuperblockReadResult;
+import io.mirrorctl.core.readd.DiskFailure;
+import io.mirrorctl.dlm.volume.VolumeRecord.Reason;
+import io.mirrorctl.dlm.volume.VolumeRecord.Trash;
 import java.io.IOException;
+import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
-import java.util.stream.Collectors;
+import java.util.stream.IntStream;
 
 /**
  * Decides whether a replaced file may be removed. Its pool can return weeks later with the only
  * good copy of the data, so the decision is made at the time of the removal.
  */
-final class ReplacedFileRule {
-  private ReplacedFileRule() {}
+record ReplacedFileRule(ReplacedFile replaced, MirrorArray array, PoolInventory pools) {
+  static final String DEGRADED = "its volume does not have all copies in sync";
 
-  /**
-   * Returns why the state of the array requires the file to be kept. This method does not block.
-   */
-  static Optional<String> obstacle(VolumeFile file, Optional<RunningVolume> running) {
-    Optional<MemberSnapshot> members = running.map(volume -> MemberSnapshot.of(volume.array()));
-    return lackOfCopies(members)
-        .or(() ->
-            members.orElseThrow().member(file).map(_ -> "it is still a member of its volume"));
+  /** Returns whether the file is a whole copy, and the volume lacks one. Does not block. */
+  boolean lacksCopies() {
+    return array.status().degraded() && !replaced.unfinished();
   }
 
-  /** Returns the part of the {@link #obstacle} that the next automatic step does not resolve. */
-  static Optional<String> lackOfCopies(Optional<MemberSnapshot> members) {
-    if (members.isEmpty()) {
-      return Optional.of("its volume is not running on this node");
-    }
-    return members.get().status().degraded()
-        ? Optional.of("its volume does not have all copies in sync")
-        : Optional.empty();
-  }
-
-  /**
-   * Returns why the file must be kept, or empty if the array provably does not need it now. This
-   * method accesses all members, because an idle array has not noticed that they are unreachable.
-   *
-   * @param own the file's superblock
-   */
-  static Optional<String> verify(
-      VolumeFile file, SuperblockReadResult own, Optional<RunningVolume> running)
-      throws IOException {
-    Optional<String> obstacle = obstacle(file, running);
-    if (obstacle.isPresent()) {
-      return obstacle;
-    }
-    MirrorArray array = running.orElseThrow().array();
-    ArrayStatus status = array.status();
-    if (mayHaveDiverged(own, status)) {
+  /** Returns why the contents of the file require it to be kept. */
+  Optional<String> checkFile() throws IOException {
+    if (mayHaveDiverged(array.status())) {
       return Optional.of("it may hold writes that the other copies lack");
     }
-    for (MemberStatus member : status.members()) {
-      if (member.state() instanceof MemberState.InSync) {
-        array.control().probe(member.devNumber());
+    // A lost member has missed the writes, and therefore has no better copy of uncertain sectors.
+    if (replaced.wasMoved()) {
+      array.damage().refresh();
+      BadBlockLog uncertain = array.damage().findings().uncertain();
+      if (!uncertain.isEmpty()
+          && pools.call(
+              replaced.file().pool(), pool -> replaced.differsIn(uncertain, array, pool))) {
+        return Optional.of("it holds another version of its volume's uncertain sectors");
       }
     }
-    if (!array.reAdd().holdsAllData()) {
-      return Optional.of("its volume has damaged sectors or bad blocks, or needs a resync");
-    }
-    return obstacle(file, running);
-  }
-
-  /** Returns whether a file has ever had a role, and may therefore hold data. */
-  static boolean wasMember(SuperblockReadResult own) {
-    return switch (own) {
-      case SuperblockReadResult.Absent _ -> false;
-      case SuperblockReadResult.Valid(Superblock superblock) ->
-          !SuperblockWriter.isAnnouncement(superblock);
-      default -> true;
-    };
+    return Optional.empty();
   }
 
   /**
-   * Returns whether a file may have been used without the current members. A file is merely old if
-   * it was last used together with a member that is in sync now.
+   * Returns why the state of the array requires the file to be kept. This method accesses all
+   * members, because an idle array has not noticed that they are unreachable.
    */
-  static boolean mayHaveDiverged(SuperblockReadResult own, ArrayStatus status) {
-    if (!wasMember(own)) {
+  Optional<String> checkArray() throws IOException {
+    for (MemberStatus member : inSync(array.status())) {
+      array.control().probe(member.devNumber());
+    }
+    if (mayLackData()) {
+      return Optional.of("its volume has damaged sectors, bad blocks or read errors");
+    }
+    boolean needsResync = !replaced.unfinished() && array.status().neededChunks() > 0;
+    return lacksCopies() || needsResync ? Optional.of(DEGRADED) : Optional.empty();
+  }
+
+  private boolean mayLackData() throws IOException {
+    array.damage().refresh();
+    DamageRecord findings = array.damage().findings();
+    List<MemberStatus> copies = inSync(array.status());
+    return !findings.damaged().isEmpty()
+        || !findings.differing().isEmpty()
+        || copies.stream().anyMatch(copy -> copy.badSectors() > 0)
+        || copies.stream().allMatch(copy -> copy.readErrors() > 0)
+        || array.reAdd().mayDiscardOnlyCopy();
+  }
+
+  /** Returns whether the file was used alone or later than the array, or cannot show otherwise. */
+  private boolean mayHaveDiverged(ArrayStatus status) {
+    if (!(replaced.own() instanceof SuperblockReadResult.Valid(Superblock own))) {
+      return !replaced.unfinished();
+    }
+    // An interrupted change of the members can leave a new file ahead of the array.
+    return !own.setUuid().equals(status.uuid())
+        || own.events() > status.events() + (replaced.unfinished() ? DiskFailure.MAX_LAG : 0)
+        || (own.isActive() && peers(own).isEmpty());
+  }
+
+  /**
+   * Returns whether the file and other former members were last used as an array of their own.
+   * Otherwise the file is merely old: one of its peers is in sync, has continued without it, or has
+   * been replaced and is gone.
+   */
+  boolean wasUsedSeparately(VolumeRecord record) throws IOException {
+    if (replaced.unfinished() || replaced.asMember().isEmpty()) {
       return false;
     }
-    if (!(own instanceof SuperblockReadResult.Valid(Superblock superblock))
-        || !superblock.setUuid().equals(status.uuid())
-        || superblock.events() > status.events()) {
-      return true;
+    Superblock own = replaced.asMember().orElseThrow();
+    List<Integer> peers = peers(own);
+    MemberSnapshot members = MemberSnapshot.of(array);
+    boolean hasCurrentPeer =
+        inSync(members.status()).stream().anyMatch(one -> peers.contains(one.devNumber()));
+    List<Integer> companions = new ArrayList<>();
+    for (VolumeFile file : record.claimedFiles().toList()) {
+      if (!file.equals(replaced.file()) && !members.isInUse(file)) {
+        // A file that an operator has left out may belong to a newer array.
+        superblockOf(file, !hasCurrentPeer && isLeftToOperator(file, record))
+            .filter(other -> other.isActive() && peers(other).contains(own.devNumber()))
+            .filter(other -> Math.abs(other.events() - own.events()) <= 1)
+            .ifPresent(other -> companions.add(other.devNumber()));
+      }
     }
-    List<MemberStatus> inSync =
-        status.members().stream()
-            .filter(member -> member.state() instanceof MemberState.InSync)
-            .toList();
-    return superblock.isActive()
-        && (SplitBrainDetection.mayHaveDiverged(
-                superblock, inSync.stream().map(MemberStatus::role).collect(Collectors.toSet()))
-            || inSync.stream()
-                .map(MemberStatus::devNumber)
-                .noneMatch(number ->
-                    number != superblock.devNumber()
-                        && superblock.roleOf(number) < superblock.raidDisks()));
+    return companions.containsAll(peers);
+  }
+
+  private static boolean isLeftToOperator(VolumeFile file, VolumeRecord record) {
+    return record.trash().contains(new Trash(file, Reason.KEPT))
+        || record.copy(file).filter(VolumeRecord.Copy::excluded).isPresent();
+  }
+
+  private Optional<Superblock> superblockOf(VolumeFile file, boolean required) throws IOException {
+    try {
+      return pools.readSuperblock(file).examinable();
+    } catch (IOException e) {
+      if (required) {
+        throw new IOException(pools.cached().describe(file) + " cannot be read", e);
+      }
+      return Optional.empty();
+    }
+  }
+
+  /** Returns the device numbers of the members with which a file was last used. */
+  private static List<Integer> peers(Superblock own) {
+    return IntStream.range(0, own.devRoles().length())
+        .filter(number -> number != own.devNumber() && own.roleOf(number) < own.raidDisks())
+        .boxed()
+        .toList();
+  }
+
+  private static List<MemberStatus> inSync(ArrayStatus status) {
+    return status.members().stream()
+        .filter(member -> member.state() instanceof MemberState.InSync)
+        .toList();
   }
 }

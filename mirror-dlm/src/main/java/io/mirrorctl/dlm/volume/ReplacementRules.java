@@ -13,6 +13,7 @@ import java.util.Optional;
 import java.util.Set;
 import java.util.UUID;
 import java.util.function.Function;
+import java.util.function.Predicate;
 import java.util.stream.Stream;
 
 /**
@@ -25,12 +26,16 @@ import java.util.stream.Stream;
  * @param drainedPools the pools whose members are moved without a delay
  * @param replaceAfter how long a member may be lost, or empty if none is replaced automatically
  * @param lostFor the time for which a file has been out of use
+ * @param isOverdue whether an attempt to replace a file has failed since it was lost
  */
 record ReplacementRules(
     MemberSnapshot members,
     Set<UUID> drainedPools,
     Optional<Duration> replaceAfter,
-    Function<VolumeFile, Duration> lostFor) {
+    Function<VolumeFile, Duration> lostFor,
+    Predicate<VolumeFile> isOverdue) {
+  /** The time that a node has to record why a member was absent when the array started. */
+  private static final Duration RECORDING_TIME = Duration.ofSeconds(5);
 
   /** The next step towards full redundancy outside the drained pools. */
   sealed interface Step {
@@ -61,7 +66,7 @@ record ReplacementRules(
     for (Trash entry : record.trash()) {
       if (members.isInUse(entry.file())
           || (members.isSpare(entry.file()) && entry.reason() != Reason.REPLACED)) {
-        next = next.plus(Copy.of(entry.file()));
+        next = next.plus(Copy.of(entry.file()).withReplaces(displaced(next, entry.file())));
       }
     }
     for (Copy copy : record.files()) {
@@ -101,7 +106,10 @@ record ReplacementRules(
     VolumeFile file = fresh.file();
     Optional<Copy> old = fresh.replaces().flatMap(record::copy);
     if (old.isEmpty() || members.isInSync(file)) {
-      return old.filter(copy -> !members.isInUse(copy.file()) && !copy.excluded())
+      // The old member can return to the role of another lost one.
+      return old.flatMap(copy ->
+              members.isInUse(copy.file()) ? displaced(record, file).flatMap(record::copy) : old)
+          .filter(copy -> !copy.excluded())
           .map(copy -> record.withTrash(copy.file(), Reason.REPLACED))
           .orElseGet(() -> record.withCopy(file, copy -> copy.withReplaces(Optional.empty())));
     }
@@ -113,8 +121,65 @@ record ReplacementRules(
     boolean isNeeded =
         members.isInUse(old.get().file())
             ? isUnjoined(file) && drainedPools.contains(old.get().file().pool())
-            : members.hasVacantRole() && !old.get().excluded() && !isDue(fresh);
-    return isNeeded ? record : record.withTrash(file, Reason.REPLACED);
+            : members.hasVacantRole()
+                && !old.get().excluded()
+                && !isDue(fresh)
+                && !isStranded(file);
+    return isNeeded ? record : withoutAttempt(record, file);
+  }
+
+  /** Returns the lost member that a file in use has left without a role and a replacement. */
+  private Optional<VolumeFile> displaced(VolumeRecord record, VolumeFile successor) {
+    if (members.hasVacantRole() || !members.isInUse(successor)) {
+      return Optional.empty();
+    }
+    return record.files().stream()
+        .filter(
+            copy -> copy.replaces().isEmpty() && copy.formerName().isEmpty() && !isExcluded(copy))
+        .map(Copy::file)
+        .filter(file ->
+            !members.isInUse(file)
+                && !members.isSpare(file)
+                && record.replacementOf(file).isEmpty())
+        .findFirst();
+  }
+
+  /** Returns whether an interruption has left a new file as a member that is never re-added. */
+  private boolean isStranded(VolumeFile file) {
+    return !isUnjoined(file) && lacksCause(file) && hasHadRecordingTime(file);
+  }
+
+  private boolean lacksCause(VolumeFile file) {
+    DiskFailureCause cause = members.cause(file).orElse(DiskFailureCause.UNKNOWN);
+    return !file.isVacancy()
+        && !members.isInUse(file)
+        && !members.isSpare(file)
+        && (cause == DiskFailureCause.UNKNOWN || cause == DiskFailureCause.REPLACED);
+  }
+
+  private boolean hasHadRecordingTime(VolumeFile file) {
+    return lostFor.apply(file).compareTo(RECORDING_TIME) >= 0;
+  }
+
+  /**
+   * Gives up a replacement. If the array was complete in the meantime, it no longer records why the
+   * old member failed. A vacancy then takes that member's place, so that another attempt follows.
+   */
+  VolumeRecord withoutAttempt(VolumeRecord record, VolumeFile fresh) {
+    VolumeRecord next = record.withTrash(fresh, Reason.REPLACED);
+    Optional<VolumeFile> old =
+        record
+            .copy(fresh)
+            .flatMap(Copy::replaces)
+            .flatMap(record::copy)
+            .filter(copy -> !copy.excluded() && lacksCause(copy.file()))
+            .map(Copy::file);
+    if (old.isEmpty()) {
+      return next;
+    }
+    return hasHadRecordingTime(old.get())
+        ? next.withTrash(old.get(), Reason.REPLACED).plus(Copy.of(old.get().vacancy()))
+        : record;
   }
 
   /** Returns whether nothing shows that a file has ever been a member. */
@@ -149,7 +214,7 @@ record ReplacementRules(
     boolean isDefective = members.cause(copy.file()).orElseThrow() == DiskFailureCause.DISK_ERROR;
     return replaceAfter.map(delay -> {
       Duration left = delay.minus(lostFor.apply(copy.file()));
-      return isDefective || left.isNegative() ? Duration.ZERO : left;
+      return isDefective || isOverdue.test(copy.file()) || left.isNegative() ? Duration.ZERO : left;
     });
   }
 
@@ -195,7 +260,7 @@ record ReplacementRules(
       }
       if (copy.replaces().isPresent()
           && !copy.excluded()
-          && (members.isInUse(file) || members.isSpare(file) || isUnjoined(file))) {
+          && (members.isInUse(file) || members.isSpare(file) || lacksCause(file))) {
         waits.add(Wait.of(WaitKind.REBUILDING, file, "a new copy is being rebuilt"));
       } else if (members.isSpare(file)) {
         if (drainedPools.contains(file.pool())) {

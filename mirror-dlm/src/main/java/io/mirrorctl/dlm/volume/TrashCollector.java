@@ -1,5 +1,6 @@
 package io.mirrorctl.dlm.volume;
 
+import io.mirrorctl.core.array.MirrorArray;
 import io.mirrorctl.core.pool.Pool;
 import io.mirrorctl.core.pool.PoolException;
 import io.mirrorctl.dlm.log.Slf4jLoggerBridge;
@@ -10,7 +11,9 @@ import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.util.Map;
 import java.util.Optional;
+import java.util.UUID;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.function.BooleanSupplier;
 
 /**
  * Empties the trash. This is the only class that removes files, and it removes only those that a
@@ -27,6 +30,9 @@ final class TrashCollector {
   /** Why each replaced file was kept at its last check, apart from the state of its array. */
   private final Map<VolumeFile, String> keptBecause = new ConcurrentHashMap<>();
 
+  /** What each replaced file held at its last check, if it was readable. */
+  private final Map<VolumeFile, ReplacedFile> contents = new ConcurrentHashMap<>();
+
   TrashCollector(VolumeContext context) {
     this.context = context;
     this.records = context.records();
@@ -42,11 +48,32 @@ final class TrashCollector {
     return switch (entry.reason()) {
       case DELETED, ABANDONED -> Optional.empty();
       case KEPT ->
-          Optional.of("its volume has all copies without it, and did not replace it automatically");
+          Optional.of("it may hold data that its volume lacks, and is not removed automatically");
       case REPLACED ->
-          ReplacedFileRule.lackOfCopies(running(entry).map(one -> MemberSnapshot.of(one.array())))
-              .or(() -> Optional.ofNullable(keptBecause.get(entry.file())));
+          lackOfCopies(entry).or(() -> Optional.ofNullable(keptBecause.get(entry.file())));
     };
+  }
+
+  /** Returns why a replaced file waits for its volume to recover. This method does not block. */
+  Optional<String> lackOfCopies(Trash entry) {
+    Optional<RunningVolume> running = running(entry);
+    if (running.isEmpty()) {
+      return Optional.of("its volume is not running on this node");
+    }
+    return running.get().array().status().degraded()
+            && contentsOf(entry).filter(ReplacedFile::unfinished).isEmpty()
+        ? Optional.of(ReplacedFileRule.DEGRADED)
+        : Optional.empty();
+  }
+
+  /** Returns whether a file is left from a failed replacement, or cannot be shown not to be. */
+  boolean mayBeFailedAttempt(Trash entry) {
+    return entry.reason() == Reason.REPLACED
+        && contentsOf(entry).map(ReplacedFile::unfinished).orElse(true);
+  }
+
+  private Optional<ReplacedFile> contentsOf(Trash entry) {
+    return Optional.ofNullable(contents.get(entry.file()));
   }
 
   private Optional<RunningVolume> running(Trash entry) {
@@ -55,7 +82,8 @@ final class TrashCollector {
 
   /** Forgets the reasons for files that are no longer in the trash. */
   void retain(VolumeRecords.Snapshot current) {
-    if (!keptBecause.isEmpty()) {
+    if (!keptBecause.isEmpty() || !contents.isEmpty()) {
+      contents.keySet().retainAll(current.claimedFiles());
       keptBecause.keySet().retainAll(current.claimedFiles());
     }
   }
@@ -68,11 +96,10 @@ final class TrashCollector {
   boolean collect(Trash entry) throws IOException {
     VolumeFile file = entry.file();
     if (isUnconditional(entry.reason()) || exists(file)) {
-      if (!mayRemove(entry)) {
-        return false;
-      }
       try {
-        context.pools().run(file.pool(), pool -> pool.remove(file.fileName()));
+        if (!remove(entry)) {
+          return false;
+        }
       } catch (PoolException e) {
         if (e.reason() == PoolException.Reason.IN_USE) {
           return false;
@@ -89,42 +116,96 @@ final class TrashCollector {
     return context.pools().call(file.pool(), Pool::status).file(file.fileName()).isPresent();
   }
 
-  private boolean mayRemove(Trash entry) throws IOException {
-    boolean isListed =
-        records
-            .current()
-            .find(entry.file().fileName().array())
-            .filter(record -> record.trash().contains(entry) && !records.isBusy(record))
-            .isPresent();
-    if (isUnconditional(entry.reason())) {
-      return isListed && context.host().isCoordinator();
-    }
-    return isListed
-        && entry.reason() == Reason.REPLACED
-        && isDispensable(entry)
-        && context.isMaintainer(entry.file().fileName().array());
-  }
-
-  /** Checks whether a replaced file can be removed now, and remembers why not for the report. */
-  boolean isDispensable(Trash entry) {
+  private boolean remove(Trash entry) throws IOException {
     VolumeFile file = entry.file();
-    if (ReplacedFileRule.obstacle(file, running(entry)).isPresent()) {
+    UUID array = file.fileName().array();
+    if (idleRecord(entry, records.current()).isEmpty()) {
       return false;
     }
-    Optional<String> obstacle;
-    try {
-      obstacle =
-          ReplacedFileRule.verify(file, context.pools().readSuperblock(file), running(entry));
-    } catch (IOException e) {
-      if (PoolException.hasReason(e, PoolException.Reason.NO_SUCH_FILE)
-          || PoolException.hasReason(e, PoolException.Reason.UNAVAILABLE)) {
+    if (isUnconditional(entry.reason())) {
+      if (!context.host().isCoordinator()) {
         return false;
       }
-      obstacle = Optional.of("it cannot be compared with the current copies: " + e.getMessage());
+      context.pools().run(file.pool(), pool -> pool.remove(file.fileName()));
+      return true;
     }
-    obstacle.ifPresentOrElse(
-        reason -> keptBecause.put(file, reason), () -> keptBecause.remove(file));
-    return obstacle.isEmpty();
+    Optional<ReplacedFileRule> rule = examine(entry);
+    if (rule.isEmpty()) {
+      return false;
+    }
+    BooleanSupplier isNeedless =
+        () ->
+            passesArrayCheck(rule.get())
+                && idleRecord(entry, records.cached()).isPresent()
+                && context.isMaintainer(array);
+    return context.pools().call(file.pool(), pool -> pool.removeIf(file.fileName(), isNeedless));
+  }
+
+  /** Returns the record that has an entry, unless a node is working on its files. */
+  private Optional<VolumeRecord> idleRecord(Trash entry, VolumeRecords.Snapshot current) {
+    return current
+        .find(entry.file().fileName().array())
+        .filter(record -> record.trash().contains(entry) && !records.isBusy(record));
+  }
+
+  /** Finds out whether a replaced file is kept, so that this node's report can say so too. */
+  void explain(Trash entry) {
+    var _ = examine(entry).filter(this::passesArrayCheck);
+  }
+
+  /** Reads a replaced file, and returns its rule if only the check of the array remains. */
+  private Optional<ReplacedFileRule> examine(Trash entry) {
+    VolumeFile file = entry.file();
+    Optional<VolumeRecord> record = idleRecord(entry, records.cached());
+    Optional<MirrorArray> array =
+        running(entry)
+            .map(RunningVolume::array)
+            .filter(one -> MemberSnapshot.of(one).member(file).isEmpty());
+    if (entry.reason() != Reason.REPLACED || record.isEmpty() || array.isEmpty()) {
+      return Optional.empty();
+    }
+    try {
+      ReplacedFile replaced = ReplacedFile.read(file, array.get().status(), context.pools());
+      contents.put(file, replaced);
+      var rule = new ReplacedFileRule(replaced, array.get(), context.pools());
+      if (rule.lacksCopies()) {
+        return Optional.empty();
+      }
+      Optional<String> obstacle = rule.checkFile();
+      if (obstacle.isPresent()) {
+        keptBecause.put(file, obstacle.get());
+      } else if (rule.wasUsedSeparately(record.get())) {
+        // The evidence would be lost if an operator deleted one of the other files.
+        records.change(
+            record.get().uuid(),
+            now -> now.trash().contains(entry) ? now.withTrash(file, Reason.KEPT) : now);
+      } else {
+        return Optional.of(rule);
+      }
+    } catch (IOException e) {
+      onCheckFailed(file, e);
+    }
+    return Optional.empty();
+  }
+
+  private boolean passesArrayCheck(ReplacedFileRule rule) {
+    VolumeFile file = rule.replaced().file();
+    try {
+      Optional<String> obstacle = rule.checkArray();
+      obstacle.ifPresentOrElse(
+          reason -> keptBecause.put(file, reason), () -> keptBecause.remove(file));
+      return obstacle.isEmpty();
+    } catch (IOException e) {
+      onCheckFailed(file, e);
+      return false;
+    }
+  }
+
+  private void onCheckFailed(VolumeFile file, IOException e) {
+    if (!PoolException.hasReason(e, PoolException.Reason.NO_SUCH_FILE)
+        && !PoolException.hasReason(e, PoolException.Reason.UNAVAILABLE)) {
+      keptBecause.put(file, "it cannot be compared with the current copies: " + e.getMessage());
+    }
   }
 
   /** Drops an entry without removing its file. If the file appears again, it is unclaimed. */

@@ -29,10 +29,17 @@ public record VolumeFile(UUID pool, String name) {
 
   /**
    * Returns whether this is the placeholder for a member that no pool could take when its volume
-   * was created. Such a file never exists, and is replaced like a lost one.
+   * was created, or that was discarded without a successor. Such a file never exists, and is
+   * replaced like a lost one.
    */
   boolean isVacancy() {
     return pool.equals(NO_POOL);
+  }
+
+  /** Returns a vacancy for this file's place. It has another name, so that it matches no disk. */
+  VolumeFile vacancy() {
+    MemberFileName own = fileName();
+    return of(NO_POOL, new MemberFileName(own.volume(), own.array(), ~own.fileId(), false));
   }
 
   /** Returns the identity that this file has while it is being initialized. */

@@ -151,6 +151,13 @@ final class VolumeReconciler {
             && context.isMaintainer(record.uuid())) {
           request(record, () -> reconcileRunning(record, running.orElseThrow(), pools));
         }
+        // A node that started later than the maintainer can have members that the maintainer lacks.
+        if (!replacer.leftovers(record, members.get()).isEmpty()) {
+          steps.request(
+              "leftovers " + record.uuid(),
+              record.name(),
+              () -> replacer.removeLeftovers(record.uuid(), running.orElseThrow()));
+        }
       } else if (isCoordinator) {
         requestStep(record, current);
       } else if (record.owner() == context.host().incarnation()) {
@@ -158,6 +165,7 @@ final class VolumeReconciler {
       }
     }
     replacer.setLost(lost);
+    replacer.retain(current);
     if (isCoordinator && !VolumeDeleter.orphans(pools, current).isEmpty()) {
       steps.request("orphans", "the files of interrupted creates", deleter::discardOrphans);
     }
@@ -271,16 +279,12 @@ final class VolumeReconciler {
         VolumeFile file = entry.file();
         boolean mayCollect = isCoordinator && pools.usable(file.pool()).isPresent();
         if (entry.reason() == Reason.REPLACED && pools.listed(file).isPresent()) {
-          boolean isKept =
-              ReplacedFileRule.obstacle(file, context.host().running(record.uuid())).isPresent();
-          if (!context.isMaintainer(record.uuid())) {
-            steps.request(file.name(), record.name(), () -> explain(entry));
-          } else if (!isKept) {
-            steps.request(file.name(), record.name(), () -> collector.collect(entry));
-          }
-          if (mayCollect && isKept) {
-            UUID pool = file.pool();
-            steps.request("fence " + pool, pools.label(pool), () -> fenceDeparted(pool));
+          // The key changes when the volume recovers, which ends the backoff.
+          String key = file.name() + collector.lackOfCopies(entry).orElse("");
+          if (context.isMaintainer(record.uuid())) {
+            steps.request(key, record.name(), () -> collector.collect(entry));
+          } else {
+            steps.request(key, record.name(), () -> explain(entry));
           }
         } else if (isCoordinator && isRemoved(file.pool(), pools, unknown)) {
           steps.request(
@@ -314,24 +318,8 @@ final class VolumeReconciler {
     unknownSince = unknown;
   }
 
-  /** Finds out whether a replaced file is kept, so that this node's report can say so too. */
   private boolean explain(Trash entry) {
-    boolean _ = collector.isDispensable(entry);
-    return false;
-  }
-
-  /**
-   * Protects a kept file from a paused node that decided to remove it while the array was complete.
-   * Returns false, because more nodes can depart.
-   */
-  private boolean fenceDeparted(UUID pool) throws IOException {
-    try {
-      context.pools().run(pool, _ -> {}); // Every operation starts with the fence.
-    } catch (PoolException e) {
-      if (e.reason() != PoolException.Reason.UNAVAILABLE) {
-        throw e;
-      }
-    }
+    collector.explain(entry);
     return false;
   }
 

@@ -67,7 +67,7 @@ public final class Volumes implements AutoCloseable {
     copies = new VolumeCopies(context, creator, snapshots);
     grower = new VolumeGrower(context, snapshots);
     adopter = new FileAdopter(context);
-    replacer = new MemberReplacer(context, replaceAfter);
+    replacer = new MemberReplacer(context, collector, replaceAfter);
     reconciler =
         new VolumeReconciler(
             context,

@@ -51,14 +51,6 @@ class PlantedVolumeBugsTest {
             NEEDED_FILE),
         Arguments.of(
             PlantedBug.of(
-                "volume-replaced-late: an expelled node can still remove a kept file",
-                VOLUME + "VolumeReconciler",
-                "mayCollect && isKept",
-                "false"),
-            REPLACEMENT + "theLateRemovalOfAnExpelledNodeIsRefused",
-            NEEDED_FILE),
-        Arguments.of(
-            PlantedBug.of(
                 "volume-superseded: a member whose device number was reused counts as removed",
                 "core/array/internal/metadata/MemberSetChangeApplier",
                 "cluster.isShared() && !isNumberReused",
@@ -69,15 +61,15 @@ class PlantedVolumeBugsTest {
             PlantedBug.of(
                 "volume-replaced-damaged: a replaced file is removed although the array has damaged sectors",
                 VOLUME + "ReplacedFileRule",
-                "!array.reAdd().holdsAllData()",
-                "false"),
+                "if (mayLackData())",
+                "if (false)"),
             REPLACEMENT + "aReplacedFileIsKeptIfBothCurrentCopiesAreDamaged",
             NEEDED_FILE),
         Arguments.of(
             PlantedBug.of(
                 "volume-replaced-diverged: a replaced file is removed although it was used alone",
                 VOLUME + "ReplacedFileRule",
-                "if (mayHaveDiverged(own, status))",
+                "if (mayHaveDiverged(array.status()))",
                 "if (false)"),
             REPLACEMENT + "aReplacedFileThatWasUsedAloneIsKept",
             "the diverged file"),

@@ -317,9 +317,9 @@ public final class SimulatedPool {
               if (existing(file).isOpen(false)) {
                 throw failure(PoolException.Reason.IN_USE);
               }
-              disk.files().remove(file);
+              SimulatedPoolFile removed = disk.files().remove(file);
               boolean isLate = world.simulation().nanos() - sentNanos > FENCING_TIME.toNanos();
-              world.onRemoved(file, isLate ? List.of() : availableWhenSent);
+              world.onRemoved(file, removed, isLate ? List.of() : availableWhenSent);
             }
           });
     }

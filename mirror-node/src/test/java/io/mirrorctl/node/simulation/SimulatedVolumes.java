@@ -10,6 +10,8 @@ import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Invariant;
 import io.mirrorctl.core.format.MdUuid;
+import io.mirrorctl.core.format.MemberMetadata;
+import io.mirrorctl.core.format.SuperblockFeature;
 import io.mirrorctl.core.format.VolumeLayout;
 import io.mirrorctl.core.pool.MemberFileName;
 import io.mirrorctl.core.resync.SyncSpeed;
@@ -28,11 +30,13 @@ import io.mirrorctl.dlm.volume.VolumeRequest;
 import io.mirrorctl.dlm.volume.Volumes;
 import io.mirrorctl.node.daemon.arrays.RunningArray;
 import java.io.IOException;
+import java.io.UncheckedIOException;
 import java.nio.ByteBuffer;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.ArrayList;
+import java.util.Arrays;
 import java.util.HashMap;
 import java.util.HashSet;
 import java.util.List;
@@ -537,7 +541,8 @@ public final class SimulatedVolumes {
   // Checks.
 
   /** A pool that is lost while the request travels still counts, because no check can see that. */
-  void onRemoved(MemberFileName file, List<SimulatedPool> availableWhenSent) {
+  void onRemoved(
+      MemberFileName file, SimulatedPoolFile removed, List<SimulatedPool> availableWhenSent) {
     UUID array = file.array();
     if (!contents.containsKey(array) || released.contains(array) || released.contains(file)) {
       return;
@@ -549,10 +554,25 @@ public final class SimulatedVolumes {
             .filter(
                 entry -> entry.getKey().array().equals(array) && isCurrent(array, entry.getValue()))
             .count();
-    if (copies < 2) {
+    if (copies < (isFailedAttempt(removed) ? 1 : 2)) {
       simulation.fail(
           new AssertionError(
               "a needed file was removed: %s leaves %d current copies".formatted(file, copies)));
+    }
+  }
+
+  /** Returns whether a file has no data, or has never finished its rebuild. */
+  private static boolean isFailedAttempt(SimulatedPoolFile file) {
+    try {
+      return Arrays.equals(file.peek(DATA_OFFSET, (int) SIZE), new byte[(int) SIZE])
+          || MemberMetadata.readSuperblock(file.local())
+              .examinable()
+              .filter(own ->
+                  own.has(SuperblockFeature.RECOVERY_OFFSET)
+                      && !own.has(SuperblockFeature.RECOVERY_BITMAP))
+              .isPresent();
+    } catch (IOException e) {
+      throw new UncheckedIOException(e);
     }
   }
 

@@ -23,7 +23,9 @@ import java.io.IOException;
 import java.time.Duration;
 import java.util.Map;
 import java.util.Optional;
+import java.util.OptionalLong;
 import java.util.UUID;
+import java.util.function.BooleanSupplier;
 import org.jspecify.annotations.Nullable;
 
 /**
@@ -71,7 +73,30 @@ public record RemotePool(
 
   @Override
   public void remove(MemberFileName file) throws PoolException {
-    var _ = call(new PoolRequest.Remove(file));
+    var _ = call(new PoolRequest.Remove(file, OptionalLong.empty()));
+  }
+
+  @Override
+  public boolean removeIf(MemberFileName file, BooleanSupplier isNeedless) throws PoolException {
+    OptionalLong ticket = removalTicket();
+    if (!isNeedless.getAsBoolean()) {
+      return false;
+    }
+    var _ = call(new PoolRequest.Remove(file, ticket));
+    return true;
+  }
+
+  /** Returns empty if the server runs an earlier release, which does not limit the time. */
+  private OptionalLong removalTicket() throws PoolException {
+    try {
+      return OptionalLong.of(
+          require(call(new PoolRequest.RemovalTicket()), PoolReply.Ticket.class).ticket());
+    } catch (PoolException e) {
+      if (e.reason() != Reason.INVALID) {
+        throw e;
+      }
+      return OptionalLong.empty();
+    }
   }
 
   @Override

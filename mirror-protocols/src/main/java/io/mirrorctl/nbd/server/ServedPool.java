@@ -350,9 +350,12 @@ public final class ServedPool implements Closeable {
           withdraw(exports, from, false);
           pool.rename(from, to);
         }
-        case PoolRequest.Remove(var file) -> {
+        case PoolRequest.RemovalTicket _ -> {
+          return new PoolReply.Ticket(pool.removalTicket());
+        }
+        case PoolRequest.Remove(var file, var ticket) -> {
           withdraw(exports, file, true);
-          pool.remove(file);
+          pool.remove(file, ticket);
         }
         case PoolRequest.ImageOperation image -> {
           return images.execute(image, file -> tryWithdraw(exports, file, true));

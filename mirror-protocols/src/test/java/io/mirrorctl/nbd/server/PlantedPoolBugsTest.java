@@ -64,6 +64,12 @@ class PlantedPoolBugsTest {
   }
 
   @Test
+  void aLateRemovalIsFound() throws Exception {
+    PlantedBug.of("a pool removes a file long after its check", POOL, "ticket.isPresent()", "false")
+        .assertFoundBy(LOCAL + "aRemovalIsRefusedAfterAPause", NOT_REFUSED);
+  }
+
+  @Test
   void aWriterOfAnotherClusterIsFound() throws Exception {
     PlantedBug.of(
             "a node of another cluster opens a pool's file for writing",

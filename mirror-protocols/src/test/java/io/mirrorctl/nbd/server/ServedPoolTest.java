@@ -23,6 +23,7 @@ import io.mirrorctl.nbd.client.NbdDevice;
 import io.mirrorctl.nbd.client.NbdStatus;
 import io.mirrorctl.nbd.client.RemotePool;
 import java.io.IOException;
+import java.io.UncheckedIOException;
 import java.nio.ByteBuffer;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -32,6 +33,7 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.OptionalDouble;
 import java.util.UUID;
+import java.util.function.BooleanSupplier;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
@@ -92,6 +94,23 @@ class ServedPoolTest extends PoolContract {
     assertRefused(reason, () -> client.fence(Map.of(1, 99L)));
     assertRefused(reason, () -> client.open(FILE, WRITE).close());
     assertThat(served.anonymous().list()).isEqualTo(before);
+  }
+
+  @Test
+  void aRemovalIsRefusedIfTheServerHasRestartedSinceItsCheck() throws IOException {
+    pool().create(FILE, SMALL);
+    BooleanSupplier check =
+        () -> {
+          try {
+            restart();
+            return true;
+          } catch (IOException e) {
+            throw new UncheckedIOException(e);
+          }
+        };
+
+    assertRefused(Reason.EXPIRED, () -> pool().removeIf(FILE, check));
+    assertThat(pool().list()).hasSize(1);
   }
 
   @Test

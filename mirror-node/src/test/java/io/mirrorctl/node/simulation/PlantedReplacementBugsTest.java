@@ -1,0 +1,113 @@
+package io.mirrorctl.node.simulation;
+
+import io.mirrorctl.core.SuppressLogging;
+import io.mirrorctl.planted.PlantedBug;
+import io.mirrorctl.planted.PlantsBugs;
+import java.util.stream.Stream;
+import org.junit.jupiter.api.extension.ExtendWith;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.Arguments;
+import org.junit.jupiter.params.provider.MethodSource;
+
+/** Plants bugs that each keep a replacement from finishing, or let it remove a needed file. */
+@PlantsBugs
+@ExtendWith(SuppressLogging.class)
+class PlantedReplacementBugsTest {
+  static Stream<Arguments> bugs() {
+    return Stream.of(
+        Arguments.of(
+            PlantedBug.of(
+                "volume-stranded: a new file that a power failure has left faulty is never given up",
+                "dlm/volume/ReplacementRules",
+                "&& !isStranded(file)",
+                ""),
+            "anAnnouncedReplacementResumesAfterAPowerFailure",
+            "v is in sync"),
+        Arguments.of(
+            PlantedBug.of(
+                "volume-leftover: only the maintainer releases a replaced file",
+                "dlm/volume/VolumeReconciler",
+                "!replacer.leftovers(record, members.get()).isEmpty()",
+                "false"),
+            "aNodeThatReturnsDuringAReplacementReleasesTheOldFile",
+            "nothing is left over"),
+        Arguments.of(
+            PlantedBug.of(
+                "volume-uncertain-kept: uncertain sectors keep every replaced file",
+                "dlm/volume/ReplacedFileRule",
+                "!findings.differing().isEmpty()",
+                "!findings.uncertain().isEmpty()"),
+            "uncertainSectorsKeepNeitherALostNorAnIdenticalFile",
+            "nothing is left over"),
+        Arguments.of(
+            PlantedBug.of(
+                "volume-uncertain-removed: a file with another version of uncertain sectors is removed",
+                "dlm/volume/ReplacedFileRule",
+                "replaced.wasMoved()",
+                "false"),
+            "aMovedFileWithAnotherVersionOfUncertainSectorsIsKept",
+            "the kept file"),
+        Arguments.of(
+            PlantedBug.of(
+                "volume-merely-old: a file is kept because its peers were replaced too",
+                "dlm/volume/ReplacedFileRule",
+                "companions.containsAll(peers)",
+                "true"),
+            "aFileIsRemovedAfterBothMembersWereReplacedInTurn",
+            "the oldest file is removed"),
+        Arguments.of(
+            PlantedBug.of(
+                "volume-separate-array: replaced files are removed although they formed an array",
+                "dlm/volume/ReplacedFileRule",
+                "companions.containsAll(peers)",
+                "false"),
+            "replacedFilesThatWereLastUsedTogetherAreKept",
+            "the kept file"),
+        Arguments.of(
+            PlantedBug.of(
+                "volume-erased-superblock: a file without a superblock counts as blank",
+                "dlm/volume/ReplacedFile",
+                "!extent.zero()",
+                "false"),
+            "aCopyWhoseSuperblockWasErasedIsNotMistakenForAFailedAttempt",
+            "the kept file"),
+        Arguments.of(
+            PlantedBug.of(
+                "volume-failed-attempts: the files of failed attempts stay while the volume is degraded",
+                "dlm/volume/ReplacedFileRule",
+                "degraded() && !replaced.unfinished()",
+                "degraded()"),
+            "failedAttemptsDoNotUseUpTheOnlySuitablePool",
+            "the rebuild runs"),
+        Arguments.of(
+            PlantedBug.of(
+                "volume-endless-join: a new file that cannot be added is tried for ever",
+                "dlm/volume/MemberReplacer",
+                "rules.withoutAttempt(record, file)",
+                "record"),
+            "aPoolWhoseNewFilesFailIsPassedOver",
+            "v is in sync"),
+        Arguments.of(
+            PlantedBug.of(
+                "volume-forgotten-cause: a member is not replaced again once the array has been complete",
+                "dlm/volume/ReplacementRules",
+                "!copy.excluded() && lacksCause(copy.file())",
+                "false"),
+            "aNewCopyThatIsLostBeforeItsRecordIsUpdatedIsReplaced",
+            "v is in sync"),
+        Arguments.of(
+            PlantedBug.of(
+                "volume-displaced: a lost member stays after another one has returned to its role",
+                "dlm/volume/ReplacementRules",
+                "!members.isInUse(successor)",
+                "true"),
+            "aMemberThatReturnsToTheRoleOfAnotherLostOneLeavesNoFile",
+            "the displaced file is removed"));
+  }
+
+  @ParameterizedTest
+  @MethodSource("bugs")
+  void theSimulationFindsTheBug(PlantedBug bug, String test, String symptom) throws Exception {
+    bug.assertFoundBy("node.simulation.ReplacementLivenessSimulationTest#" + test, symptom);
+  }
+}
