@@ -386,6 +386,7 @@ class SnapshotSimulationTest {
     startCluster();
     var _ = snapshots.take("s");
     var _ = snapshots.awaitSettled();
+    world.removePool(world.pool("h1:p"));
     world.removePool(world.pool("h2:p"));
     world.zooKeeper().stop();
     world.await("the node has lost its lease", () -> !world.node(1).host().mayAct());

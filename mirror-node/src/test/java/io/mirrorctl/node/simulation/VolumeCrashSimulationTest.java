@@ -150,7 +150,7 @@ class VolumeCrashSimulationTest {
       }
       world.awaitTidy();
       assertThat(world.poolsOf(array)).isEmpty();
-      assertThat(world.isPurged(array)).isTrue();
+      world.await("the entries of the array are removed", () -> world.isPurged(array));
     }
     assertThat(step).isGreaterThanOrEqualTo(12);
     world.verify("other");
