@@ -98,7 +98,7 @@ class AttachedClientsTest {
   void aPlantedTemporaryRefusalIsFound() throws Exception {
     PlantedBug.of(
             "displaced-waits: a displaced host is told to try again",
-            "nbd/server/NbdServerConnection",
+            "nbd/server/SessionAdmission",
             "displaced.isPresent()",
             "false")
         .assertFoundBy(

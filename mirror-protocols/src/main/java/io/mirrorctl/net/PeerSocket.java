@@ -32,7 +32,7 @@ import org.jspecify.annotations.Nullable;
  * <p>Threading: one thread reads and one thread writes. Any thread may query the state or call
  * {@link #abort}. An interrupt ends a wait with {@link InterruptedIOException}.
  */
-public final class PeerSocket implements ByteChannel, GatheringByteChannel {
+public final class PeerSocket implements ByteChannel, GatheringByteChannel, PeerLiveness {
   /**
    * The maximum time for which a remote peer can send nothing and still count as alive. If a
    * connection fails silently, the client reconnects only after a timeout. By then, its old
@@ -133,7 +133,7 @@ public final class PeerSocket implements ByteChannel, GatheringByteChannel {
     }
   }
 
-  /** Returns whether the peer runs on this host, whichever of the host's addresses it uses. */
+  @Override
   public boolean isOnThisHost() {
     return local || socket.socket().getInetAddress().equals(socket.socket().getLocalAddress());
   }
@@ -147,15 +147,12 @@ public final class PeerSocket implements ByteChannel, GatheringByteChannel {
     return !(peer instanceof InetSocketAddress inet) || inet.getAddress().isLoopbackAddress();
   }
 
-  /**
-   * Switches between urgent and default keepalive settings, which determine how quickly the kernel
-   * detects a dead peer.
-   */
+  @Override
   public void setUrgentKeepalive(boolean urgent) {
     (urgent ? URGENT_KEEPALIVE : DEFAULT_KEEPALIVE).applyTo(socket);
   }
 
-  /** Returns whether the peer's host has left data unacknowledged for several seconds. */
+  @Override
   public boolean isUnresponsive() {
     return !local && TcpRetransmissionCounter.of(socket) >= MAX_RETRANSMISSIONS;
   }
@@ -195,7 +192,7 @@ public final class PeerSocket implements ByteChannel, GatheringByteChannel {
     return socket.register(selector, SelectionKey.OP_READ, reader);
   }
 
-  /** Wakes a waiting reader so that it checks whether the end of the stream has arrived. */
+  @Override
   public void requestOpenCheck() {
     readSelector.wakeup();
     MultiConnectionReader.Registration other = registration;
@@ -221,6 +218,7 @@ public final class PeerSocket implements ByteChannel, GatheringByteChannel {
    *
    * @param time the ticker time in nanoseconds
    */
+  @Override
   public boolean wasOpenAfter(long time) {
     return knownOpenNanos - time > 0;
   }

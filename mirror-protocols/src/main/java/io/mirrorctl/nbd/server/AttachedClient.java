@@ -1,20 +1,21 @@
 package io.mirrorctl.nbd.server;
 
-import com.google.common.base.Ticker;
 import com.google.errorprone.annotations.concurrent.GuardedBy;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.nbd.DiskClientIdentity;
 import io.mirrorctl.nbd.ExclusiveClientAttachLock;
 import io.mirrorctl.nbd.failover.FailoverAdmission;
-import io.mirrorctl.net.PeerSocket;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.time.Duration;
 import java.util.HashSet;
+import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.TimeUnit;
+import java.util.concurrent.locks.Condition;
+import java.util.concurrent.locks.ReentrantLock;
 import org.jspecify.annotations.Nullable;
 
 /**
@@ -39,32 +40,37 @@ final class AttachedClient {
 
   private final ExclusiveClientAttachLock attachLock;
 
-  @GuardedBy("this")
+  /** The timer also acquires this lock, so it is never held during a call of the attach lock. */
+  private final ReentrantLock lock = new ReentrantLock();
+
+  private final Condition changed = lock.newCondition();
+
+  @GuardedBy("lock")
   private DiskClientIdentity.@Nullable Attached holder;
 
-  /** Whether a thread is acquiring the attach lock. */
-  @GuardedBy("this")
-  private boolean acquiring;
+  /** Whether a thread is acquiring or releasing the attach lock. */
+  @GuardedBy("lock")
+  private boolean busy;
 
-  @GuardedBy("this")
-  private final Set<NbdTransmissionSession> sessions = new HashSet<>();
+  @GuardedBy("lock")
+  private final Set<ExportSession> sessions = new LinkedHashSet<>();
 
   /** Whether a session has reported that the client will not reconnect. */
-  @GuardedBy("this")
+  @GuardedBy("lock")
   private boolean detached;
 
   /** Whether the holder has lost its failover lease, and its sessions are ending. */
-  @GuardedBy("this")
+  @GuardedBy("lock")
   private boolean evicted;
 
   /**
-   * The grace period of a disconnected client. Only the thread that has set {@link #acquiring} may
-   * use this field.
+   * The grace period of a disconnected client. Only the thread that has set {@link #busy} may use
+   * this field.
    */
   private final ReattachGracePeriod gracePeriod = new ReattachGracePeriod();
 
   /** The number of threads in {@link #endUnresponsiveSessions}. */
-  @GuardedBy("this")
+  @GuardedBy("lock")
   private int probingThreads;
 
   AttachedClient(ExclusiveClientAttachLock attachLock) {
@@ -99,24 +105,20 @@ final class AttachedClient {
    * @return the reason for refusing the session, or null if it is admitted
    */
   @Nullable String admit(
-      NbdTransmissionSession session,
-      DiskClientIdentity.Attached client,
-      long maxWaitNanos,
-      Env env)
+      ExportSession session, DiskClientIdentity.Attached client, long maxWaitNanos, Env env)
       throws InterruptedException {
     long deadline = env.ticker().read() + maxWaitNanos;
-    synchronized (this) {
+    lock.lock();
+    try {
       if (isHeldByOtherThan(client)) {
-        env.ioWhenPossible(() -> onContention(env.ticker()));
+        env.ioWhenPossible(() -> onContention(env));
       }
-      while (acquiring || isHeldByOtherThan(client)) {
+      while (busy || isHeldByOtherThan(client)) {
         long left = deadline - env.ticker().read();
         if (left <= 0) {
-          return acquiring
-              ? "another client is currently being admitted"
-              : holder + " has it attached";
+          return busy ? "another client is currently being admitted" : holder + " has it attached";
         }
-        TimeUnit.NANOSECONDS.timedWait(this, left);
+        env.await(lock, changed, left);
       }
       if (evicted) {
         return FailoverAdmission.REPLACED;
@@ -126,7 +128,9 @@ final class AttachedClient {
         detached = false;
         return null;
       }
-      acquiring = true;
+      busy = true;
+    } finally {
+      lock.unlock();
     }
     Optional<String> refusal = Optional.of("cannot determine which host has the array attached");
     try {
@@ -137,16 +141,19 @@ final class AttachedClient {
               client.reconnecting(),
               Duration.ofNanos(left),
               claim -> gracePeriod.refusalReason(claim, env),
-              () -> onContention(env.ticker()));
+              () -> onContention(env));
     } finally {
-      synchronized (this) {
-        acquiring = false;
+      lock.lock();
+      try {
+        busy = false;
         if (refusal.isEmpty()) {
           holder = client;
           sessions.add(session);
           detached = false;
         }
-        notifyAll();
+        changed.signalAll();
+      } finally {
+        lock.unlock();
       }
     }
     return refusal.orElse(null);
@@ -157,10 +164,9 @@ final class AttachedClient {
    * Returns empty if the last client has detached the array.
    */
   Optional<String> name() throws IOException {
-    synchronized (this) {
-      if (holder != null) {
-        return Optional.of(holder.name());
-      }
+    Optional<String> connected = holder().map(DiskClientIdentity.Attached::name);
+    if (connected.isPresent()) {
+      return connected;
     }
     ExclusiveClientAttachLock.Claim last = attachLock.lastClaim();
     return last.hasActiveHolder() ? Optional.of(last.holder().name()) : Optional.empty();
@@ -170,42 +176,67 @@ final class AttachedClient {
    * Returns the name of the connected host. This method also starts a background check of whether
    * that host is alive. If the host is dead, its sessions are terminated a few seconds later.
    */
-  synchronized Optional<String> probeConnectedHost(Env env) {
-    if (holder == null) {
-      return Optional.empty();
+  Optional<String> probeConnectedHost(Env env) {
+    Optional<String> host = holder().map(DiskClientIdentity.Attached::name);
+    if (host.isPresent()) {
+      env.ioWhenPossible(() -> endUnresponsiveSessions(env));
     }
-    env.ioWhenPossible(() -> endUnresponsiveSessions(env.ticker()));
-    return Optional.of(holder.name());
+    return host;
   }
 
-  @GuardedBy("this")
+  private Optional<DiskClientIdentity.Attached> holder() {
+    lock.lock();
+    try {
+      return Optional.ofNullable(holder);
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  @GuardedBy("lock")
   private boolean isHeldByOtherThan(DiskClientIdentity.Attached client) {
     return holder != null && !holder.isSameAs(client);
   }
 
   /** Unregisters a session whose threads have all finished. */
-  synchronized void onSessionEnded(NbdTransmissionSession session) {
-    if (sessions.remove(session)) {
+  void onSessionEnded(ExportSession session) {
+    boolean hasDetached;
+    lock.lock();
+    try {
+      if (!sessions.remove(session)) {
+        return;
+      }
       detached |= session.hasDetached();
-      if (sessions.isEmpty()) {
+      if (!sessions.isEmpty()) {
+        return;
+      }
+      hasDetached = detached;
+      busy = true;
+    } finally {
+      lock.unlock();
+    }
+    try {
+      attachLock.release(hasDetached);
+    } finally {
+      lock.lock();
+      try {
+        busy = false;
         holder = null;
         evicted = false;
-        attachLock.release(detached);
-        notifyAll();
+        changed.signalAll();
+      } finally {
+        lock.unlock();
       }
     }
   }
 
-  private void onContention(Ticker ticker) {
-    DiskClientIdentity.Attached current;
-    synchronized (this) {
-      current = holder;
-    }
+  private void onContention(Env env) {
+    DiskClientIdentity.Attached current = holder().orElse(null);
     try {
       if (current != null && attachLock.hasLostLease(lockClient(current))) {
         evict(current);
       } else {
-        endUnresponsiveSessions(ticker);
+        endUnresponsiveSessions(env);
       }
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
@@ -213,12 +244,20 @@ final class AttachedClient {
   }
 
   /** Closes a client's sessions. The lock is released when their requests have completed. */
-  private synchronized void evict(DiskClientIdentity.Attached client) {
-    if (holder != null && holder.isSameAs(client)) {
-      evicted = true;
-      for (NbdTransmissionSession session : List.copyOf(sessions)) {
-        session.abort("closed because " + client + " has lost its failover lease", Level.WARNING);
+  private void evict(DiskClientIdentity.Attached client) {
+    List<ExportSession> open;
+    lock.lock();
+    try {
+      if (holder == null || !holder.isSameAs(client)) {
+        return;
       }
+      evicted = true;
+      open = List.copyOf(sessions);
+    } finally {
+      lock.unlock();
+    }
+    for (ExportSession session : open) {
+      session.abort("closed because " + client + " has lost its failover lease", Level.WARNING);
     }
   }
 
@@ -227,35 +266,51 @@ final class AttachedClient {
    * Called when another client is waiting. This method detects a dead host much sooner than the
    * normal TCP keepalive does.
    */
-  private synchronized void endUnresponsiveSessions(Ticker ticker) {
-    probingThreads++;
+  private void endUnresponsiveSessions(Env env) {
+    List<ExportSession> open;
+    lock.lock();
     try {
-      probeHosts(ticker);
+      probingThreads++;
+      open = List.copyOf(sessions);
+    } finally {
+      lock.unlock();
+    }
+    try {
+      long deadline = env.ticker().read() + PROBE_DURATION_NANOS;
+      Set<ExportSession> probed = new HashSet<>();
+      while (!open.isEmpty() && env.ticker().read() - deadline < 0) {
+        for (ExportSession session : open) {
+          if (probed.add(session)) {
+            session.socket().setUrgentKeepalive(true);
+          }
+          if (session.socket().isUnresponsive()) {
+            session.abort("closed because the client's host does not respond", Level.WARNING);
+          }
+        }
+        open = sessionsAfterPause(env);
+      }
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
     } finally {
-      probingThreads--;
-      if (probingThreads == 0) { // Otherwise another thread is still waiting for the probe results.
-        sessions.forEach(session -> session.socket().setUrgentKeepalive(false));
+      lock.lock();
+      try {
+        probingThreads--;
+        if (probingThreads == 0) { // Otherwise another thread is still waiting for its results.
+          sessions.forEach(session -> session.socket().setUrgentKeepalive(false));
+        }
+      } finally {
+        lock.unlock();
       }
     }
   }
 
-  @GuardedBy("this")
-  private void probeHosts(Ticker ticker) throws InterruptedException {
-    long deadline = ticker.read() + PROBE_DURATION_NANOS;
-    Set<PeerSocket> probed = new HashSet<>();
-    while (!sessions.isEmpty() && ticker.read() - deadline < 0) {
-      for (NbdTransmissionSession session : List.copyOf(sessions)) {
-        PeerSocket socket = session.socket();
-        if (probed.add(socket)) {
-          socket.setUrgentKeepalive(true);
-        }
-        if (socket.isUnresponsive()) {
-          session.abort("closed because the client's host does not respond", Level.WARNING);
-        }
-      }
-      TimeUnit.NANOSECONDS.timedWait(this, POLL_INTERVAL_NANOS);
+  private List<ExportSession> sessionsAfterPause(Env env) throws InterruptedException {
+    lock.lock();
+    try {
+      env.await(lock, changed, POLL_INTERVAL_NANOS);
+      return List.copyOf(sessions);
+    } finally {
+      lock.unlock();
     }
   }
 }

@@ -7,6 +7,7 @@ import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.DeviceFeature;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.env.Backoff;
+import io.mirrorctl.core.env.Env;
 import io.mirrorctl.nbd.DiskClientIdentity;
 import io.mirrorctl.nbd.NbdProtocolConstants;
 import io.mirrorctl.nbd.SessionId;
@@ -17,6 +18,7 @@ import java.nio.ByteBuffer;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.HashSet;
+import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Optional;
 import java.util.Set;
@@ -74,7 +76,7 @@ final class Export {
   private final Condition sessionEnded = lock.newCondition();
 
   /** The admitted sessions that still have a running thread. */
-  private final Set<NbdTransmissionSession> sessions = new HashSet<>();
+  private final Set<ExportSession> sessions = new LinkedHashSet<>();
 
   private boolean closed;
 
@@ -225,7 +227,7 @@ final class Export {
     try {
       Set<DiskClientIdentity> attached = new HashSet<>();
       List<ConnectedClient> clients = new ArrayList<>();
-      for (NbdTransmissionSession session : sessions) {
+      for (ExportSession session : sessions) {
         boolean isOnThisHost = session.socket().isOnThisHost();
         if (!(session.client() instanceof DiskClientIdentity.Attached host)) {
           clients.add(new ConnectedClient(isOnThisHost, Optional.empty()));
@@ -242,8 +244,8 @@ final class Export {
 
   private List<String> writers() {
     return sessions.stream()
-        .filter(NbdTransmissionSession::mayWrite)
-        .map(NbdTransmissionSession::peer)
+        .filter(ExportSession::mayWrite)
+        .map(ExportSession::peer)
         .sorted()
         .toList();
   }
@@ -266,9 +268,9 @@ final class Export {
    * might have disconnected, their connections are checked concurrently, so the caller waits only
    * once.
    */
-  private @Nullable String reasonToWait(NbdTransmissionSession candidate, long arrivalNanos) {
+  private @Nullable String reasonToWait(ExportSession candidate, long arrivalNanos) {
     String reason = null;
-    for (NbdTransmissionSession session : sessions) {
+    for (ExportSession session : sessions) {
       if (!session.client().isSameAs(candidate.client())) {
         continue; // This session belongs to another client, which resends only its own requests.
       }
@@ -296,9 +298,9 @@ final class Export {
    * @param maxWaitNanos how long to wait
    * @return the reason for refusing the session, or null if it is admitted
    */
-  @Nullable String admit(NbdTransmissionSession session, long arrivalNanos, long maxWaitNanos)
+  @Nullable String admit(ExportSession session, long arrivalNanos, long maxWaitNanos, Env env)
       throws InterruptedException {
-    Ticker ticker = session.ticker();
+    Ticker ticker = env.ticker();
     long deadline = ticker.read() + maxWaitNanos;
     Duration pause = POLL_BACKOFF.first();
     lock.lock();
@@ -322,7 +324,7 @@ final class Export {
         if (ticker.read() - deadline >= 0) {
           return reason;
         }
-        var _ = sessionEnded.awaitNanos(pause.toNanos());
+        env.await(lock, sessionEnded, pause.toNanos());
         pause = POLL_BACKOFF.after(pause);
       }
     } finally {
@@ -335,7 +337,7 @@ final class Export {
    * expires.
    */
   void awaitDisconnectedSessions(Duration timeout) throws InterruptedException {
-    List<NbdTransmissionSession> all;
+    List<ExportSession> all;
     lock.lock();
     try {
       all = List.copyOf(sessions);
@@ -345,14 +347,14 @@ final class Export {
     awaitDisconnectedSessions(all, timeout);
   }
 
-  private static void awaitDisconnectedSessions(List<NbdTransmissionSession> all, Duration timeout)
+  private static void awaitDisconnectedSessions(List<? extends ExportSession> all, Duration timeout)
       throws InterruptedException {
     if (all.isEmpty()) {
       return;
     }
     Ticker ticker = all.getFirst().ticker();
     long startNanos = ticker.read();
-    List<NbdTransmissionSession> leaving = possiblyDisconnected(all, startNanos);
+    List<ExportSession> leaving = possiblyDisconnected(all, startNanos);
     while (!leaving.isEmpty() && ticker.read() - startNanos < timeout.toNanos()) {
       boolean _ = leaving.getFirst().awaitTermination(POLL_BACKOFF.max().toNanos());
       leaving = possiblyDisconnected(leaving, startNanos);
@@ -363,10 +365,10 @@ final class Export {
    * Returns the running sessions whose client might have disconnected. A session is included if it
    * is ending, or if it has not been confirmed as open since the given time.
    */
-  private static List<NbdTransmissionSession> possiblyDisconnected(
-      List<NbdTransmissionSession> all, long sinceNanos) throws InterruptedException {
-    List<NbdTransmissionSession> leaving = new ArrayList<>();
-    for (NbdTransmissionSession session : all) {
+  private static List<ExportSession> possiblyDisconnected(
+      List<? extends ExportSession> all, long sinceNanos) throws InterruptedException {
+    List<ExportSession> leaving = new ArrayList<>();
+    for (ExportSession session : all) {
       if (session.isEnding()) {
         if (!session.awaitTermination(0)) {
           leaving.add(session);
@@ -380,7 +382,7 @@ final class Export {
   }
 
   /** Unregisters a session whose threads have all finished. */
-  void onSessionEnded(NbdTransmissionSession session) {
+  void onSessionEnded(ExportSession session) {
     lock.lock();
     try {
       sessions.remove(session);
@@ -392,7 +394,7 @@ final class Export {
 
   /** See {@link NbdExports#remove(String, Duration)}. */
   void close(Duration drainTimeout) throws InterruptedException {
-    List<NbdTransmissionSession> all;
+    List<ExportSession> all;
     lock.lock();
     try {
       closed = true;
@@ -411,7 +413,7 @@ final class Export {
    * Ends the given sessions. Requests that have already been received are allowed to complete until
    * the drain timeout expires.
    */
-  static void closeSessions(List<NbdTransmissionSession> all, Duration drainTimeout)
+  static void closeSessions(List<? extends ExportSession> all, Duration drainTimeout)
       throws InterruptedException {
     if (all.isEmpty()) {
       return;
@@ -420,16 +422,16 @@ final class Export {
       // Let disconnecting clients finish first, because they may have reported that they will not
       // reconnect.
       awaitDisconnectedSessions(all, DISCONNECT_TIMEOUT);
-      all.forEach(NbdTransmissionSession::drain);
+      all.forEach(ExportSession::drain);
       Ticker ticker = all.getFirst().ticker();
       long deadline = ticker.read() + drainTimeout.toNanos();
-      for (NbdTransmissionSession session : all) {
+      for (ExportSession session : all) {
         session.awaitAnswered(deadline - ticker.read());
       }
     } finally {
       all.forEach(session -> session.abort("closed by the server", Level.DEBUG));
     }
-    for (NbdTransmissionSession session : all) {
+    for (ExportSession session : all) {
       session.awaitTermination();
     }
   }

@@ -1,7 +1,6 @@
 package io.mirrorctl.nbd.server;
 
 import io.mirrorctl.nbd.DiskClientIdentity;
-import io.mirrorctl.nbd.ExclusiveClientAttachLock;
 import io.mirrorctl.net.BlockingByteStream;
 import io.mirrorctl.net.ConnectionInputBuffer;
 import io.mirrorctl.net.ConnectionWatchdog;
@@ -10,7 +9,6 @@ import io.mirrorctl.net.ProtocolViolation;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.nio.ByteBuffer;
-import java.time.Duration;
 import java.util.Optional;
 import java.util.concurrent.TimeUnit;
 import org.jspecify.annotations.Nullable;
@@ -34,18 +32,12 @@ final class NbdServerConnection
   private final Optional<String> refusal;
   private final Runnable onClosed;
   private final long arrivalNanos;
+  private final SessionAdmission admission;
 
   /**
    * The buffer for received data that has not been parsed yet; null until the first thread starts.
    */
   private @Nullable ByteBuffer inputBuffer;
-
-  /**
-   * The export that this connection's client may write to, or null if the client only reads. If
-   * this field is set, the connection has acquired the export's writer lock. Only one thread uses
-   * this field.
-   */
-  private @Nullable Export writeLockedExport;
 
   /** The deadline of the handshake, in ticker time. */
   private volatile long deadline;
@@ -75,6 +67,9 @@ final class NbdServerConnection
     this.refusal = refusal;
     this.onClosed = onClosed;
     this.arrivalNanos = server.env().ticker().read();
+    this.admission =
+        new SessionAdmission(
+            server.env(), arrivalNanos, this::maxWaitNanos, server.fences().isEmpty());
     this.deadline = arrivalNanos + server.config().handshakeTimeout().toNanos();
   }
 
@@ -174,20 +169,7 @@ final class NbdServerConnection
     if (!opening || export.isReadOnly()) {
       return false;
     }
-    ExportWriteAccessLock.Decision answer =
-        export.writerLock().acquire(Duration.ofNanos(maxWaitNanos()));
-    if (answer == ExportWriteAccessLock.Decision.GRANTED) {
-      writeLockedExport = export;
-    }
-    return answer == ExportWriteAccessLock.Decision.DENIED;
-  }
-
-  private void releaseWriterLock() {
-    Export locked = writeLockedExport;
-    if (locked != null) {
-      writeLockedExport = null;
-      locked.writerLock().leave();
-    }
+    return admission.acquireWriterLock(export) == ExportWriteAccessLock.Decision.DENIED;
   }
 
   @Override
@@ -198,40 +180,17 @@ final class NbdServerConnection
       return refusal.get();
     }
     Export export = handshake.export();
-    // This refusal is permanent, so it precedes all those that make the client try again.
-    if (handshake.client() instanceof DiskClientIdentity.Attached client
-        && client.shared().isEmpty()) {
-      Optional<String> displaced =
-          export.attachedClient().displacementReason(client, maxWaitNanos());
-      if (displaced.isPresent()) {
-        releaseWriterLock();
-        return displaced.get();
-      }
-    }
-    boolean writes = !handshake.validator().isReadOnly();
-    if (!writes) {
-      releaseWriterLock();
-    } else if (writeLockedExport == null && server.fences().isEmpty()) {
-      return "the cluster cannot currently confirm that the export may be written to; connect again";
-    }
     var candidate =
         new NbdTransmissionSession(
             peer, transport, input, handshake, server, () -> cleanUp(export));
-    String rejection = export.admit(candidate, arrivalNanos, maxWaitNanos());
-    if (rejection == null && handshake.client() instanceof DiskClientIdentity.Attached client) {
-      rejection =
-          client.shared().isPresent()
-              ? admitSharer(export, candidate, client)
-              : export.attachedClient().admit(candidate, client, maxWaitNanos(), server.env());
-      if (rejection != null) {
-        export.onSessionEnded(candidate);
-      }
-    }
+    String rejection = admission.admit(export, candidate);
     if (rejection == null && server.fences().isPresent()) {
       DiskFencingEnforcer fences = server.fences().get();
-      rejection = fences.admit(candidate, handshake.client(), writes, arrivalNanos, maxWaitNanos());
+      rejection =
+          fences.admit(
+              candidate, handshake.client(), candidate.mayWrite(), arrivalNanos, maxWaitNanos());
       if (rejection != null) {
-        export.onSessionEnded(candidate);
+        admission.end(export, candidate);
       }
     }
     if (rejection == null) {
@@ -241,37 +200,8 @@ final class NbdServerConnection
       }
     } else {
       candidate.abandon();
-      releaseWriterLock();
     }
     return rejection;
-  }
-
-  /** Returns the reason for refusing a shared attachment, or null if it is admitted. */
-  private @Nullable String admitSharer(
-      Export export, NbdTransmissionSession candidate, DiskClientIdentity.Attached client)
-      throws InterruptedException {
-    if (export.sharing().isEmpty()) {
-      return SharingOptions.NOT_CLUSTERED;
-    }
-    if (!candidate.mayWrite()) {
-      return "the array is read-only for NBD clients, because it is an iSCSI LUN or was assembled"
-          + " read-only";
-    }
-    try {
-      candidate.share(
-          export
-              .sharing()
-              .get()
-              .admit(
-                  new ExclusiveClientAttachLock.Client(client.id(), client.name()),
-                  client.shared().orElseThrow(),
-                  client.reconnecting(),
-                  new SharerConnection(candidate, server.env()),
-                  Duration.ofNanos(maxWaitNanos())));
-      return null;
-    } catch (IOException e) {
-      return String.valueOf(e.getMessage());
-    }
   }
 
   /** Describes a client so that an operator can find it. */
@@ -289,9 +219,7 @@ final class NbdServerConnection
   private void cleanUp(Export export) {
     NbdTransmissionSession ended = session;
     if (ended != null) {
-      export.attachedClient().onSessionEnded(ended);
-      ended.endSharing();
-      export.onSessionEnded(ended);
+      admission.end(export, ended);
       server.fences().ifPresent(fences -> fences.onSessionEnded(ended));
     }
     cleanUp();
@@ -299,7 +227,7 @@ final class NbdServerConnection
 
   private void cleanUp() {
     tls.onClosed(this);
-    releaseWriterLock();
+    admission.releaseWriterLock();
     if (inputBuffer != null) {
       server.buffers().release(inputBuffer);
     }

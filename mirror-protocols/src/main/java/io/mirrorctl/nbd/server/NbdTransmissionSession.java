@@ -30,7 +30,7 @@ import org.jspecify.annotations.Nullable;
  * which may be before the session ends. The other methods are thread-safe.
  */
 final class NbdTransmissionSession
-    implements RequestDispatcher.Protocol<Request, NbdRequestResult> {
+    implements ExportSession, RequestDispatcher.Protocol<Request, NbdRequestResult> {
   private final String peer;
   private final RequestReader reader;
   private final MessageTransferTimeout receiveTimeout;
@@ -113,13 +113,13 @@ final class NbdTransmissionSession
     return dispatcher.toString();
   }
 
-  /** Makes the session's writes depend on an admission. Must be called before {@link #serve}. */
-  void share(SharedAttachLock.Admission admission) {
+  @Override
+  public void share(SharedAttachLock.Admission admission) {
     sharing = admission;
   }
 
-  /** Ends the admission of a shared attachment, once all threads have finished. */
-  void endSharing() {
+  @Override
+  public void endSharing() {
     SharedAttachLock.Admission admission = sharing;
     if (admission != null) {
       admission.end(detached);
@@ -145,44 +145,44 @@ final class NbdTransmissionSession
     dispatcher.abandon();
   }
 
-  /** Returns whether this session accepts no further requests. */
-  boolean isEnding() {
+  @Override
+  public boolean isEnding() {
     return dispatcher.isEnding();
   }
 
-  /** Returns whether a modifying request is in flight or about to be executed. */
-  boolean hasWritesInFlight() {
+  @Override
+  public boolean hasWritesInFlight() {
     return writesInFlight.get() > 0;
   }
 
-  PeerSocket socket() {
+  @Override
+  public PeerSocket socket() {
     return dispatcher.socket();
   }
 
-  Ticker ticker() {
+  @Override
+  public Ticker ticker() {
     return dispatcher.ticker();
   }
 
-  /** Returns the client's address in human-readable form. */
-  String peer() {
+  @Override
+  public String peer() {
     return peer;
   }
 
-  /** Returns whether the handshake granted the client write access. */
-  boolean mayWrite() {
+  @Override
+  public boolean mayWrite() {
     return mayWrite;
   }
 
-  /** Returns the identity that the client has reported, which may be incomplete. */
-  DiskClientIdentity client() {
+  @Override
+  public DiskClientIdentity client() {
     return client;
   }
 
-  /** Returns whether the client opened this session to replace the given session. */
-  boolean replaces(NbdTransmissionSession other) {
-    return client.isSameAs(other.client)
-        && id.isPresent()
-        && other.id.filter(earlier -> earlier.isEarlierThan(id.get())).isPresent();
+  @Override
+  public Optional<SessionId> id() {
+    return id;
   }
 
   /**
@@ -193,33 +193,33 @@ final class NbdTransmissionSession
     return id.filter(own -> own.equals(last) || own.isEarlierThan(last)).isPresent();
   }
 
-  /** Returns whether the client has reported that it will not reconnect. */
-  boolean hasDetached() {
+  @Override
+  public boolean hasDetached() {
     return detached;
   }
 
-  /** Rejects new requests. Requests that have already been received continue. */
-  void drain() {
+  @Override
+  public void drain() {
     dispatcher.drain();
   }
 
-  /** Ends the session immediately. No further request is started, and the socket is closed. */
-  void abort(String reason, Level level) {
+  @Override
+  public void abort(String reason, Level level) {
     dispatcher.abort(reason, level);
   }
 
-  /** Waits until every request received so far has been answered. Returns false on timeout. */
-  boolean awaitAnswered(long nanos) throws InterruptedException {
+  @Override
+  public boolean awaitAnswered(long nanos) throws InterruptedException {
     return dispatcher.awaitAnswered(nanos);
   }
 
-  /** Waits until the session's last thread has finished. */
-  void awaitTermination() throws InterruptedException {
+  @Override
+  public void awaitTermination() throws InterruptedException {
     dispatcher.awaitTermination();
   }
 
-  /** Waits until the session's last thread has finished. Returns false on timeout. */
-  boolean awaitTermination(long nanos) throws InterruptedException {
+  @Override
+  public boolean awaitTermination(long nanos) throws InterruptedException {
     return dispatcher.awaitTermination(nanos);
   }
 

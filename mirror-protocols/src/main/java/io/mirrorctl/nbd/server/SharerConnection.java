@@ -10,11 +10,11 @@ import java.util.concurrent.atomic.AtomicBoolean;
 final class SharerConnection implements SharedAttachLock.Connection {
   private static final Duration POLL_INTERVAL = Duration.ofMillis(20);
 
-  private final NbdTransmissionSession session;
+  private final ExportSession session;
   private final Env env;
   private final AtomicBoolean probing = new AtomicBoolean();
 
-  SharerConnection(NbdTransmissionSession session, Env env) {
+  SharerConnection(ExportSession session, Env env) {
     this.session = session;
     this.env = env;
   }

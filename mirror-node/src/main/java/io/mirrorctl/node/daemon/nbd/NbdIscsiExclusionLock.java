@@ -125,7 +125,7 @@ final class NbdIscsiExclusionLock implements ExportWriteAccessLock {
     state.lockInterruptibly();
     try {
       while (heldMode != LockMode.CW && !isLun && !closed && remainingNanos > 0) {
-        remainingNanos = changed.awaitNanos(remainingNanos);
+        remainingNanos = awaitChange(remainingNanos);
       }
       if (closed) {
         return Decision.UNKNOWN;
@@ -199,7 +199,7 @@ final class NbdIscsiExclusionLock implements ExportWriteAccessLock {
     state.lock();
     try {
       while (heldMode != LockMode.PR && !closed && remainingNanos > 0) {
-        remainingNanos = changed.awaitNanos(remainingNanos);
+        remainingNanos = awaitChange(remainingNanos);
       }
       return heldMode == LockMode.PR && !closed;
     } catch (InterruptedException e) {
@@ -221,7 +221,7 @@ final class NbdIscsiExclusionLock implements ExportWriteAccessLock {
       convertIfNeeded();
       long remainingNanos = RESPONSE_TIMEOUT.toNanos();
       while (requestedMode.equals(Optional.of(LockMode.NL)) && remainingNanos > 0) {
-        remainingNanos = changed.awaitNanos(remainingNanos);
+        remainingNanos = awaitChange(remainingNanos);
       }
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
@@ -231,6 +231,14 @@ final class NbdIscsiExclusionLock implements ExportWriteAccessLock {
   }
 
   // The lock
+
+  /** Waits for a change of the state, and returns how much of the time remains. */
+  @GuardedBy("state")
+  private long awaitChange(long nanos) throws InterruptedException {
+    long deadline = env.ticker().read() + nanos;
+    env.await(state, changed, nanos);
+    return deadline - env.ticker().read();
+  }
 
   private List<String> nodesWithWriters() throws IOException {
     return ArrayLockReport.of(

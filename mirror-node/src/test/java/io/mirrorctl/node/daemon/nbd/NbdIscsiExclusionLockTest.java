@@ -84,7 +84,7 @@ class NbdIscsiExclusionLockTest {
     assertThat(a.awaitReserved()).containsExactly("n2");
     var client = new FutureTask<>(() -> c.acquire(TestTimeout.AFTER));
     Thread waiting = Thread.ofPlatform().start(client);
-    await().atMost(TestTimeout.AFTER).until(() -> waiting.getState() == Thread.State.TIMED_WAITING);
+    await().atMost(TestTimeout.AFTER).until(() -> waiting.getState() == Thread.State.WAITING);
 
     a.release();
     assertThat(client.get()).isEqualTo(Decision.GRANTED);
@@ -105,7 +105,7 @@ class NbdIscsiExclusionLockTest {
     await().atMost(TestTimeout.AFTER).until(a::isReserved);
     var client = new FutureTask<>(() -> b.acquire(TestTimeout.AFTER));
     Thread waiting = Thread.ofPlatform().start(client);
-    await().atMost(TestTimeout.AFTER).until(() -> waiting.getState() == Thread.State.TIMED_WAITING);
+    await().atMost(TestTimeout.AFTER).until(() -> waiting.getState() == Thread.State.WAITING);
 
     b.reserveForLun();
     assertThat(client.get()).isEqualTo(Decision.DENIED);
