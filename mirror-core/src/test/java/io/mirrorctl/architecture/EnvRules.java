@@ -7,6 +7,7 @@ import com.google.common.base.Ticker;
 import com.tngtech.archunit.base.DescribedPredicate;
 import com.tngtech.archunit.core.domain.AccessTarget.CodeUnitAccessTarget;
 import com.tngtech.archunit.core.domain.JavaAccess;
+import com.tngtech.archunit.core.domain.JavaClass;
 import java.security.SecureRandom;
 import java.time.Clock;
 import java.time.Instant;
@@ -29,9 +30,11 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Executor;
 import java.util.concurrent.Executors;
 import java.util.concurrent.ForkJoinPool;
+import java.util.concurrent.Future;
 import java.util.concurrent.ThreadLocalRandom;
 import java.util.concurrent.ThreadPoolExecutor;
 import java.util.concurrent.TimeUnit;
+import java.util.concurrent.locks.Condition;
 import java.util.concurrent.locks.LockSupport;
 import java.util.random.RandomGenerator;
 import java.util.random.RandomGeneratorFactory;
@@ -89,6 +92,23 @@ final class EnvRules {
         module,
         exempt,
         source(LockSupport.class, "parkNanos", "parkUntil"));
+  }
+
+  /** Returns the rule against the JDK's timeouts, which a simulation cannot control. */
+  static Rule timeouts(String name, DescribedPredicate<? super JavaClass> simulated) {
+    return new Rule(
+        name,
+        noClasses()
+            .that(simulated)
+            .should()
+            .accessTargetWhere(
+                source(CompletableFuture.class, "orTimeout", "completeOnTimeout", "delayedExecutor")
+                    .or(source(TimeUnit.class, "timedWait"))
+                    .or(source(Condition.class, "awaitNanos"))
+                    .or(
+                        source(Future.class, "get")
+                            .and(DescribedPredicate.not(withoutParameters())))
+                    .as("the timeout is left to core.env.Env")));
   }
 
   static Rule randomness(String root, String module, String... exempt) {

@@ -7,9 +7,11 @@ import static com.tngtech.archunit.lang.syntax.ArchRuleDefinition.noClasses;
 import static java.util.stream.Collectors.joining;
 
 import com.google.common.collect.ImmutableMap;
+import com.tngtech.archunit.base.DescribedPredicate;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
+import java.util.regex.Pattern;
 import java.util.stream.Stream;
 
 /** The dependency rules of the node, which programs embed. See the map in ARCHITECTURE.md. */
@@ -23,6 +25,11 @@ public final class NodeRules {
           "iscsi", List.of("net", "scsi"),
           "ha.link", List.of("net"),
           "ha", List.of("net", "scsi", "dlm.store", "dlm.lock", "dlm.record", "dlm.member"));
+
+  /** The classes that the simulation runs. Shell commands and status queries are not among them. */
+  private static final Pattern SIMULATED =
+      Pattern.compile(
+          "\\.node\\.(cluster|daemon\\.(arrays|disks|failover|inventory|pools|sharing|volumes))\\.(?!ShellCommand|SlotOwnerLookup)");
 
   private NodeRules() {}
 
@@ -82,6 +89,10 @@ public final class NodeRules {
                     .resideInAPackage(node)),
             CoreRules.noCycles(root, "node"),
             EnvRules.time(root, "node"),
+            EnvRules.timeouts(
+                "timeouts in the simulated node come from Env",
+                DescribedPredicate.describe(
+                    "are simulated", type -> SIMULATED.matcher(type.getName()).find())),
             EnvRules.randomness(root, "node")));
     for (String name : SERVERS.keySet()) {
       rules.add(EnvRules.time(root, name));

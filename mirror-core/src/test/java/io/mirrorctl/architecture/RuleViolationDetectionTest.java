@@ -123,6 +123,7 @@ class RuleViolationDetectionTest {
         "the node does not use the door that leads to it", List.of("node.daemon.KnowsTheDoor"));
     found.put("packages of node do not use each other in a circle", List.of("Slice daemon"));
     found.put("time in node comes from Env", List.of("node.daemon.OwnClock.time()"));
+    found.put("timeouts in the simulated node come from Env", List.of("node.cluster.OwnTimeout"));
     found.put("chance in node comes from Env", List.of("node.daemon.OwnClock.chance()"));
     for (String server : NodeRules.SERVERS.keySet()) {
       found.put("time in " + server + " comes from Env", List.of(server + ".OwnClock.time()"));

@@ -8,6 +8,7 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.cluster.ClusterNode;
 import io.mirrorctl.dlm.simulation.SimulatedNode;
 import io.mirrorctl.dlm.volume.VolumeHost;
+import io.mirrorctl.dlm.volume.VolumeRecord;
 import io.mirrorctl.dlm.volume.VolumeStore;
 import io.mirrorctl.dlm.volume.Volumes;
 import io.mirrorctl.node.answer.CommandException;
@@ -27,6 +28,7 @@ import java.io.IOException;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.Optional;
+import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
 import java.util.function.Supplier;
 import org.jspecify.annotations.Nullable;
@@ -207,6 +209,12 @@ public final class SimulatedNodeProcess {
 
   boolean hasSeenDeparture(long incarnation) {
     return host != null && host.hasDeparted(incarnation);
+  }
+
+  boolean knowsAsDeleted(UUID array) {
+    return volumes != null
+        && volumes.records().stream()
+            .anyMatch(one -> one.uuid().equals(array) && one.state() == VolumeRecord.State.DELETED);
   }
 
   boolean isCoordinator() {

@@ -28,6 +28,7 @@ import io.mirrorctl.dlm.volume.VolumeReport.Wait;
 import io.mirrorctl.dlm.volume.VolumeReport.WaitKind;
 import io.mirrorctl.dlm.volume.VolumeRequest;
 import io.mirrorctl.dlm.volume.Volumes;
+import io.mirrorctl.node.daemon.VolumeChange;
 import io.mirrorctl.node.daemon.arrays.RunningArray;
 import java.io.IOException;
 import java.io.UncheckedIOException;
@@ -37,6 +38,7 @@ import java.nio.file.Path;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Arrays;
+import java.util.Collections;
 import java.util.HashMap;
 import java.util.HashSet;
 import java.util.List;
@@ -62,6 +64,7 @@ public final class SimulatedVolumes {
 
   private static final int BLOCK = 4096;
   private static final int RECENT_EVENTS = 8;
+  private static final boolean TRACE = Boolean.getBoolean("test.trace");
   static final long DATA_OFFSET =
       new VolumeLayout(SIZE, 1).preallocatedRanges().getFirst().lengthBytes();
   private static final Duration TIMEOUT = Duration.ofSeconds(150);
@@ -100,6 +103,9 @@ public final class SimulatedVolumes {
 
   /** The arrays and files that the operator has tried to delete. */
   private final Set<Object> released = new HashSet<>();
+
+  /** The arrays that a command may delete if it finds no client. */
+  private final Set<UUID> deletions = new HashSet<>();
 
   private final List<String> recentEvents = new ArrayList<>();
   private Optional<Duration> replaceAfter = Optional.of(REPLACE_AFTER);
@@ -186,13 +192,16 @@ public final class SimulatedVolumes {
     syncSpeed = next;
   }
 
-  /** Notes an event for the message of a timeout. */
+  /** Notes an event for the message of a timeout. {@code -Dtest.trace=true} prints all events. */
   @FormatMethod
   public void log(String format, Object... arguments) {
     if (recentEvents.size() == RECENT_EVENTS) {
       recentEvents.removeFirst();
     }
     recentEvents.add(simulation.time() + " " + format.formatted(arguments));
+    if (TRACE) {
+      System.out.println(recentEvents.getLast());
+    }
   }
 
   // Hosts and pools.
@@ -447,6 +456,22 @@ public final class SimulatedVolumes {
     };
   }
 
+  /** Returns the whole command {@code delete}, which first checks for clients. */
+  public Command<Object> deletingIfUnused(String name) {
+    return node -> {
+      node.volumes().find(name).ifPresent(volume -> deletions.add(volume.uuid()));
+      return node.execute(new VolumeChange.Delete(name));
+    };
+  }
+
+  /** Returns whether the operator has deleted an array. A refused deletion does not count. */
+  boolean isReleased(UUID array) {
+    if (deletions.contains(array) && nodes.stream().anyMatch(node -> node.knowsAsDeleted(array))) {
+      released.add(array);
+    }
+    return released.contains(array);
+  }
+
   void delete(String name) throws IOException {
     var _ = call(anyNode(), deleting(name, record(name).orElseThrow().uuid()));
   }
@@ -529,6 +554,15 @@ public final class SimulatedVolumes {
         block);
   }
 
+  /** Returns the last acknowledged value at each offset of an array. Later values are greater. */
+  Map<Long, Long> acknowledgedValues(UUID array) {
+    Map<Long, Long> values = new TreeMap<>();
+    contents
+        .getOrDefault(array, Map.of())
+        .forEach((block, allowed) -> values.put(block * BLOCK, Collections.min(allowed)));
+    return values;
+  }
+
   private boolean isAllowed(UUID array, long block, long value) {
     return contents.getOrDefault(array, Map.of()).getOrDefault(block, Set.of(0L)).contains(value);
   }
@@ -544,7 +578,7 @@ public final class SimulatedVolumes {
   void onRemoved(
       MemberFileName file, SimulatedPoolFile removed, List<SimulatedPool> availableWhenSent) {
     UUID array = file.array();
-    if (!contents.containsKey(array) || released.contains(array) || released.contains(file)) {
+    if (!contents.containsKey(array) || isReleased(array) || released.contains(file)) {
       return;
     }
     long copies =
@@ -588,7 +622,7 @@ public final class SimulatedVolumes {
   /** A deleted volume can have an unknown successor, whose create the loop has finished. */
   private boolean isLatest(String name, UUID array) {
     UUID wanted = latest.getOrDefault(name, array);
-    return wanted.equals(array) || released.contains(wanted);
+    return wanted.equals(array) || isReleased(wanted);
   }
 
   void onServed(String name, UUID array) {
@@ -609,7 +643,7 @@ public final class SimulatedVolumes {
     return clustered ? entriesBelow("") : stateFiles(1);
   }
 
-  Stream<String> stateFiles(int host) {
+  private Stream<String> stateFiles(int host) {
     return Streams.stream(MoreFiles.fileTraverser().breadthFirst(stateDirectory(host)))
         .filter(Files::isRegularFile)
         .map(Path::toString);
