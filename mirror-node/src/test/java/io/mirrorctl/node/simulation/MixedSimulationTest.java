@@ -32,6 +32,12 @@ class MixedSimulationTest {
       world.setSyncSpeed(new SyncSpeed(64 << 10, 64 << 10));
     }
     var _ = world.create(NAMES.getFirst());
+    // In some runs, a disk stays dead until the volumes have recovered without it.
+    SimulatedPool first = world.pools().getFirst();
+    SimulatedPool.Disk disk = first.disk();
+    if (random.nextBoolean()) {
+      first.mount(world.blankDisk());
+    }
     var faults = new RandomFaults(world);
     var operator = new RandomOperator(world);
     // Some faults hit a node in the middle of an operation.
@@ -54,7 +60,10 @@ class MixedSimulationTest {
     faults.awaitEnd();
     world.run(Duration.ofSeconds(10));
     operator.finish();
+    VolumeLivenessChecker.awaitRecovery(world);
+    first.mount(disk);
     world.awaitTidy();
+    VolumeLivenessChecker.awaitRecovery(world);
 
     for (String name : NAMES) {
       if (world.record(name).isPresent()) {

@@ -69,6 +69,7 @@ class NodeWiringSimulationTest {
         () -> world.node(1).core().arrays().lastKnownVolumes().contains(array);
     world.execute(node -> node.volumes().forget("v"));
     world.await("the files are listed", () -> world.strays(StrayKind.UNCLAIMED).size() == 2);
+    world.execute(node -> node.volumes().releaseName("v"));
     world.run(Duration.ofSeconds(6));
     // The delay lets every node see the deleted record that stands for the file.
     world.setStepListener(step -> step.node().sleep(Duration.ofSeconds(1)));

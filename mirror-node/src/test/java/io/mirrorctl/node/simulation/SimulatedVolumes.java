@@ -667,7 +667,7 @@ public final class SimulatedVolumes {
     return liveNodes().stream().flatMap(node -> status(node, name).stream()).findFirst();
   }
 
-  private Optional<ArrayStatus> status(SimulatedNodeProcess node, String name) {
+  Optional<ArrayStatus> status(SimulatedNodeProcess node, String name) {
     return node.running(name).flatMap(volume -> query(node, volume.mirror()::status));
   }
 

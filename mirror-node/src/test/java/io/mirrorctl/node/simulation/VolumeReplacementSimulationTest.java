@@ -1,5 +1,6 @@
 package io.mirrorctl.node.simulation;
 
+import static io.mirrorctl.node.simulation.VolumeLivenessChecker.awaitRecovery;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import com.google.common.io.MoreFiles;
@@ -9,6 +10,7 @@ import io.mirrorctl.core.resync.SyncSpeed;
 import io.mirrorctl.dlm.volume.VolumeReport.StrayFile;
 import io.mirrorctl.dlm.volume.VolumeReport.StrayKind;
 import io.mirrorctl.dlm.volume.VolumeReport.WaitKind;
+import io.mirrorctl.node.simulation.VolumeLivenessChecker.Exemption;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.nio.file.Path;
@@ -389,6 +391,7 @@ class VolumeReplacementSimulationTest {
     host.run(LONG_TIME);
 
     assertThat(host.poolsOf(array)).contains("h1:p1");
+    awaitRecovery(host, Exemption.BETTER_COPY);
     assertThat(host.strays(StrayKind.KEPT)).hasSize(1);
   }
 
@@ -419,6 +422,7 @@ class VolumeReplacementSimulationTest {
     host.run(LONG_TIME);
 
     assertThat(host.poolsOf(array)).as("the diverged file").contains("h1:p1");
+    awaitRecovery(host, Exemption.UNKNOWN_CONTENTS);
     assertThat(host.strays(StrayKind.KEPT)).hasSize(1);
   }
 
@@ -452,6 +456,7 @@ class VolumeReplacementSimulationTest {
     assertThat(world.poolsOf(array)).as("after an operator's fail").containsExactly("h1:p", "h2:p");
     assertThat(world.waits("v")).containsExactly(WaitKind.OPERATOR_NEEDED);
 
+    awaitRecovery(world, Exemption.EXCLUDED_MEMBER);
     world.execute(node -> node.volumes().addMember("v", "h3:p", false));
     world.awaitInSync("v");
     world.execute(node -> node.running("v").orElseThrow().members().remove(failed));
