@@ -7,10 +7,13 @@ import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.cluster.ClusterNode;
 import io.mirrorctl.dlm.simulation.SimulatedNode;
+import io.mirrorctl.dlm.simulation.SimulatedStoreClient;
+import io.mirrorctl.dlm.simulation.SimulatedStoreClient.CommitOutcome;
 import io.mirrorctl.dlm.volume.VolumeHost;
 import io.mirrorctl.dlm.volume.VolumeRecord;
 import io.mirrorctl.dlm.volume.VolumeStore;
 import io.mirrorctl.dlm.volume.Volumes;
+import io.mirrorctl.nbd.server.NbdExports;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.cluster.ClusterConfig;
 import io.mirrorctl.node.cluster.ClusterMembership;
@@ -28,6 +31,7 @@ import java.io.IOException;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.Optional;
+import java.util.SplittableRandom;
 import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
 import java.util.function.Supplier;
@@ -35,7 +39,6 @@ import org.jspecify.annotations.Nullable;
 
 /** One process that runs the product's {@link NodeCore} on the simulated host {@code hNUMBER}. */
 public final class SimulatedNodeProcess {
-  private static final Duration SESSION_TIMEOUT = Duration.ofSeconds(6);
   private static final Duration RESTART_DELAY = Duration.ofMillis(500);
 
   private final int number;
@@ -60,10 +63,10 @@ public final class SimulatedNodeProcess {
         world.isClustered()
             ? NodeConfig.of(
                 ClusterConfig.of("c", name, "zookeeper.invalid:2181")
-                    .withSessionTimeout(SESSION_TIMEOUT))
+                    .withSessionTimeout(world.timing().session()))
             : NodeConfig.of(name);
     config =
-        base.withDiskTimeout(Duration.ofSeconds(2))
+        base.withDiskTimeout(world.timing().disk())
             .withScan(ScanConfig.NONE.withLast(stateFile()))
             .withVolumes(
                 VolumeConfig.of(
@@ -196,6 +199,21 @@ public final class SimulatedNodeProcess {
 
   public Optional<Long> session() {
     return incarnation().map(node -> node.membership().store().sessionId());
+  }
+
+  /** Makes ZooKeeper lose the response to one of the next few commits. */
+  public void dropZooKeeperResponse() {
+    SplittableRandom random = world.simulation().random();
+    CommitOutcome[] outcomes = CommitOutcome.values();
+    incarnation()
+        .map(node -> (SimulatedStoreClient) node.membership().store())
+        .ifPresent(store ->
+            store.dropResponse(random.nextInt(1, 4), outcomes[random.nextInt(outcomes.length)]));
+  }
+
+  /** Returns the exports, once the node accepts clients. */
+  public Optional<NbdExports> exports() {
+    return serving ? Optional.of(core().nbd().exports()) : Optional.empty();
   }
 
   VolumeHost host() {

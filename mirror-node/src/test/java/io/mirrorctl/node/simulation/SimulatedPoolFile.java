@@ -7,13 +7,16 @@ import io.mirrorctl.core.block.DeviceFeature;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.VolatileCacheDevice;
 import io.mirrorctl.core.block.WriteOption;
+import io.mirrorctl.core.env.Await;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.ArrayList;
 import java.util.EnumSet;
 import java.util.List;
+import java.util.Optional;
 import java.util.Set;
 import java.util.TreeMap;
+import java.util.concurrent.CompletableFuture;
 
 /** The content of a sparse member file in a simulated pool. Every write is durable. */
 final class SimulatedPoolFile {
@@ -175,6 +178,9 @@ final class SimulatedPoolFile {
     private long knownSize = size;
     private boolean closed;
 
+    /** Completes when the server no longer holds a write that has failed on the node. */
+    private CompletableFuture<?> lateWrites = CompletableFuture.completedFuture(true);
+
     Handle(String name, SimulatedPool pool, PoolCaller user, boolean writable) {
       this.name = name;
       this.pool = pool;
@@ -186,6 +192,7 @@ final class SimulatedPoolFile {
       if (closed) {
         throw new DeviceException(IoFailure.CLOSED, name + " is closed");
       }
+      lateWrites.join(); // The server accepts a new connection only after they have ended.
       pool.travel(user);
       if (!isConnected() || user.hasEnded()) {
         throw new DeviceException(IoFailure.GONE, name + " is unreachable");
@@ -240,7 +247,45 @@ final class SimulatedPoolFile {
       byte[] data = new byte[from.remaining()];
       from.get(data);
       user.onFileWrite(offset);
-      begin(offset, data.length);
+      Optional<ClientWrites.Write> write = user.world().clientWrites().find(user, offset, data);
+      if (write.isPresent() && !closed && !defective) {
+        writeForClient(write.get(), offset, data, options);
+      } else {
+        begin(offset, data.length);
+        store(offset, data, options);
+      }
+    }
+
+    private void writeForClient(
+        ClientWrites.Write write, long offset, byte[] data, Set<WriteOption> options)
+        throws IOException {
+      lateWrites.join();
+      CompletableFuture<?> sent =
+          user.world()
+              .clientWrites()
+              .send(
+                  write,
+                  user,
+                  pool,
+                  SimulatedPoolFile.this,
+                  () -> {
+                    store(offset, data, options);
+                    return true;
+                  });
+      Await.atMost(sent, user.world().timing().request(), user.node().env());
+      if (!sent.isDone()) {
+        lateWrites = CompletableFuture.allOf(lateWrites, sent).handle((_, _) -> true);
+        throw new DeviceException(IoFailure.TIMEOUT, name + " does not respond");
+      }
+      var _ = Await.join(sent);
+    }
+
+    @Override
+    public boolean hasWritesInDoubt() {
+      return !lateWrites.isDone();
+    }
+
+    private void store(long offset, byte[] data, Set<WriteOption> options) throws IOException {
       if (pool.isFull()
           && SimulatedVolumes.isData(offset, size)
           && !pages.containsKey(offset / PAGE)) {

@@ -1,11 +1,15 @@
 package io.mirrorctl.node.simulation;
 
 import static java.util.Objects.requireNonNull;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import com.google.common.collect.Streams;
 import com.google.common.io.MoreFiles;
 import com.google.errorprone.annotations.FormatMethod;
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.array.ArrayOptions;
 import io.mirrorctl.core.array.ArrayStatus;
+import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Invariant;
@@ -62,12 +66,24 @@ public final class SimulatedVolumes {
   public static final long SIZE = 256 << 10;
   static final Duration REPLACE_AFTER = Duration.ofSeconds(15);
 
-  private static final int BLOCK = 4096;
+  static final int BLOCK = 4096;
   private static final int RECENT_EVENTS = 8;
   private static final boolean TRACE = Boolean.getBoolean("test.trace");
   static final long DATA_OFFSET =
       new VolumeLayout(SIZE, 1).preallocatedRanges().getFirst().lengthBytes();
   private static final Duration TIMEOUT = Duration.ofSeconds(150);
+
+  /** The nodes' timeouts for their ZooKeeper sessions and for their disks. */
+  public record Timing(Duration session, Duration disk) {
+    static final Timing SHORT = new Timing(Duration.ofSeconds(6), Duration.ofSeconds(2));
+    public static final Timing DEFAULT =
+        new Timing(Duration.ofSeconds(10), ArrayOptions.DISK_TIMEOUT);
+
+    /** Returns the time after which a node stops waiting for a write, even to the last copy. */
+    public Duration request() {
+      return disk.multipliedBy(3);
+    }
+  }
 
   /** A point before or after a change of a record or a pool. */
   record Step(SimulatedNodeProcess node, String what, Optional<SimulatedPool> pool) {}
@@ -87,6 +103,8 @@ public final class SimulatedVolumes {
   private final Simulation simulation;
   private final SimulatedZooKeeper zooKeeper;
   private final boolean clustered;
+  private final Timing timing;
+  private final ClientWrites clientWrites = new ClientWrites(this);
   private final SimulatedZooKeeperBackup emptyZooKeeper;
   private final Map<Integer, Path> stateDirectories = new HashMap<>();
   private final List<SimulatedPool> pools = new ArrayList<>();
@@ -116,7 +134,8 @@ public final class SimulatedVolumes {
   private boolean restored;
   private long lastValue;
 
-  private SimulatedVolumes(long seed, int poolCount, boolean clustered) {
+  private SimulatedVolumes(long seed, int poolCount, boolean clustered, Timing timing) {
+    this.timing = timing;
     this.simulation = new Simulation(seed);
     this.zooKeeper = new SimulatedZooKeeper(simulation);
     this.clustered = clustered;
@@ -133,12 +152,16 @@ public final class SimulatedVolumes {
    * Returns a cluster of at least three hosts, with the pools {@code h1:p}, {@code h2:p} and so on.
    */
   public static SimulatedVolumes cluster(long seed, int poolCount) {
-    return new SimulatedVolumes(seed, poolCount, true);
+    return cluster(seed, poolCount, Timing.SHORT);
+  }
+
+  public static SimulatedVolumes cluster(long seed, int poolCount, Timing timing) {
+    return new SimulatedVolumes(seed, poolCount, true, timing);
   }
 
   /** Returns a single host with the pools {@code h1:p1}, {@code h1:p2} and so on. */
   public static SimulatedVolumes singleHost(long seed, int poolCount) {
-    return new SimulatedVolumes(seed, poolCount, false);
+    return new SimulatedVolumes(seed, poolCount, false, Timing.SHORT);
   }
 
   public Simulation simulation() {
@@ -147,6 +170,14 @@ public final class SimulatedVolumes {
 
   public SimulatedZooKeeper zooKeeper() {
     return zooKeeper;
+  }
+
+  public Timing timing() {
+    return timing;
+  }
+
+  public ClientWrites clientWrites() {
+    return clientWrites;
   }
 
   boolean isClustered() {
@@ -248,7 +279,7 @@ public final class SimulatedVolumes {
     }
   }
 
-  private void addHost() {
+  public void addHost() {
     nodes.add(new SimulatedNodeProcess(nodes.size() + 1, this));
     awaitStart(nodes.size());
   }
@@ -320,13 +351,28 @@ public final class SimulatedVolumes {
   /** Stops the nodes, and replaces the data of ZooKeeper. */
   void restore(SimulatedZooKeeperBackup backup) {
     stopNodes();
+    replaceData(backup);
+  }
+
+  private void replaceData(SimulatedZooKeeperBackup backup) {
     backup.restore();
+    clientWrites.fenceAll();
     restored = true;
     pools.forEach(SimulatedPool::resetFences);
   }
 
   void eraseZooKeeper() {
     restore(emptyZooKeeper);
+  }
+
+  /** Kills the nodes and erases ZooKeeper, without waiting for their sessions to time out. */
+  public void eraseZooKeeperImmediately() {
+    for (SimulatedNodeProcess node : nodes) {
+      node.process().kill();
+      node.session().ifPresent(zooKeeper::expire);
+    }
+    run(Duration.ofMillis(100));
+    replaceData(emptyZooKeeper);
   }
 
   // Time and faults.
@@ -465,7 +511,7 @@ public final class SimulatedVolumes {
   }
 
   /** Returns whether the operator has deleted an array. A refused deletion does not count. */
-  boolean isReleased(UUID array) {
+  public boolean isReleased(UUID array) {
     if (deletions.contains(array) && nodes.stream().anyMatch(node -> node.knowsAsDeleted(array))) {
       released.add(array);
     }
@@ -476,12 +522,30 @@ public final class SimulatedVolumes {
     var _ = call(anyNode(), deleting(name, record(name).orElseThrow().uuid()));
   }
 
+  public void assertDeletionIsRefused(String name) {
+    CompletableFuture<?> deletion = submit(anyNode(), deletingIfUnused(name));
+    await("the deletion has ended", deletion::isDone);
+    run(Duration.ofSeconds(1));
+    assertThatThrownBy(() -> Await.join(deletion)).isInstanceOf(ArrayException.class);
+  }
+
+  /** Checks that a volume regains its copies, has lost no write, and has no clients left. */
+  public void verifyAndDelete(String name) {
+    try {
+      awaitInSync(name);
+      verify(name);
+      var _ = call(anyNode(), deletingIfUnused(name));
+    } catch (IOException e) {
+      throw new AssertionError(e);
+    }
+  }
+
   void deleteFile(StrayFile stray) throws IOException {
     released.add(stray.file().fileName());
     execute(node -> node.volumes().deleteFile(stray.pool(), stray.file().name(), false));
   }
 
-  void adopt(String name, Optional<UUID> array) throws IOException {
+  public void adopt(String name, Optional<UUID> array) throws IOException {
     UUID uuid = call(anyNode(), node -> node.volumes().adopt(name, array)).orElseThrow().uuid();
     released.remove(uuid);
     latest.put(name, uuid);
@@ -499,23 +563,29 @@ public final class SimulatedVolumes {
       var volume = node.running(name).orElseThrow(() -> new IOException(name + " is not running"));
       long blocks = volume.clientDevice().sizeBytes() / BLOCK;
       for (long block : List.of(0L, simulation.randomBetween(0, blocks), blocks - 1)) {
-        check(volume, block);
-        long value = ++lastValue;
-        Set<Long> allowed =
-            contents
-                .computeIfAbsent(volume.uuid(), _ -> new TreeMap<>())
-                .computeIfAbsent(block, _ -> new HashSet<>(Set.of(0L)));
-        allowed.add(value);
-        volume
-            .clientDevice()
-            .write(
-                block * BLOCK,
-                ByteBuffer.allocate(BLOCK).putLong(0, value),
-                WriteOption.ONLY_DURABLE);
-        allowed.removeIf(older -> older < value);
+        if (!clientWrites.isReserved(volume.uuid(), block)) {
+          check(volume, block);
+          write(volume.uuid(), volume.clientDevice(), block, nextValue());
+        }
       }
       return true;
     };
+  }
+
+  long nextValue() {
+    return ++lastValue;
+  }
+
+  /** Writes a value durably, and records what the block may contain from now on. */
+  void write(UUID array, BlockDevice device, long block, long value) throws IOException {
+    Set<Long> allowed =
+        contents
+            .computeIfAbsent(array, _ -> new TreeMap<>())
+            .computeIfAbsent(block, _ -> new HashSet<>(Set.of(0L)));
+    allowed.add(value);
+    device.write(
+        block * BLOCK, ByteBuffer.allocate(BLOCK).putLong(0, value), WriteOption.ONLY_DURABLE);
+    allowed.removeIf(older -> older < value);
   }
 
   void write(String name) throws IOException {

@@ -2,19 +2,18 @@ package io.mirrorctl.node.daemon.failover;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.nbd.failover.FailoverLease.Phase;
 import io.mirrorctl.nbd.failover.FailoverRecord;
 import io.mirrorctl.nbd.failover.FailoverReply;
 import io.mirrorctl.nbd.failover.FailoverView;
+import io.mirrorctl.node.simulation.SimulatesNodes;
 import java.time.Duration;
 import org.junit.jupiter.api.Test;
-import org.junit.jupiter.api.extension.ExtendWith;
 
 /** Tests a holder whose nodes all answer from a ZooKeeper server that lags far behind. */
-@ExtendWith(SuppressLogging.class)
+@SimulatesNodes
 class FailoverLeaseTest {
-  private final FailoverSimulation world = new FailoverSimulation(0);
+  private final FailoverSimulation world = FailoverSimulation.start(0);
   private final SimulatedCandidate holder = world.holder();
 
   private void answerWith(FailoverRecord outdated) {

@@ -1,16 +1,13 @@
 package io.mirrorctl.node.daemon.failover;
 
+import com.google.common.collect.Comparators;
 import com.google.errorprone.annotations.FormatMethod;
 import com.google.errorprone.annotations.FormatString;
+import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.BackgroundTasks;
 import io.mirrorctl.core.env.Timeouts;
-import io.mirrorctl.dlm.member.FenceAgent;
-import io.mirrorctl.dlm.member.Heartbeat;
-import io.mirrorctl.dlm.member.Incarnation;
 import io.mirrorctl.dlm.record.ClusterTextRecordStore;
 import io.mirrorctl.dlm.simulation.SimulatedNode;
-import io.mirrorctl.dlm.simulation.SimulatedStoreClient.CommitOutcome;
-import io.mirrorctl.dlm.simulation.SimulatedZooKeeper;
 import io.mirrorctl.dlm.simulation.Simulation;
 import io.mirrorctl.nbd.ExclusiveClientAttachLock.Client;
 import io.mirrorctl.nbd.failover.FailoverCodec;
@@ -18,7 +15,12 @@ import io.mirrorctl.nbd.failover.FailoverRecord;
 import io.mirrorctl.nbd.failover.FailoverReply;
 import io.mirrorctl.nbd.failover.FailoverRequest;
 import io.mirrorctl.nbd.failover.FailoverService;
+import io.mirrorctl.nbd.server.SimulatedSession;
+import io.mirrorctl.node.simulation.SimulatedNodeProcess;
+import io.mirrorctl.node.simulation.SimulatedVolumes;
+import io.mirrorctl.node.simulation.VolumeClients;
 import java.io.IOException;
+import java.io.UncheckedIOException;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
@@ -26,37 +28,34 @@ import java.util.Optional;
 import java.util.SplittableRandom;
 import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
-import java.util.concurrent.CompletionStage;
+import java.util.concurrent.Future;
 import java.util.function.BooleanSupplier;
 import java.util.function.UnaryOperator;
 
 /**
- * A seeded simulation of three hosts that compete for one array. It throws as soon as a client
+ * Three hosts that compete for one volume of a simulated cluster. The run fails as soon as a client
  * writes after its successor was admitted, a client is admitted after its successor, or the
  * services run on two hosts. The only exception is a host whose clock was stopped, for one lease.
  */
-final class FailoverSimulation {
-  static final UUID ARRAY = new UUID(1, 2);
+public final class FailoverSimulation implements VolumeClients {
 
-  /** The timing of a node with the default session timeout of 10 s. */
-  static final Heartbeat HEARTBEAT = new Heartbeat(417, 4, 6);
+  /** The lease in a cluster from {@link #start}. */
+  static final Duration LEASE = Timeouts.failoverLease(SimulatedVolumes.Timing.DEFAULT.session());
 
-  static final Duration LEASE = Timeouts.failoverLease(HEARTBEAT.sessionTimeout());
   static final Duration TAKEOVER = Timeouts.failoverTakeover(LEASE);
 
   /**
    * The longest time without ZooKeeper after its leader has died. A simulated client notices that
    * at once, and then needs up to a second to reconnect before it gives up its session.
    */
-  static final Duration ELECTION = HEARTBEAT.sessionTimeout().minusMillis(1200);
+  static final Duration ELECTION = SimulatedVolumes.Timing.DEFAULT.session().minusMillis(1200);
 
+  final SimulatedVolumes cluster;
+  final String volume;
+  final UUID array;
   final Simulation simulation;
   final SplittableRandom random;
   final List<SimulatedCandidate> hosts = new ArrayList<>();
-  final List<SimulatedFailoverNode> nodes = new ArrayList<>();
-  SimulatedZooKeeper zooKeeper;
-  boolean arrayRuns = true;
-  boolean disksWork = true;
 
   /** The time that a write needs to reach the disks, beyond the usual few milliseconds. */
   Duration diskDelay = Duration.ZERO;
@@ -72,32 +71,56 @@ final class FailoverSimulation {
 
   private UUID admitted;
 
-  /** Starts the hosts, and runs until one of them serves and the others stand by. */
-  FailoverSimulation(long seed) {
-    simulation = new Simulation(seed);
+  private boolean detaching;
+  private Duration faultsEnd = Duration.ZERO;
+  private Optional<String> recordText = Optional.empty();
+  private FailoverRecord record = FailoverRecord.NONE;
+
+  /** Starts a candidate on each of the first three hosts of a cluster, without waiting. */
+  public FailoverSimulation(SimulatedVolumes cluster, String volume, UUID array) {
+    this.cluster = cluster;
+    this.volume = volume;
+    this.array = array;
+    simulation = cluster.simulation();
     random = simulation.random();
-    newZooKeeper();
+    cluster.clientWrites().reserveBlocks(array);
+    observeHolders();
     for (int number = 1; number <= 3; number++) {
       hosts.add(new SimulatedCandidate(this, number));
     }
     hosts.forEach(SimulatedCandidate::boot);
     every(Duration.ofMillis(100), this::checkOverlap);
-    every(Duration.ofSeconds(2), () -> hosts.forEach(SimulatedCandidate::restartProcesses));
-    awaitCalm(Duration.ofMinutes(1));
-    run(below(Duration.ofSeconds(6)).plusSeconds(3));
+    every(Duration.ofMillis(100), this::checkReservation);
+    every(Duration.ofSeconds(2), () -> hosts.forEach(SimulatedCandidate::restartSupervisor));
   }
 
-  private void newZooKeeper() {
-    zooKeeper = new SimulatedZooKeeper(simulation);
-    zooKeeper.onCommit(commit -> {
-      if (commit.ops().stream().anyMatch(op -> op.path().startsWith("/failover/"))) {
-        record()
-            .holder()
-            .map(FailoverRecord.Holder::client)
-            .filter(client -> holders.isEmpty() || !holders.getLast().equals(client))
-            .ifPresent(holders::add);
-      }
-    });
+  /** Creates a cluster with a volume, and runs until one host serves and the others stand by. */
+  static FailoverSimulation start(long seed) {
+    SimulatedVolumes cluster = SimulatedVolumes.cluster(seed, 2, SimulatedVolumes.Timing.DEFAULT);
+    try {
+      var world = new FailoverSimulation(cluster, "vol", cluster.create("vol"));
+      world.every(
+          Duration.ofSeconds(2), () -> world.hosts.forEach(SimulatedCandidate::restartNode));
+      world.awaitCalm(Duration.ofMinutes(1));
+      world.run(world.below(Duration.ofSeconds(6)).plusSeconds(3));
+      return world;
+    } catch (IOException e) {
+      throw new UncheckedIOException(e);
+    }
+  }
+
+  private void observeHolders() {
+    cluster
+        .zooKeeper()
+        .onCommit(commit -> {
+          if (commit.ops().stream().anyMatch(op -> op.path().startsWith("/failover/"))) {
+            record()
+                .holder()
+                .map(FailoverRecord.Holder::client)
+                .filter(client -> holders.isEmpty() || !holders.getLast().equals(client))
+                .ifPresent(holders::add);
+          }
+        });
   }
 
   private void every(Duration interval, Runnable task) {
@@ -126,8 +149,15 @@ final class FailoverSimulation {
     check(running.size() <= 1, "the services overlap on %s", running);
   }
 
-  void onAdmitted(SimulatedFailoverNode node, Client client) {
-    if (!node.fenced) {
+  /** A deletion can still overtake the enrollment, until the first host has been admitted. */
+  private void checkReservation() {
+    check(
+        admitted == null || detaching || !cluster.isReleased(array),
+        "a reserved volume was deleted");
+  }
+
+  void onAdmitted(SimulatedSession session, Client client) {
+    if (!cluster.clientWrites().isFenced(session)) {
       check(
           holders.indexOf(client.id()) >= holders.indexOf(admitted),
           "%s is admitted after its successor",
@@ -136,41 +166,20 @@ final class FailoverSimulation {
     }
   }
 
-  /**
-   * Starts a write. That of a killed node can take effect much later, unless the node is fenced.
-   */
-  void write(SimulatedFailoverNode node, Client client, Runnable done) {
-    Runnable arrive =
-        () -> {
-          check(
-              node.fenced || client.id().equals(admitted),
-              "%s writes after its successor was admitted",
-              client.name());
-          done.run();
-        };
-    simulation.after(
-        below(Duration.ofMillis(20)).plus(diskDelay),
+  /** Executes a write on the session's node, and returns whether it is acknowledged. */
+  boolean write(SimulatedSession session, Client client, boolean readsFirst) {
+    Runnable onEffect =
         () ->
-            simulation.after(
-                node.process.isKilled() ? below(Duration.ofSeconds(60)) : Duration.ZERO, arrive));
-  }
-
-  /** Returns the fencing by disk servers, which {@code setup} provides instead of a command. */
-  FenceAgent diskServers() {
-    return new FenceAgent() {
-      @Override
-      public CompletionStage<Answer> fence(Incarnation victim) {
-        nodes.stream()
-            .filter(node -> node.isIncarnation(victim.number()))
-            .forEach(node -> node.fenced = true);
-        return CompletableFuture.completedFuture(new Answer.Fenced());
+            check(
+                client.id().equals(admitted),
+                "%s writes after its successor was admitted",
+                client.name());
+    return session.execute(device -> {
+      if (readsFirst) {
+        cluster.clientWrites().verify(session, device, 0);
       }
-
-      @Override
-      public boolean isNone() {
-        return true;
-      }
-    };
+      cluster.clientWrites().write(session, device, 0, diskDelay, onEffect);
+    });
   }
 
   // ---- The network
@@ -180,7 +189,7 @@ final class FailoverSimulation {
   }
 
   boolean answers(SimulatedCandidate client, SimulatedCandidate server) {
-    return isOpen(client, server) && isOpen(server, client) && server.node.process.isRunning();
+    return isOpen(client, server) && isOpen(server, client) && server.node().process().isRunning();
   }
 
   /** Delivers a message after a short delay, unless the network drops it. */
@@ -201,11 +210,11 @@ final class FailoverSimulation {
               .after(
                   Timeouts.FAILOVER_REQUEST.plusSeconds(1),
                   () -> result.completeExceptionally(new IOException("no answer")));
-      SimulatedFailoverNode node = to.node;
+      SimulatedNodeProcess node = to.node();
       Runnable execute =
           () ->
               BackgroundTasks.onCompletion(
-                  node.execute(requests),
+                  submit(node, requests),
                   (sent, failure) ->
                       simulation.after(
                           replyDelay,
@@ -219,7 +228,7 @@ final class FailoverSimulation {
                                             ? result.complete(sent.stream().map(replies).toList())
                                             : result.completeExceptionally(failure);
                                   })));
-      send(from, to, () -> node.env.io().execute(execute));
+      send(from, to, execute);
       return result;
     };
   }
@@ -228,35 +237,37 @@ final class FailoverSimulation {
 
   /** Executes a request on the node of the given host. */
   FailoverReply execute(SimulatedCandidate on, FailoverRequest request) {
-    var reply = on.node.execute(List.of(request));
+    var reply = submit(on.node(), List.of(request));
     await("a command returns", Duration.ofSeconds(6), reply::isDone);
     return reply.resultNow().getFirst();
   }
 
-  void stopZooKeeper(Duration time) {
-    SimulatedZooKeeper servers = zooKeeper;
-    servers.stop();
-    simulation.after(
-        time,
-        () -> {
-          if (servers.equals(zooKeeper)) {
-            servers.start();
-          }
-        });
+  /** Passes requests to a node. The result never completes if the node is killed. */
+  CompletableFuture<List<FailoverReply>> submit(
+      SimulatedNodeProcess node, List<FailoverRequest> requests) {
+    return Await.start(
+            node.env().io(),
+            () ->
+                SimulatedSession.failoverOf(node)
+                    .orElseThrow(() -> new IOException("connection refused")))
+        .thenCompose(service -> service.execute(requests));
   }
 
-  /**
-   * Replaces ZooKeeper with an empty one. The new cluster fences the old one through the ownership
-   * records on the disks.
-   */
+  void stopZooKeeper(Duration time) {
+    cluster.zooKeeper().stop();
+    simulation.after(time, cluster.zooKeeper()::start);
+  }
+
+  /** Erases ZooKeeper, and then restarts the nodes and adopts the volume as an operator must. */
   void eraseZooKeeper() {
-    for (SimulatedFailoverNode node : nodes) {
-      node.fenced |= node.store != null;
-      if (node.store != null) {
-        zooKeeper.expire(node.store.sessionId());
-      }
+    cluster.eraseZooKeeperImmediately();
+    try {
+      cluster.await("the nodes run", () -> cluster.liveNodes().size() == hosts.size());
+      cluster.adopt(volume, Optional.of(array));
+      cluster.execute(node -> node.startByOperator(volume, true));
+    } catch (IOException e) {
+      throw new AssertionError(e);
     }
-    newZooKeeper();
   }
 
   void isolate(SimulatedCandidate host, Duration time, boolean sends, boolean receives) {
@@ -271,8 +282,9 @@ final class FailoverSimulation {
     }
   }
 
-  /** Injects a fault that ends within a minute and a half, mostly into the holder. */
-  void injectRandomFault() {
+  /** Most faults hit the holder. */
+  @Override
+  public void injectRandomEvent() {
     Optional<String> holder = record().holder().map(FailoverRecord.Holder::host);
     SimulatedCandidate host =
         hosts.stream()
@@ -283,7 +295,10 @@ final class FailoverSimulation {
     if (!host.kernel.isRunning()) {
       return;
     }
-    switch (random.nextInt(14)) {
+    faultsEnd = Comparators.max(faultsEnd, simulation.time().plus(time).plusSeconds(10));
+    int kind = random.nextInt(14);
+    cluster.log("failover event %d at %s for %s", kind, host, time);
+    switch (kind) {
       case 0 -> {
         host.powerOff();
         simulation.after(time, host::boot);
@@ -295,20 +310,15 @@ final class FailoverSimulation {
         boolean sends = random.nextBoolean();
         isolate(host, time, sends, !sends);
       }
-      case 5 -> host.node.process.kill();
-      case 6 -> pause(host.node.process, time);
+      case 5 -> {
+        host.node().process().kill();
+        simulation.after(Duration.ofSeconds(2), host::restartNode);
+      }
+      case 6 -> pause(host.node().process(), time);
       case 7 -> host.supervisor.kill();
       case 8 -> pause(host.supervisor, time);
       case 9 -> stopZooKeeper(time);
-      case 10 -> {
-        if (random.nextInt(3) == 0) {
-          eraseZooKeeper();
-        } else if (host.node.store != null) {
-          List<CommitOutcome> outcomes = List.of(CommitOutcome.values());
-          host.node.store.dropResponse(
-              random.nextInt(1, 4), outcomes.get(random.nextInt(outcomes.size())));
-        }
-      }
+      case 10 -> host.node().dropZooKeeperResponse();
       case 11 -> {
         diskDelay = below(Duration.ofSeconds(25));
         replyDelay = below(Duration.ofSeconds(5));
@@ -329,13 +339,42 @@ final class FailoverSimulation {
       }
       default -> {
         host.mountBusy = random.nextInt(3) == 0;
-        var _ = host.node.execute(List.of(move(Optional.empty(), false)));
+        var _ = submit(host.node(), List.of(move(Optional.empty(), false)));
       }
     }
   }
 
+  @Override
+  public void awaitService() {
+    run(Comparators.max(Duration.ZERO, faultsEnd.minus(simulation.time())));
+    await(
+        "a host serves",
+        Duration.ofMinutes(3),
+        () -> cluster.isReleased(array) || hosts.stream().anyMatch(SimulatedCandidate::serves));
+    if (!cluster.isReleased(array)) {
+      awaitCalm(Timeouts.FAILOVER_ABSTENTION.plusMinutes(2));
+    }
+  }
+
+  @Override
+  public void detach() {
+    detaching = true;
+    leave(true);
+  }
+
+  /** Makes all hosts leave without a handover, and optionally withdraw as candidates. */
+  void leave(boolean forget) {
+    hosts.forEach(host -> host.shuttingDown = true);
+    var departures = hosts.stream().map(host -> host.lease.leave(forget, true)).toList();
+    await(
+        "the hosts have left",
+        Duration.ofMinutes(1),
+        () -> cluster.isReleased(array) || departures.stream().allMatch(Future::isDone));
+    run(Duration.ofSeconds(1));
+  }
+
   FailoverRequest.Move move(Optional<String> to, boolean force) {
-    return new FailoverRequest.Move(ARRAY, random.nextLong(1, Long.MAX_VALUE), to, force);
+    return new FailoverRequest.Move(array, random.nextLong(1, Long.MAX_VALUE), to, force);
   }
 
   // ---- Observations
@@ -343,11 +382,16 @@ final class FailoverSimulation {
   /** Returns the record as it is stored now. */
   FailoverRecord record() {
     Optional<String> text =
-        zooKeeper.peek("/failover/" + ARRAY).flatMap(ClusterTextRecordStore::textOf);
+        cluster.zooKeeper().peek("/failover/" + array).flatMap(ClusterTextRecordStore::textOf);
     try {
-      return text.isEmpty()
-          ? FailoverRecord.NONE
-          : FailoverCodec.decode(text.get(), FailoverRecord.class);
+      if (!text.equals(recordText)) {
+        recordText = text;
+        record =
+            text.isEmpty()
+                ? FailoverRecord.NONE
+                : FailoverCodec.decode(text.get(), FailoverRecord.class);
+      }
+      return record;
     } catch (IOException e) {
       throw new AssertionError(e);
     }

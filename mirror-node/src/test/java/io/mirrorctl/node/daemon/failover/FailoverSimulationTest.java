@@ -1,6 +1,5 @@
 package io.mirrorctl.node.daemon.failover;
 
-import static io.mirrorctl.node.daemon.failover.FailoverSimulation.ARRAY;
 import static io.mirrorctl.node.daemon.failover.FailoverSimulation.ELECTION;
 import static io.mirrorctl.node.daemon.failover.FailoverSimulation.LEASE;
 import static io.mirrorctl.node.daemon.failover.FailoverSimulation.TAKEOVER;
@@ -9,7 +8,6 @@ import static java.time.Duration.ofSeconds;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.Seeds;
-import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.core.env.Timeouts;
 import io.mirrorctl.nbd.failover.FailoverLease.Phase;
 import io.mirrorctl.nbd.failover.FailoverRecord;
@@ -17,6 +15,8 @@ import io.mirrorctl.nbd.failover.FailoverRecord.Cause;
 import io.mirrorctl.nbd.failover.FailoverReply;
 import io.mirrorctl.nbd.failover.FailoverReply.Refusal;
 import io.mirrorctl.nbd.failover.FailoverRequest;
+import io.mirrorctl.node.simulation.SimulatedPool;
+import io.mirrorctl.node.simulation.SimulatesNodes;
 import io.mirrorctl.tiers.Shard;
 import java.time.Duration;
 import java.util.List;
@@ -26,14 +26,13 @@ import java.util.function.BiConsumer;
 import java.util.stream.LongStream;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
-import org.junit.jupiter.api.extension.ExtendWith;
 
 /**
  * Runs scenarios and random faults in a {@link FailoverSimulation}, which checks safety throughout.
  * {@code -Dfailover.seed=NUMBER} replays one run, and {@code -Dfailover.runs} sets the number of
  * runs of each scenario.
  */
-@ExtendWith(SuppressLogging.class)
+@SimulatesNodes
 class FailoverSimulationTest {
   private static final int RUNS = Integer.getInteger("failover.runs", Seeds.count(12));
 
@@ -48,7 +47,7 @@ class FailoverSimulationTest {
     Long one = Long.getLong("failover.seed");
     (one == null ? runs.map(run -> Seeds.first() + run) : LongStream.of(one))
         .forEach(seed -> {
-          var world = new FailoverSimulation(seed);
+          var world = FailoverSimulation.start(seed);
           try {
             scenario.accept(world, world.holder());
           } catch (AssertionError e) {
@@ -86,9 +85,10 @@ class FailoverSimulationTest {
     assertThat(world.execute(host, request)).isInstanceOf(FailoverReply.Accepted.class);
   }
 
-  private static FailoverRequest standingBy(SimulatedCandidate host, long sequence) {
+  private static FailoverRequest standingBy(
+      FailoverSimulation world, SimulatedCandidate host, long sequence) {
     return new FailoverRequest.Heartbeat(
-        new FailoverRequest.Enrollment(ARRAY, "vol", host.name, host.settings),
+        new FailoverRequest.Enrollment(world.array, "vol", host.name, host.settings),
         host.lease.checkpoint().client(),
         host.lease.checkpoint().run(),
         sequence,
@@ -102,15 +102,12 @@ class FailoverSimulationTest {
 
   private static void randomFaults(FailoverSimulation world, SimulatedCandidate first) {
     for (int i = world.random.nextInt(2, 9); i > 0; i--) {
-      world.injectRandomFault();
+      world.injectRandomEvent();
       world.run(world.below(ofSeconds(world.random.nextBoolean() ? 3 : 30)));
     }
-    world.run(ofSeconds(90));
-    world.await(
-        "a host serves",
-        ofMinutes(3),
-        () -> world.hosts.stream().anyMatch(SimulatedCandidate::serves));
-    world.awaitCalm(Timeouts.FAILOVER_ABSTENTION.plusMinutes(2));
+    world.awaitService();
+    world.detach();
+    world.cluster.verifyAndDelete(world.volume);
   }
 
   @Tag("slow")
@@ -157,7 +154,7 @@ class FailoverSimulationTest {
       world
           .others(holder)
           .forEach(host -> {
-            var _ = host.node.execute(List.of(standingBy(host, Long.MAX_VALUE)));
+            var _ = world.submit(host.node(), List.of(standingBy(world, host, Long.MAX_VALUE)));
           });
       world.run(ofSeconds(1));
       assertThat(world.holders).as("the first holder and the winners").hasSize(2);
@@ -238,10 +235,10 @@ class FailoverSimulationTest {
     run((world, holder) -> {
       world.hosts.forEach(SimulatedCandidate::powerOff);
       world.run(ofSeconds(20));
-      world.arrayRuns = false;
+      world.cluster.pools().forEach(pool -> pool.setReachable(false));
       world.others(holder).forEach(SimulatedCandidate::boot);
       world.run(ofSeconds(30));
-      world.arrayRuns = true;
+      world.cluster.pools().forEach(SimulatedPool::heal);
       world.run(ofSeconds(2));
       holder.boot();
       world.awaitCalm(ofSeconds(30));
@@ -264,9 +261,9 @@ class FailoverSimulationTest {
   @Test
   void nothingMovesWhenTheHoldersNodeDiesOrFreezes() {
     run((world, holder) -> {
-      world.pause(holder.node.process, ofSeconds(40));
+      world.pause(holder.node().process(), ofSeconds(40));
       assertUndisturbed(world, holder);
-      holder.attachment.server().node.process.kill();
+      holder.attachment.server().node().process().kill();
       assertUndisturbed(world, holder);
     });
   }
@@ -289,9 +286,9 @@ class FailoverSimulationTest {
       world.run(ofSeconds(1));
       world.diskDelay = Duration.ZERO;
       world.run(ofSeconds(25));
-      world.disksWork = false;
+      world.cluster.pools().forEach(SimulatedPool::hang);
       world.run(ofSeconds(80));
-      world.disksWork = true;
+      world.cluster.pools().forEach(SimulatedPool::heal);
       assertUndisturbed(world, holder);
     });
   }
@@ -325,7 +322,7 @@ class FailoverSimulationTest {
     run((world, holder) -> {
       world.pause(holder.supervisor, TAKEOVER.plusSeconds(2));
       for (int i = 0; i < 3; i++) {
-        world.hosts.forEach(host -> world.pause(host.node.process, ofSeconds(4)));
+        world.hosts.forEach(host -> world.pause(host.node().process(), ofSeconds(4)));
         world.run(ofSeconds(5));
       }
       world.run(ofSeconds(15));
@@ -336,10 +333,10 @@ class FailoverSimulationTest {
   @Test
   void theServicesDoNotOverlapAfterZooKeeperWasErased() {
     run((world, holder) -> {
-      holder.setNetwork(false, false);
+      holder.supervisor.pause();
       world.eraseZooKeeper();
       var _ = world.awaitSuccessor(holder, ofSeconds(40));
-      holder.setNetwork(true, true);
+      holder.supervisor.resume();
       world.awaitCalm(ofSeconds(20));
       world.eraseZooKeeper();
       world.run(ofSeconds(10));
@@ -435,14 +432,14 @@ class FailoverSimulationTest {
   @Test
   void aPauseSuspendsTakeoversButNotMoves() {
     run((world, holder) -> {
-      accept(world, new FailoverRequest.Pause(ARRAY, true));
+      accept(world, new FailoverRequest.Pause(world.array, true));
       accept(world, world.move(Optional.empty(), false));
       var _ = world.awaitSuccessor(holder, ofSeconds(5));
       SimulatedCandidate second = world.holder();
       second.powerOff();
       world.run(ofSeconds(40));
       assertThat(world.record().term()).as("terms").isEqualTo(2);
-      accept(world, new FailoverRequest.Pause(ARRAY, false));
+      accept(world, new FailoverRequest.Pause(world.array, false));
       var _ = world.awaitSuccessor(second, ofSeconds(3));
     });
   }
@@ -462,7 +459,7 @@ class FailoverSimulationTest {
           SimulatedCandidate last = world.holder();
           assertThat(last.attachment.connected).isTrue();
           world.hosts.forEach(host -> host.serviceBroken = false);
-          accept(world, new FailoverRequest.Pause(ARRAY, false));
+          accept(world, new FailoverRequest.Pause(world.array, false));
           world.await("the last host serves", ofSeconds(5), last::serves);
         });
   }
@@ -504,14 +501,22 @@ class FailoverSimulationTest {
   }
 
   @Test
+  void aVolumeIsNotDeletedWhileItsCandidatesAreOffline() {
+    run((world, _) -> {
+      world.leave(false);
+      world.cluster.assertDeletionIsRefused(world.volume);
+    });
+  }
+
+  @Test
   void aDelayedHeartbeatDoesNotUndoAWithdrawal() {
     run((world, holder) -> {
       SimulatedCandidate standby = world.others(holder).getFirst();
-      world.pause(standby.node.process, ofSeconds(3));
+      world.pause(standby.node().process(), ofSeconds(3));
       world.run(Duration.ofMillis(1100));
       world.await("it leaves", ofSeconds(2), standby.lease.leave(true, false)::isDone);
       world.run(ofSeconds(10));
-      var _ = world.execute(holder, standingBy(standby, 1));
+      var _ = world.execute(holder, standingBy(world, standby, 1));
       assertThat(world.record().candidate(standby.name)).as("the withdrawn host").isEmpty();
     });
   }
@@ -524,7 +529,8 @@ class FailoverSimulationTest {
         standby.settings = Map.of("--at", "/other");
         standby.boot();
       }
-      var enrollment = new FailoverRequest.Enrollment(ARRAY, "vol", "h4", Map.of("--at", "/other"));
+      var enrollment =
+          new FailoverRequest.Enrollment(world.array, "vol", "h4", Map.of("--at", "/other"));
       assertRefused(
           world.execute(holder, new FailoverRequest.Enroll(enrollment)), Refusal.SETTINGS_DIFFER);
       world.await("the holder leaves", ofSeconds(2), holder.lease.leave(false, true)::isDone);

@@ -219,6 +219,13 @@ class PlantedFailoverBugsTest {
               "aDelayedHeartbeatDoesNotUndoAWithdrawal",
               "the withdrawn host"),
           bug(
+              "delete: a volume is deleted while its candidates are offline",
+              "node/daemon/volumes/VolumeUsers",
+              "host.state() != FailoverRecord.State.WITHDRAWN",
+              "host.state() == FailoverRecord.State.ONLINE",
+              "aVolumeIsNotDeletedWhileItsCandidatesAreOffline",
+              "a reserved volume was deleted"),
+          bug(
               "settings: a host with other settings takes over",
               RULES,
               "mayRefuse || disagreeingWith(beat.enrollment()).isEmpty()) { agreeOnSettings(beat.enrollment());",

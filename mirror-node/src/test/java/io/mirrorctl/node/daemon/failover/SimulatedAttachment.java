@@ -2,11 +2,14 @@ package io.mirrorctl.node.daemon.failover;
 
 import io.mirrorctl.core.env.Loop;
 import io.mirrorctl.core.env.Timeouts;
+import io.mirrorctl.dlm.simulation.SimulatedNode;
+import io.mirrorctl.nbd.DiskClientIdentity;
 import io.mirrorctl.nbd.ExclusiveClientAttachLock;
 import io.mirrorctl.nbd.ExclusiveClientAttachLock.Client;
-import io.mirrorctl.node.daemon.failover.SimulatedFailoverNode.Session;
+import io.mirrorctl.nbd.server.SimulatedSession;
 import java.time.Duration;
 import java.util.Optional;
+import java.util.concurrent.Executor;
 
 /**
  * The attachment of one client. It writes and reconnects until it is ended or refused permanently,
@@ -23,18 +26,20 @@ final class SimulatedAttachment {
   private final FailoverSimulation world;
   private final SimulatedCandidate host;
   private final Loop loop;
+  private final SimulatedNode kernel;
+  private long connections;
   private int nextNode;
   private boolean wasAdmitted;
   private boolean ended;
   private SimulatedCandidate server;
-  private SimulatedFailoverNode node;
-  private Session session;
+  private SimulatedSession session;
   private Loop.Timer timeout = () -> {};
 
   SimulatedAttachment(FailoverSimulation world, SimulatedCandidate host, Client client) {
     this.world = world;
     this.host = host;
-    this.loop = host.kernel.loop();
+    this.kernel = host.kernel;
+    this.loop = kernel.loop();
     this.client = client;
     this.nextNode = host.firstNode;
     connect();
@@ -50,13 +55,17 @@ final class SimulatedAttachment {
       return;
     }
     SimulatedCandidate peer = world.hosts.get(nextNode++ % world.hosts.size());
-    SimulatedFailoverNode target = peer.node;
-    var opened = new Session[1];
-    opened[0] = new Session(client, () -> respond(peer, opened[0], this::reconnect));
+    long number = ++connections;
+    var opened =
+        new SimulatedSession(
+            peer.node(),
+            new DiskClientIdentity.Attached(
+                client.id(), wasAdmitted, client.name(), Optional.empty()),
+            number,
+            () -> kernel.isRunning() && world.answers(host, peer),
+            () -> respond(peer, number, this::reconnect));
     server = peer;
-    node = target;
-    session = opened[0];
-    boolean reconnecting = wasAdmitted;
+    session = opened;
     if (host.dataPathBroken) {
       timeout = loop.after(PAUSE, this::reconnect);
       return;
@@ -64,28 +73,26 @@ final class SimulatedAttachment {
     // A connection to a dead host fails quickly, because the real client probes all nodes first.
     timeout = loop.after(world.answers(host, peer) ? CONNECT_TIMEOUT : PAUSE, this::reconnect);
     request(() -> {
-      Optional<String> refusal;
-      try {
-        refusal = target.admit(opened[0], reconnecting);
-      } catch (InterruptedException e) {
-        throw new AssertionError(e);
+      Optional<String> refusal = opened.open(world.volume, world.array);
+      if (refusal.isEmpty()) {
+        world.onAdmitted(opened, client);
       }
-      respond(peer, opened[0], () -> onAnswer(refusal));
+      respond(peer, number, () -> onAnswer(refusal));
     });
   }
 
   private void request(Runnable task) {
-    SimulatedFailoverNode target = node;
-    world.send(host, server, () -> target.env.io().execute(task));
+    Executor node = session.node().env().io();
+    world.send(host, server, () -> node.execute(task));
   }
 
-  private void respond(SimulatedCandidate from, Session on, Runnable task) {
+  private void respond(SimulatedCandidate from, long connection, Runnable task) {
     world.send(
         from,
         host,
         () ->
             loop.execute(() -> {
-              if (on.equals(session)) {
+              if (session != null && connection == connections) {
                 timeout.cancel();
                 task.run();
               }
@@ -106,15 +113,20 @@ final class SimulatedAttachment {
   }
 
   private void write() {
-    if (host.dataPathBroken || node.process.isKilled()) {
+    if (host.dataPathBroken || session.node().process().isKilled()) {
       reconnect();
       return;
     }
-    SimulatedFailoverNode target = node;
     SimulatedCandidate peer = server;
-    Session on = session;
+    SimulatedSession on = session;
     timeout = loop.after(Timeouts.NODE_REQUEST, this::reconnect);
-    request(() -> target.write(on, () -> respond(peer, on, this::onWritten)));
+    long number = connections;
+    boolean isFirst = !connected;
+    request(() -> {
+      if (world.write(on, client, isFirst)) {
+        respond(peer, number, this::onWritten);
+      }
+    });
   }
 
   private void onWritten() {
@@ -132,16 +144,11 @@ final class SimulatedAttachment {
     timeout.cancel();
     connected = false;
     if (session != null) {
-      Session old = session;
-      SimulatedFailoverNode target = node;
-      Runnable close =
-          () -> {
-            old.detached = detached;
-            target.close(old);
-          };
+      SimulatedSession old = session;
+      Runnable close = () -> old.close(detached);
       request(close);
       // The node's keepalive ends the session if the network has lost the end of the connection.
-      world.simulation.after(Timeouts.NODE_REQUEST, () -> target.env.io().execute(close));
+      world.simulation.after(Timeouts.NODE_REQUEST, () -> old.node().env().io().execute(close));
       session = null;
     }
     host.reportAttachment();

@@ -1,6 +1,7 @@
 package io.mirrorctl.node.daemon.failover;
 
 import com.google.common.base.Ticker;
+import io.mirrorctl.core.env.Timeouts;
 import io.mirrorctl.dlm.simulation.SimulatedNode;
 import io.mirrorctl.nbd.ExclusiveClientAttachLock.Client;
 import io.mirrorctl.nbd.failover.FailoverHost;
@@ -8,6 +9,7 @@ import io.mirrorctl.nbd.failover.FailoverLease;
 import io.mirrorctl.nbd.failover.FailoverLease.Checkpoint;
 import io.mirrorctl.nbd.failover.FailoverLeases;
 import io.mirrorctl.nbd.failover.FailoverRequest.Enrollment;
+import io.mirrorctl.node.simulation.SimulatedNodeProcess;
 import java.io.IOException;
 import java.time.Duration;
 import java.util.List;
@@ -27,7 +29,6 @@ final class SimulatedCandidate implements FailoverHost {
   final String name;
   SimulatedNode kernel;
   SimulatedNode supervisor;
-  SimulatedFailoverNode node;
   FailoverLease lease;
   SimulatedAttachment attachment;
 
@@ -39,7 +40,6 @@ final class SimulatedCandidate implements FailoverHost {
   Duration stopTime = Duration.ofMillis(500);
   boolean sends = true;
   boolean receives = true;
-  boolean keepsNodeDown;
   boolean dataPathBroken;
   boolean serviceBroken;
   boolean mountBusy;
@@ -91,25 +91,27 @@ final class SimulatedCandidate implements FailoverHost {
     attachment = null;
     frozen = false;
     shuttingDown = false;
-    startNode();
+    restartNode();
     startSupervisor();
   }
 
-  private void startNode() {
-    node = new SimulatedFailoverNode(world, number);
-    world.nodes.add(node);
-    setNetwork(sends, receives);
+  SimulatedNodeProcess node() {
+    return world.cluster.node(number);
   }
 
-  /** Restarts what has ended, as systemd and the node's process do. */
-  void restartProcesses() {
+  /** Restarts the node if it has ended, as systemd does. */
+  void restartNode() {
     if (kernel.isRunning()) {
-      if (node.isOver() && !keepsNodeDown) {
-        startNode();
+      world.cluster.restart(number);
+      if (!sends || !receives) {
+        node().process().cut();
       }
-      if (supervisor.isKilled()) {
-        startSupervisor();
-      }
+    }
+  }
+
+  void restartSupervisor() {
+    if (kernel.isRunning() && supervisor.isKilled()) {
+      startSupervisor();
     }
   }
 
@@ -127,7 +129,7 @@ final class SimulatedCandidate implements FailoverHost {
     try {
       lease =
           leases.add(
-              new Enrollment(FailoverSimulation.ARRAY, "vol", name, settings),
+              new Enrollment(world.array, world.volume, name, settings),
               number,
               saved.isPresent() ? Optional.of(Checkpoint.decode(saved.get())) : Optional.empty(),
               this);
@@ -138,7 +140,7 @@ final class SimulatedCandidate implements FailoverHost {
   }
 
   private List<SimulatedNode> processes() {
-    return Stream.of(kernel, supervisor, node.process).toList();
+    return Stream.of(kernel, supervisor, node().process()).toList();
   }
 
   void powerOff() {
@@ -166,7 +168,9 @@ final class SimulatedCandidate implements FailoverHost {
             frozen = false;
             if (stopsClock) {
               bootTicks += kernel.env().ticker().read() - ticks;
-              excusedUntil = world.simulation.nanos() + FailoverSimulation.LEASE.toNanos();
+              excusedUntil =
+                  world.simulation.nanos()
+                      + Timeouts.failoverLease(world.cluster.timing().session()).toNanos();
             }
             paused.forEach(SimulatedNode::resume);
           }
@@ -177,9 +181,9 @@ final class SimulatedCandidate implements FailoverHost {
     sends = out;
     receives = in;
     if (out && in) {
-      node.process.restore();
+      node().process().restore();
     } else {
-      node.process.cut();
+      node().process().cut();
     }
   }
 

@@ -1,93 +1,119 @@
 package io.mirrorctl.node.daemon.sharing;
 
-import io.mirrorctl.dlm.member.FenceAgent;
-import io.mirrorctl.dlm.member.Incarnation;
+import com.google.common.collect.Comparators;
 import io.mirrorctl.dlm.simulation.SimulatedNode;
-import io.mirrorctl.dlm.simulation.SimulatedStoreClient.CommitOutcome;
-import io.mirrorctl.dlm.simulation.SimulatedZooKeeper;
 import io.mirrorctl.dlm.simulation.Simulation;
 import io.mirrorctl.nbd.ExclusiveClientAttachLock.Client;
 import io.mirrorctl.nbd.SharedAccess;
+import io.mirrorctl.nbd.SharedAttachLock;
 import io.mirrorctl.nbd.SharedAttachLock.Revocation;
+import io.mirrorctl.nbd.server.SimulatedSession;
+import io.mirrorctl.node.simulation.SimulatedNodeProcess;
+import io.mirrorctl.node.simulation.SimulatedVolumes;
+import io.mirrorctl.node.simulation.VolumeClients;
+import java.io.IOException;
+import java.io.UncheckedIOException;
 import java.time.Duration;
 import java.util.ArrayList;
+import java.util.HashSet;
 import java.util.List;
 import java.util.Optional;
+import java.util.Set;
 import java.util.SplittableRandom;
 import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
-import java.util.concurrent.CompletionStage;
+import java.util.concurrent.Future;
 import java.util.function.BooleanSupplier;
+import java.util.stream.Stream;
 
 /**
- * A seeded simulation of three nodes, and of hosts that attach one array in both modes. It throws
- * as soon as a write reaches the disks after it was acknowledged, after its host was revoked, or
- * after a client that excludes its own was admitted.
+ * Hosts that attach one volume of a simulated cluster, shared or exclusively. The run fails as soon
+ * as a write reaches the disks after it was acknowledged, after its host was revoked, or after a
+ * client that excludes its own was admitted.
  */
-final class SharingSimulation {
+public final class SharingSimulation implements VolumeClients {
+
   static final Duration IO_TIMEOUT = Duration.ofSeconds(60);
 
+  /** The number of nodes to which the clients connect. */
+  static final int NODES = 3;
+
+  /** A time within which neither a sharer expires nor a grace period ends. */
+  private static final Duration RESERVATION = Duration.ofSeconds(50);
+
+  /** The delays of the writes that pass through one node. */
+  static final class Delays {
+    /** The time for which a write waits before it starts on the disks. */
+    Duration node = Duration.ZERO;
+
+    /** The time that a write needs to reach the disks, beyond the usual few milliseconds. */
+    Duration disk = Duration.ZERO;
+  }
+
+  final SimulatedVolumes cluster;
+  final String volume;
+  final UUID array;
   final Simulation simulation;
   final SplittableRandom random;
-  final SimulatedZooKeeper zooKeeper;
   final List<SimulatedClient> clients = new ArrayList<>();
-
-  /** The latest incarnation of each node. */
-  final List<SimulatedSharingNode> nodes = new ArrayList<>();
-
-  private final List<SimulatedSharingNode> incarnations = new ArrayList<>();
+  final List<Delays> delays = Stream.generate(Delays::new).limit(NODES).toList();
 
   /** The clients that a node has admitted, whether or not they have learned of it. */
   private final List<SimulatedClient> admitted = new ArrayList<>();
 
-  SharingSimulation(long seed) {
-    simulation = new Simulation(seed);
+  private final List<CompletableFuture<Revocation>> revocations = new ArrayList<>();
+
+  /** The hosts that an operator has tried to revoke. */
+  private final Set<String> revoking = new HashSet<>();
+
+  private Duration faultsEnd = Duration.ZERO;
+
+  /** Prepares the hosts. They attach the volume as a result of {@link #injectRandomEvent}. */
+  public SharingSimulation(SimulatedVolumes cluster, String volume, UUID array) {
+    this.cluster = cluster;
+    this.volume = volume;
+    this.array = array;
+    simulation = cluster.simulation();
     random = simulation.random();
-    zooKeeper = new SimulatedZooKeeper(simulation);
-    for (int number = 1; number <= 3; number++) {
-      nodes.add(startNode(number, false));
+    cluster.clientWrites().reserveBlocks(array);
+    checkReservation();
+  }
+
+  /** Creates a cluster with a volume. */
+  static SharingSimulation start(long seed) {
+    SimulatedVolumes cluster = SimulatedVolumes.cluster(seed, 2, SimulatedVolumes.Timing.DEFAULT);
+    try {
+      return new SharingSimulation(cluster, "vol", cluster.create("vol"));
+    } catch (IOException e) {
+      throw new UncheckedIOException(e);
     }
-    restartNodes();
-    await("the nodes run", () -> nodes.stream().allMatch(SimulatedSharingNode::runsArray));
   }
 
-  SimulatedSharingNode startNode(int number, boolean isEarlierRelease) {
-    incarnations.add(new SimulatedSharingNode(this, number, isEarlierRelease));
-    return incarnations.getLast();
-  }
-
-  private void restartNodes() {
-    for (int i = 0; i < nodes.size(); i++) {
-      if (nodes.get(i).isOver()) {
-        nodes.get(i).process.kill();
-        nodes.set(i, startNode(i + 1, false));
-      }
-    }
-    simulation.after(Duration.ofSeconds(3), this::restartNodes);
-  }
-
-  /** Returns the fencing by disk servers. */
-  FenceAgent diskServers() {
-    return new FenceAgent() {
-      @Override
-      public CompletionStage<Answer> fence(Incarnation victim) {
-        incarnations.stream()
-            .filter(node -> node.isIncarnation(victim.number()))
-            .forEach(node -> node.fenced = true);
-        return CompletableFuture.completedFuture(new Answer.Fenced());
-      }
-
-      @Override
-      public boolean isNone() {
-        return true;
-      }
-    };
+  SimulatedNodeProcess node(int index) {
+    return cluster.nodes().get(index);
   }
 
   // ---- Checks
 
-  void onAdmitted(SimulatedSharingNode node, SimulatedClient client) {
-    if (node.fenced) {
+  private void checkReservation() {
+    if (cluster.isReleased(array)) {
+      check(clients.stream().noneMatch(this::hasReserved), "a reserved volume was deleted");
+      clients.forEach(client -> client.end(false));
+    } else {
+      simulation.after(Duration.ofMillis(100), this::checkReservation);
+    }
+  }
+
+  private boolean hasReserved(SimulatedClient client) {
+    return client.acknowledged > 0
+        && !client.hasDetached
+        && (client.access.isEmpty() || !revoking.contains(client.identity.name()))
+        && client.supersededBy.isEmpty()
+        && simulation.time().minus(client.lastContact).compareTo(RESERVATION) < 0;
+  }
+
+  void onAdmitted(SimulatedSession session, SimulatedClient client) {
+    if (cluster.clientWrites().isFenced(session)) {
       return;
     }
     if (!client.wasAdmitted) {
@@ -108,24 +134,25 @@ final class SharingSimulation {
     }
   }
 
-  /** Starts a write. That of a killed node can take effect much later, unless it is fenced. */
-  void write(SimulatedSharingNode node, SimulatedClient client, long number, Runnable done) {
-    Runnable arrive =
+  /** Executes a write on the session's node, and returns whether it is acknowledged. */
+  boolean write(SimulatedSession session, SimulatedClient client, long number, boolean readsFirst) {
+    Runnable onEffect =
         () -> {
-          if (!node.fenced) {
-            check(number > client.acknowledged, client + " writes after the acknowledgement");
-            check(
-                client.supersededBy.isEmpty(),
-                client + " writes after " + client.supersededBy.orElse(""));
-            client.landed = number;
-          }
-          done.run();
+          check(number > client.acknowledged, client + " writes after the acknowledgement");
+          check(
+              client.supersededBy.isEmpty(),
+              client + " writes after " + client.supersededBy.orElse(""));
+          client.landed = number;
         };
-    simulation.after(
-        below(Duration.ofMillis(20)).plus(node.diskDelay),
-        () ->
-            simulation.after(
-                node.process.isKilled() ? below(Duration.ofSeconds(60)) : Duration.ZERO, arrive));
+    Delays delay = delays.get(session.node().number() - 1);
+    int slot = Integer.parseInt(client.identity.name().substring(1));
+    return session.execute(device -> {
+      session.node().sleep(delay.node);
+      if (readsFirst) {
+        cluster.clientWrites().verify(session, device, slot);
+      }
+      cluster.clientWrites().write(session, device, slot, delay.disk, onEffect);
+    });
   }
 
   private void check(boolean holds, String message) {
@@ -157,21 +184,23 @@ final class SharingSimulation {
             .filter(client -> client.access.isPresent() && client.identity.name().equals(host))
             .toList();
     var result = new CompletableFuture<Revocation>();
+    revocations.add(result);
     repeatRevocation(host, node, victims, result);
     return result;
   }
 
   private void repeatRevocation(
       String host, int index, List<SimulatedClient> victims, CompletableFuture<Revocation> result) {
-    if (result.isDone()) {
+    if (result.isDone() || cluster.isReleased(array)) {
       return;
     }
-    SimulatedSharingNode node = nodes.get(index);
-    node.env
+    SimulatedNodeProcess node = node(index);
+    node.env()
         .io()
         .execute(() -> {
-          Revocation outcome = node.revoke(host);
+          Revocation outcome = tryToRevoke(node, host);
           if (outcome == Revocation.COMPLETE) {
+            cluster.clientWrites().noteFences();
             victims.stream()
                 .filter(client -> client.wasAdmitted)
                 .forEach(client -> client.supersededBy = Optional.of("its revocation"));
@@ -183,6 +212,20 @@ final class SharingSimulation {
     simulation.after(Duration.ofSeconds(3), () -> repeatRevocation(host, index, victims, result));
   }
 
+  private Revocation tryToRevoke(SimulatedNodeProcess node, String host) {
+    Optional<SharedAttachLock> sharing = SimulatedSession.sharingOf(node, volume);
+    try {
+      revoking.add(host);
+      return sharing.isPresent()
+          ? sharing.get().revoke(host, Duration.ofMillis(2500))
+          : Revocation.PENDING;
+    } catch (IOException e) {
+      return Revocation.PENDING;
+    } catch (InterruptedException e) {
+      throw new AssertionError(e);
+    }
+  }
+
   void pause(SimulatedNode process, Duration time) {
     if (process.isRunning()) {
       process.pause();
@@ -190,43 +233,44 @@ final class SharingSimulation {
     }
   }
 
-  /** Injects a fault that ends within a minute and a half, or acts as an operator. */
-  void injectRandomEvent() {
-    int index = random.nextInt(nodes.size());
-    SimulatedSharingNode node = nodes.get(index);
+  @Override
+  public void injectRandomEvent() {
+    int index = random.nextInt(NODES);
+    SimulatedNodeProcess node = node(index);
     String host = "h" + random.nextInt(3);
     List<SimulatedClient> running = clients.stream().filter(one -> !one.isOver()).toList();
     Optional<SimulatedClient> client =
         running.stream().filter(one -> one.identity.name().equals(host)).findFirst();
     Duration time = below(Duration.ofSeconds(random.nextBoolean() ? 15 : 90));
-    switch (client.isEmpty() ? -1 : random.nextInt(13)) {
+    faultsEnd = Comparators.max(faultsEnd, simulation.time().plus(time).plusSeconds(30));
+    int kind = client.isEmpty() ? -1 : random.nextInt(13);
+    cluster.log(
+        "sharing event %d at node %s or client %s for %s", kind, node.process(), host, time);
+    switch (kind) {
       case -1 -> {
         var _ =
             random.nextInt(4) == 0
                 ? attachExclusively(host, index)
                 : share(host, index, IO_TIMEOUT.multipliedBy(random.nextInt(1, 4)));
       }
-      case 0 -> node.process.kill();
-      case 1 -> pause(node.process, time);
+      case 0 -> {
+        node.process().kill();
+        simulation.after(below(Duration.ofSeconds(3)), () -> cluster.restart(node.number()));
+      }
+      case 1 -> pause(node.process(), time);
       case 2 -> {
-        node.process.cut();
-        simulation.after(time, node.process::restore);
+        node.process().cut();
+        simulation.after(time, node.process()::restore);
       }
       case 3 -> {
-        node.diskDelay = below(Duration.ofSeconds(25));
-        simulation.after(time, () -> node.diskDelay = Duration.ZERO);
+        delays.get(index).disk = below(Duration.ofSeconds(25));
+        simulation.after(time, () -> delays.get(index).disk = Duration.ZERO);
       }
       case 4 -> {
-        node.nodeDelay = below(Duration.ofSeconds(25));
-        simulation.after(time, () -> node.nodeDelay = Duration.ZERO);
+        delays.get(index).node = below(Duration.ofSeconds(25));
+        simulation.after(time, () -> delays.get(index).node = Duration.ZERO);
       }
-      case 5 -> {
-        if (node.store != null) {
-          List<CommitOutcome> outcomes = List.of(CommitOutcome.values());
-          node.store.dropResponse(
-              random.nextInt(1, 4), outcomes.get(random.nextInt(outcomes.size())));
-        }
-      }
+      case 5 -> node.dropZooKeeperResponse();
       case 6 -> pause(client.get().process, time);
       case 7 -> client.get().process.kill();
       case 8 -> client.get().disconnectFor(time);
@@ -236,9 +280,35 @@ final class SharingSimulation {
         var _ = revoke(host, index);
       }
       default -> {
-        zooKeeper.stop();
+        cluster.zooKeeper().stop();
         run(below(Duration.ofSeconds(15)));
-        zooKeeper.start();
+        cluster.zooKeeper().start();
+      }
+    }
+  }
+
+  /** Replaces all clients with two new sharers. */
+  @Override
+  public void awaitService() {
+    run(Comparators.max(Duration.ZERO, faultsEnd.minus(simulation.time())));
+    clients.forEach(client -> client.end(false));
+    if (!cluster.isReleased(array)) {
+      await(
+          "the revocations end",
+          Duration.ofMinutes(2),
+          () -> revocations.stream().allMatch(Future::isDone));
+      awaitWrite(share("h0", 0, IO_TIMEOUT), Duration.ofMinutes(3));
+      awaitWrite(share("h1", 1, IO_TIMEOUT));
+    }
+  }
+
+  @Override
+  public void detach() {
+    run(Duration.ofSeconds(10)); // A node can still admit a client that has given up waiting.
+    clients.forEach(client -> client.end(true));
+    if (!cluster.isReleased(array)) {
+      for (String host : clients.stream().map(one -> one.identity.name()).distinct().toList()) {
+        await(host + " is revoked", revoke(host, 0)::isDone);
       }
     }
   }

@@ -7,23 +7,27 @@ import static java.time.Duration.ofSeconds;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.Seeds;
-import io.mirrorctl.core.SuppressLogging;
+import io.mirrorctl.dlm.lock.Lock;
+import io.mirrorctl.dlm.lock.LockMode;
 import io.mirrorctl.nbd.SharedAttachLock.Revocation;
+import io.mirrorctl.nbd.server.SimulatedSession;
+import io.mirrorctl.node.simulation.SimulatedNodeProcess;
+import io.mirrorctl.node.simulation.SimulatesNodes;
 import io.mirrorctl.tiers.Shard;
 import java.time.Duration;
 import java.util.List;
 import java.util.function.Consumer;
 import java.util.stream.LongStream;
+import org.assertj.core.util.introspection.FieldSupport;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
-import org.junit.jupiter.api.extension.ExtendWith;
 
 /**
  * Runs scenarios and random faults in a {@link SharingSimulation}, which checks safety throughout.
  * {@code -Dsharing.seed=NUMBER} replays one run, and {@code -Dsharing.runs} sets the number of runs
  * of each scenario.
  */
-@ExtendWith(SuppressLogging.class)
+@SimulatesNodes
 class SharingSimulationTest {
   private static final int RUNS = Integer.getInteger("sharing.runs", Seeds.count(12));
 
@@ -35,7 +39,7 @@ class SharingSimulationTest {
     Long one = Long.getLong("sharing.seed");
     (one == null ? runs.map(run -> Seeds.first() + run) : LongStream.of(one))
         .forEach(seed -> {
-          var world = new SharingSimulation(seed);
+          var world = SharingSimulation.start(seed);
           try {
             scenario.accept(world);
           } catch (AssertionError e) {
@@ -62,9 +66,9 @@ class SharingSimulationTest {
   void aWriteIsResentOnlyAfterItsFirstCopyHasEnded() {
     run(world -> {
       SimulatedClient one = sharer(world, "h1", 0);
-      world.nodes.getFirst().diskDelay = ofSeconds(20);
+      world.delays.getFirst().disk = ofSeconds(20);
       world.run(ofSeconds(1));
-      world.nodes.getFirst().diskDelay = Duration.ZERO;
+      world.delays.getFirst().disk = Duration.ZERO;
       world.run(ofSeconds(25));
       world.awaitWrite(one);
     });
@@ -75,9 +79,9 @@ class SharingSimulationTest {
     run(world -> {
       SimulatedClient one = sharer(world, "h1", 0);
       SimulatedClient two = sharer(world, "h2", 1);
-      world.nodes.getFirst().nodeDelay = ofSeconds(2);
+      world.delays.getFirst().node = ofSeconds(2);
       world.run(ofSeconds(1));
-      world.pause(world.nodes.getFirst().process, ofSeconds(30));
+      world.pause(world.node(0).process(), ofSeconds(30));
       world.awaitWrite(one, ofSeconds(25));
       world.run(ofSeconds(30));
       world.awaitWrite(two);
@@ -89,7 +93,7 @@ class SharingSimulationTest {
     for (int revoker : List.of(1, 0)) {
       run(world -> {
         SimulatedClient one = sharer(world, "h1", 0);
-        world.nodes.getFirst().diskDelay = ofSeconds(15);
+        world.delays.getFirst().disk = ofSeconds(15);
         world.run(ofSeconds(1));
         var revocation = world.revoke("h1", revoker);
         world.await("the revocation completes", revocation::isDone);
@@ -117,7 +121,7 @@ class SharingSimulationTest {
     run(world -> {
       SimulatedClient one = sharer(world, "h1", 0);
       long before = one.landed;
-      world.nodes.getFirst().nodeDelay = IO_TIMEOUT.plusSeconds(2);
+      world.delays.getFirst().node = IO_TIMEOUT.plusSeconds(2);
       world.run(ofSeconds(1));
       one.process.pause();
       world.run(ofSeconds(70));
@@ -132,7 +136,7 @@ class SharingSimulationTest {
       long before = one.landed;
       Duration time = IO_TIMEOUT.multipliedBy(5).dividedBy(4);
       world.pause(one.process, time);
-      world.pause(world.nodes.getFirst().process, time);
+      world.pause(world.node(0).process(), time);
       world.run(time.plusSeconds(30));
       assertThat(one.landed).as("the late write").isEqualTo(before);
       assertThat(one.isRefused).isTrue();
@@ -240,7 +244,7 @@ class SharingSimulationTest {
     run(world -> {
       var _ = sharer(world, "h1", 0);
       SimulatedClient two = pinned(sharer(world, "h2", 1));
-      var _ = world.startNode(4, true);
+      queueLikeAnEarlierRelease(world);
       var _ = pinned(world.attachExclusively("h3", 2));
       for (int node : List.of(2, 1, 0, 2)) {
         world.run(ofSeconds(5).plus(world.below(ofSeconds(5))));
@@ -251,15 +255,93 @@ class SharingSimulationTest {
     });
   }
 
+  /** Adds a node that requests the attach lock, and waits for it forever. */
+  private static void queueLikeAnEarlierRelease(SharingSimulation world) {
+    world.cluster.addHost();
+    world.cluster.awaitInSync(world.volume);
+    var _ =
+        world.cluster.submit(
+            world.node(SharingSimulation.NODES),
+            node -> {
+              // A node has only one handle for each lock.
+              Lock lock =
+                  FieldSupport.extraction()
+                      .fieldValue(
+                          "group.attached.lock",
+                          Lock.class,
+                          SimulatedSession.sharingOf(node, world.volume).orElseThrow());
+              return lock.convert(LockMode.NL).thenCompose(_ -> lock.convert(LockMode.EX));
+            });
+  }
+
+  /** Stalls the server of the only copy, which then holds a write of the client. */
+  private static void stallTheLastCopy(SharingSimulation world, SimulatedClient client) {
+    world.cluster.pools().getLast().setReachable(false);
+    world.run(ofSeconds(5));
+    world.awaitWrite(client);
+    world.cluster.pools().getFirst().hang();
+    world.run(ofSeconds(1));
+  }
+
+  @Test
+  void aRevocationWaitsForAFailedWriteThatItsServerStillHolds() {
+    run(world -> {
+      SimulatedClient one = sharer(world, "h1", 0);
+      stallTheLastCopy(world, one);
+      one.end(false);
+      world.run(world.cluster.timing().request());
+      var revocation = world.revoke("h1", 1);
+      world.run(ofSeconds(5));
+      world.cluster.pools().getFirst().heal();
+      world.run(ofSeconds(5));
+      assertThat(one.landed).as("the failed write").isGreaterThan(one.acknowledged);
+      assertThat(revocation).isCompletedWithValue(Revocation.COMPLETE);
+    });
+  }
+
+  @Test
+  void theNextClientWaitsForAFailedWriteThatItsServerStillHolds() {
+    run(world -> {
+      SimulatedClient one = world.awaitWrite(world.attachExclusively("h1", 0));
+      stallTheLastCopy(world, one);
+      one.end(true);
+      world.run(world.cluster.timing().request());
+      SimulatedClient two = pinned(world.attachExclusively("h2", 1));
+      world.run(ofSeconds(5));
+      world.cluster.pools().getFirst().heal();
+      world.awaitWrite(two);
+      assertThat(one.landed).as("the failed write").isGreaterThan(one.acknowledged);
+    });
+  }
+
+  @Test
+  void aReservedVolumeThatRunsNowhereIsNotDeleted() {
+    run(world -> {
+      world.awaitWrite(world.attachExclusively("h1", 0)).end(false);
+      world.run(ofSeconds(1));
+      for (SimulatedNodeProcess process : world.cluster.nodes()) {
+        var stopped =
+            world.cluster.submit(
+                process,
+                node -> {
+                  node.stopByOperator(world.volume);
+                  return true;
+                });
+        world.await("the volume stops", stopped::isDone);
+        assertThat(stopped).isCompletedWithValue(true);
+      }
+      world.cluster.assertDeletionIsRefused(world.volume);
+    });
+  }
+
   private static void survivesRandomEvents(SharingSimulation world) {
     for (int i = 0; i < 40; i++) {
       world.injectRandomEvent();
       world.run(world.below(ofSeconds(world.random.nextBoolean() ? 1 : 30)));
     }
-    world.run(ofMinutes(2));
-    world.clients.forEach(client -> client.end(false));
-    world.awaitWrite(world.share("h0", 0, IO_TIMEOUT), ofMinutes(3));
-    var _ = sharer(world, "h1", 1);
+    world.awaitService();
+    world.detach();
+    world.cluster.verifyAndDelete(world.volume);
   }
 
   @Tag("slow")

@@ -2,10 +2,11 @@ package io.mirrorctl.node.daemon.sharing;
 
 import io.mirrorctl.core.env.Loop;
 import io.mirrorctl.dlm.simulation.SimulatedNode;
+import io.mirrorctl.nbd.DiskClientIdentity;
 import io.mirrorctl.nbd.ExclusiveClientAttachLock;
 import io.mirrorctl.nbd.ExclusiveClientAttachLock.Client;
 import io.mirrorctl.nbd.SharedAccess;
-import io.mirrorctl.node.daemon.sharing.SimulatedSharingNode.Session;
+import io.mirrorctl.nbd.server.SimulatedSession;
 import java.time.Duration;
 import java.util.Optional;
 
@@ -28,6 +29,10 @@ final class SimulatedClient {
   /** The number of the last write that has reached the disks. */
   long landed;
 
+  /** The time at which the last acknowledged write was sent. */
+  Duration lastContact = Duration.ZERO;
+
+  boolean hasDetached;
   boolean wasAdmitted;
   boolean isRefused;
 
@@ -42,8 +47,9 @@ final class SimulatedClient {
 
   private final SharingSimulation world;
   private final Loop loop;
+  private long connections;
   private boolean ended;
-  private Session session;
+  private SimulatedSession session;
   private Loop.Timer timer = () -> {};
 
   SimulatedClient(
@@ -62,35 +68,36 @@ final class SimulatedClient {
     return ended || process.isKilled();
   }
 
-  /** Returns whether the host would respond to a probe of a connection. */
-  boolean uses(Session one) {
-    return one.equals(session) && !process.isKilled();
-  }
-
   private void connect() {
-    Session opened = world.nodes.get(nextNode).new Session(this);
+    long number = ++connections;
+    var opened =
+        new SimulatedSession(
+            world.node(nextNode),
+            new DiskClientIdentity.Attached(identity.id(), wasAdmitted, identity.name(), access),
+            number,
+            () -> session != null && number == connections && !process.isKilled(),
+            () -> {});
     if (roams) {
-      nextNode = (nextNode + 1) % world.nodes.size();
+      nextNode = (nextNode + 1) % SharingSimulation.NODES;
     }
     session = opened;
-    boolean reconnecting = wasAdmitted;
-    timer = loop.after(opened.node().process.isRunning() ? TIMEOUT : PAUSE, this::reconnect);
+    timer = loop.after(opened.node().process().isRunning() ? TIMEOUT : PAUSE, this::reconnect);
     request(
         opened,
         () -> {
-          Optional<String> refusal = opened.node().admit(opened, reconnecting);
+          Optional<String> refusal = opened.open(world.volume, world.array);
           if (refusal.isEmpty()) {
-            world.onAdmitted(opened.node(), this);
+            world.onAdmitted(opened, this);
           }
           respond(opened, () -> onAnswer(refusal));
         });
   }
 
-  private void request(Session on, Runnable task) {
-    on.node().env.io().execute(task);
+  private void request(SimulatedSession on, Runnable task) {
+    on.node().env().io().execute(task);
   }
 
-  private void respond(Session on, Runnable task) {
+  private void respond(SimulatedSession on, Runnable task) {
     loop.execute(() -> {
       if (on.equals(session)) {
         timer.cancel();
@@ -102,7 +109,7 @@ final class SimulatedClient {
   private void onAnswer(Optional<String> refusal) {
     if (refusal.isEmpty()) {
       wasAdmitted = true;
-      write();
+      write(true);
     } else if (refusal.get().contains(ExclusiveClientAttachLock.PERMANENT_REFUSAL)) {
       isRefused = true;
       end(false);
@@ -111,23 +118,31 @@ final class SimulatedClient {
     }
   }
 
-  private void write() {
-    Session on = session;
+  private void write(boolean isFirst) {
+    SimulatedSession on = session;
     long number = acknowledged + 1;
+    Duration sent = world.simulation.time();
     Runnable next =
         () -> {
           acknowledged = number;
-          timer = loop.after(PAUSE, this::write);
+          lastContact = sent;
+          timer = loop.after(PAUSE, () -> write(false));
         };
     timer = loop.after(TIMEOUT, this::reconnect);
-    request(on, () -> on.onWrite(number, () -> respond(on, next)));
+    request(
+        on,
+        () -> {
+          if (world.write(on, this, number, isFirst)) {
+            respond(on, next);
+          }
+        });
   }
 
   private void ping() {
-    Session on = session;
+    SimulatedSession on = session;
     if (access.isPresent() && !ended) {
       if (on != null) {
-        request(on, on::onPing);
+        request(on, on::ping);
       }
       var _ = loop.after(access.get().pingInterval(), this::ping);
     }
@@ -147,15 +162,16 @@ final class SimulatedClient {
 
   private void disconnect(boolean detached) {
     timer.cancel();
-    Session old = session;
+    SimulatedSession old = session;
     if (old != null) {
       session = null;
-      request(old, () -> old.onDisconnect(detached));
+      request(old, () -> old.close(detached));
     }
   }
 
   void end(boolean detached) {
     ended = true;
+    hasDetached |= detached;
     disconnect(detached);
   }
 
