@@ -10,6 +10,7 @@ import io.mirrorctl.core.format.BitmapGeometry;
 import io.mirrorctl.core.format.OwnershipRecord;
 import io.mirrorctl.core.format.RedoArea;
 import io.mirrorctl.core.format.Superblock;
+import io.mirrorctl.core.readd.FailureRecording;
 import java.io.IOException;
 import java.time.Duration;
 import java.util.BitSet;
@@ -19,6 +20,7 @@ import java.util.Optional;
 import java.util.OptionalLong;
 import java.util.Set;
 import java.util.UUID;
+import java.util.function.Function;
 import java.util.function.Supplier;
 
 /**
@@ -123,6 +125,14 @@ public interface ClusterPort {
    * @throws ArrayException if the cluster knows that none of the disks is current
    */
   default void refuseStale(AvailableDisks disks) throws IOException {}
+
+  /**
+   * Returns how the array records the causes of failures, if it does. A writable array calls this
+   * method once, before it writes to a disk.
+   */
+  default Optional<FailureRecording> failureRecording(UUID array) {
+    return Optional.empty();
+  }
 
   /** Records the array's members in the cluster just before this node starts the array. */
   default void recordStart(InSyncMembers members) throws IOException {}
@@ -329,6 +339,12 @@ public interface ClusterPort {
 
     /** Returns the numbers of the failed members that the change excludes. */
     Set<Integer> failing();
+
+    /**
+     * Stores why the given members are {@link #failing}. Call this method before other nodes learn
+     * of the failures, because those nodes complete the change if this node dies.
+     */
+    void recordCauses(Set<Integer> numbers);
 
     /**
      * Returns the numbers of the suspect members, which failed on this node but might still work on
@@ -555,11 +571,12 @@ public interface ClusterPort {
 
   /** Returns the port for an array that is not shared with other nodes. */
   static ClusterPort singleNode() {
-    return singleNode(CurrentDiskRecord.NONE);
+    return singleNode(CurrentDiskRecord.NONE, _ -> Optional.empty());
   }
 
-  /** Returns the port for an unshared array whose node records the current disks. */
-  static ClusterPort singleNode(CurrentDiskRecord record) {
-    return new SingleNodeCoordinator(record);
+  /** Returns the port for an unshared array whose node records the current and the failed disks. */
+  static ClusterPort singleNode(
+      CurrentDiskRecord record, Function<UUID, Optional<FailureRecording>> failures) {
+    return new SingleNodeCoordinator(record, failures);
   }
 }

@@ -14,6 +14,7 @@ import io.mirrorctl.core.array.internal.lifecycle.ArrayLifecycle;
 import io.mirrorctl.core.array.internal.lifecycle.ArrayShutdownMetadataWriter;
 import io.mirrorctl.core.array.internal.lifecycle.LifecycleLayer;
 import io.mirrorctl.core.array.internal.management.AutomaticReAdd;
+import io.mirrorctl.core.array.internal.management.DiskFailureRecordUpdater;
 import io.mirrorctl.core.array.internal.management.ManagementLayer;
 import io.mirrorctl.core.array.internal.management.PendingMemberChange;
 import io.mirrorctl.core.array.internal.member.AbandonableDevice;
@@ -73,6 +74,7 @@ public final class MirrorArray implements Closeable {
   private final ArrayNote note;
   private final ArrayShutdownMetadataWriter shutdownWriter;
   private final ArrayLifecycle lifecycle;
+  private final DiskFailureRecordUpdater recordUpdater;
   private final ArrayControl control;
   private final FacadeLayer facade;
 
@@ -110,6 +112,7 @@ public final class MirrorArray implements Closeable {
     var management =
         ManagementLayer.create(
             context, member, membership, io, metadata, assembly.plan(), checksums, atomic.redo());
+    recordUpdater = management.recordUpdater();
     note = createNote();
     var lifecycleLayer =
         LifecycleLayer.create(
@@ -226,6 +229,13 @@ public final class MirrorArray implements Closeable {
       metadata.identityMonitor().add(leg.member());
     }
     assembly.loadBits(metadata.bitmap());
+    if (!isReadOnly()) {
+      context
+          .cluster()
+          .failureRecording(context.uuid())
+          .ifPresent(recording ->
+              recordUpdater.prepareStart(recording, context.env().wallClock().instant()));
+    }
     lifecycle.start(assembly);
     watchDiskServers();
   }

@@ -1,18 +1,30 @@
 package io.mirrorctl.core.array;
 
 import io.mirrorctl.core.format.Superblock;
+import io.mirrorctl.core.readd.FailureRecording;
 import java.io.IOException;
 import java.util.List;
+import java.util.Optional;
 import java.util.Set;
+import java.util.UUID;
+import java.util.function.Function;
 
 /**
  * The {@link ClusterPort} of a standalone node, which has no other nodes to consult or wait for.
  */
 final class SingleNodeCoordinator implements ClusterPort {
   private final CurrentDiskRecord record;
+  private final Function<UUID, Optional<FailureRecording>> failures;
 
-  SingleNodeCoordinator(CurrentDiskRecord record) {
+  SingleNodeCoordinator(
+      CurrentDiskRecord record, Function<UUID, Optional<FailureRecording>> failures) {
     this.record = record;
+    this.failures = failures;
+  }
+
+  @Override
+  public Optional<FailureRecording> failureRecording(UUID array) {
+    return failures.apply(array);
   }
 
   @Override

@@ -69,6 +69,11 @@ public record DiskFailureHistory(
         : cause() == DiskFailureCause.REPLACED && baseline.isPresent();
   }
 
+  /** Returns whether the disk is a spare whose future does not depend on the members. */
+  public boolean isIndependentSpare() {
+    return spare && (mayBecomeSpare() || isDismissedSpare());
+  }
+
   /** Returns whether the disk is a spare that an operator has failed or removed. */
   public boolean isDismissedSpare() {
     return spare && (cause() == DiskFailureCause.OPERATOR || cause() == DiskFailureCause.REMOVED);

@@ -60,7 +60,7 @@ public record DiskFailureRecord(
   public DiskId diskWithNumber(int number) {
     return disks.stream()
         .filter(entry -> entry.disk().number() == number)
-        .max(Comparator.comparingLong(entry -> entry.failure().after()))
+        .max(Comparator.comparingLong(entry -> entry.failure().before()))
         .map(DiskFailureHistory::disk)
         .orElse(DiskId.unidentified(number));
   }
@@ -79,6 +79,44 @@ public record DiskFailureRecord(
    */
   public DiskFailureRecord withDiskInUse(DiskId disk, long events) {
     return with(entryOf(disk, events).withDiskInUse(disk, events));
+  }
+
+  /**
+   * Records the identity of a disk that has a role or is about to get one, unless the disk is
+   * known. The entry replaces the one that an interrupted addition has left for the same number.
+   */
+  public DiskFailureRecord withMember(DiskId disk, long events) {
+    return find(disk.uuid()).isPresent()
+        ? this
+        : without(entry ->
+                entry.disk().number() == disk.number()
+                    && entry.cause() == DiskFailureCause.NONE
+                    && !entry.spare())
+            .withDiskInUse(disk, events);
+  }
+
+  /** Returns whether a device number belongs to a spare or to a failed disk that may return. */
+  public boolean isReserved(int number) {
+    return disks.stream()
+        .filter(
+            entry -> entry.disk().number() == number && entry.cause() != DiskFailureCause.REMOVED)
+        .anyMatch(entry -> entry.spare() || entry.cause() != DiskFailureCause.NONE);
+  }
+
+  /**
+   * Records that each failed member may hold the only readable copy of some data. An entry keeps a
+   * cause that takes precedence.
+   */
+  public DiskFailureRecord withSourceErrors() {
+    DiskFailureRecord record = this;
+    for (DiskFailureHistory entry : disks) {
+      if (entry.cause() != DiskFailureCause.NONE && !entry.isIndependentSpare()) {
+        record =
+            record.with(
+                entry.withCause(DiskFailureCause.SOURCE_ERRORS).withBaseline(Optional.empty()));
+      }
+    }
+    return record;
   }
 
   /** Records whether a disk that is in use is a spare. */

@@ -11,6 +11,8 @@ import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.Loop;
 import io.mirrorctl.core.format.ArrayOwnerIdentity;
+import io.mirrorctl.core.readd.DiskId;
+import io.mirrorctl.core.readd.FailureRecording;
 import io.mirrorctl.dlm.lock.Lockspace;
 import io.mirrorctl.dlm.lock.SlotState;
 import io.mirrorctl.dlm.lock.Standing;
@@ -42,6 +44,7 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionStage;
 import java.util.concurrent.CopyOnWriteArraySet;
 import java.util.function.Function;
+import java.util.function.Predicate;
 import java.util.function.Supplier;
 
 /**
@@ -147,14 +150,17 @@ public final class ClusterNode implements AutoCloseable {
    *     DegradedStartSafetyCheck} passes. The check is needed when the degraded start is automatic
    *     rather than requested by an operator
    * @param checksumSupport which checksums the cluster supports
+   * @param isWanted implements {@link FailureRecording#isWanted}; if it is empty, the start does
+   *     not record the causes of failures
    */
   public record StartOptions(
       LocalInSyncRecordStore localRecordStore,
       boolean needsSafetyCheck,
-      ChecksumSupport checksumSupport) {
+      ChecksumSupport checksumSupport,
+      Optional<Predicate<DiskId>> isWanted) {
     /** Creates the options for a cluster without earlier releases. */
     public StartOptions(LocalInSyncRecordStore localRecordStore, boolean needsSafetyCheck) {
-      this(localRecordStore, needsSafetyCheck, ChecksumSupport.FULL);
+      this(localRecordStore, needsSafetyCheck, ChecksumSupport.FULL, Optional.empty());
     }
   }
 

@@ -19,6 +19,7 @@ import io.mirrorctl.core.env.BackgroundTasks;
 import io.mirrorctl.core.env.Timeouts;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.format.MemberMetadata;
+import io.mirrorctl.core.readd.FailureRecording;
 import io.mirrorctl.core.resync.SyncThread;
 import io.mirrorctl.dlm.lock.JoinOutcome;
 import io.mirrorctl.dlm.lock.Lockspace;
@@ -366,6 +367,7 @@ final class ClusteredArrayJoiner {
             lockspace, slots, token, changes, messageHandler, fencer, checksums, node.env());
     var handover =
         new StrandedNodeHandover(node, uuid, lockspace, slots, messageHandler, pathCheck);
+    var failureStore = new ClusterDiskFailureStore(node.lockspaceContext(), uuid);
     var port =
         new DlmClusterCoordinator(
             lockspace,
@@ -375,6 +377,7 @@ final class ClusteredArrayJoiner {
             takeover::runPending,
             changes,
             inSyncStore,
+            startOptions.isWanted().map(isWanted -> new FailureRecording(failureStore, isWanted)),
             pathCheck,
             diagnoser,
             new LostConnectionHandler(
@@ -438,7 +441,7 @@ final class ClusteredArrayJoiner {
                   newDiskGuard,
                   fencer,
                   node.lockspaceContext(),
-                  new ClusterDiskFailureStore(node.lockspaceContext(), uuid),
+                  failureStore,
                   rangeBytes.map(bytes ->
                       new ClusterRangeLockManager(
                           lockspace,

@@ -14,6 +14,7 @@ import io.mirrorctl.core.array.LateWriteImpact;
 import io.mirrorctl.core.array.SnapshotHold.Obstacle;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.format.OwnershipRecord;
+import io.mirrorctl.core.readd.FailureRecording;
 import io.mirrorctl.dlm.lock.Lockspace;
 import java.io.IOException;
 import java.time.Duration;
@@ -42,6 +43,7 @@ final class DlmClusterCoordinator implements ClusterPort {
   private final ClusterRedoAreaCoordinator redo;
   private final MemberChangeCoordinator changes;
   private final InSyncDiskRecordStore inSyncStore;
+  private final Optional<FailureRecording> failureRecording;
   private final DiskPathFailureCheck pathCheck;
   private final DiskPathFailureDiagnoser diagnoser;
   private final LostConnectionHandler lostConnections;
@@ -67,6 +69,7 @@ final class DlmClusterCoordinator implements ClusterPort {
       Runnable takeover,
       MemberChangeCoordinator changes,
       InSyncDiskRecordStore inSyncStore,
+      Optional<FailureRecording> failureRecording,
       DiskPathFailureCheck pathCheck,
       DiskPathFailureDiagnoser diagnoser,
       LostConnectionHandler lostConnections,
@@ -82,6 +85,7 @@ final class DlmClusterCoordinator implements ClusterPort {
     this.redo = new ClusterRedoAreaCoordinator(lockspace, pendingTakeovers, takeover);
     this.changes = changes;
     this.inSyncStore = inSyncStore;
+    this.failureRecording = failureRecording;
     this.pathCheck = pathCheck;
     this.diagnoser = diagnoser;
     this.lostConnections = lostConnections;
@@ -155,6 +159,11 @@ final class DlmClusterCoordinator implements ClusterPort {
   @Override
   public void refuseStale(AvailableDisks disks) throws IOException {
     inSyncStore.refuseStale(disks);
+  }
+
+  @Override
+  public Optional<FailureRecording> failureRecording(UUID array) {
+    return failureRecording;
   }
 
   @Override

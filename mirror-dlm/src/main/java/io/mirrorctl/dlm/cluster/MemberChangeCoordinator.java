@@ -230,10 +230,7 @@ final class MemberChangeCoordinator {
     }
     boolean applied = false;
     try {
-      pausePeers(
-          held,
-          () -> hold(Change.OTHER, change.events(), change.failing()),
-          report -> applyReport(change, report));
+      pausePeers(held, () -> prepareHold(change), report -> applyReport(change, report));
       Committed done = withTimeout("a change of the members", change::commit);
       held.finish(new Resume(publish(held, done, change::conclude)));
       applied = true;
@@ -244,6 +241,12 @@ final class MemberChangeCoordinator {
       }
       change.resume();
     }
+  }
+
+  private static Hold prepareHold(SetChange change) {
+    Set<Integer> failing = change.failing();
+    change.recordCauses(failing);
+    return hold(Change.OTHER, change.events(), failing);
   }
 
   private static Hold hold(Change other, long events, Set<Integer> failing) {

@@ -4,6 +4,8 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import io.mirrorctl.core.SuppressLogging;
+import io.mirrorctl.core.array.ArrayWait;
+import io.mirrorctl.core.array.MirrorArray;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.readd.DiskFailureCause;
@@ -21,6 +23,7 @@ import java.util.Comparator;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.function.BooleanSupplier;
+import java.util.function.Predicate;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
@@ -177,6 +180,69 @@ class AutomaticReAddTest {
     world.hosts().forEach(host -> host.connectivity().restore(disk));
     awaitReturn();
     world.recoverAndVerify();
+  }
+
+  @Test
+  void theCauseSurvivesADeathOfAllNodesDuringADegradedStart() {
+    world.hosts().forEach(SimulatedHost::kill);
+    world.hosts().forEach(host -> host.connectivity().cut(disk));
+    world.hosts().forEach(SimulatedHost::restart);
+    await("the superblock drops the disk", () -> !world.bitmapChecker().isInUse(disk));
+    world.hosts().forEach(host -> host.connectivity().restore(disk));
+    restartAll(false);
+    awaitReturn();
+  }
+
+  /** Makes the first node fail the disk while no other node accesses it. */
+  private void failOnFirstNode(SimFault fault) {
+    world.stopClients();
+    simulation.run(Duration.ofSeconds(1));
+    disk.inject(fault);
+    ClusterArray array = first.array().orElseThrow();
+    var _ =
+        first
+            .incarnation()
+            .orElseThrow()
+            .submit(() -> {
+              array.device().read(0, ByteBuffer.allocate(SimulatedCluster.ARRAY_SECTORS * 512));
+              return null;
+            });
+    awaitOn(last, peer -> peer.waits().stream().anyMatch(ArrayWait.Unrecorded.class::isInstance));
+  }
+
+  /** Polls on a thread of the node, because the test's own thread must not wait for a lock. */
+  private void awaitOn(SimulatedHost host, Predicate<MirrorArray> condition) {
+    run(
+        host,
+        array -> {
+          while (!condition.test(array.array())) {
+            try {
+              host.env().sleep(Duration.ofNanos(100_000));
+            } catch (InterruptedException e) {
+              throw new AssertionError(e);
+            }
+          }
+        });
+  }
+
+  private void killFirstNodeAndAwaitReturn() {
+    first.kill();
+    disk.heal();
+    await("the disk is failed", () -> !world.bitmapChecker().isInUse(disk));
+    await("the disk is re-added", () -> world.bitmapChecker().isInSync(disk));
+  }
+
+  @Test
+  void theCauseSurvivesTheDeathOfTheNodeThatAnnouncedTheFailure() {
+    failOnFirstNode(SimFault.reads(DATA, IoFailure.GONE));
+    killFirstNodeAndAwaitReturn();
+  }
+
+  @Test
+  void theCauseOfACacheLossSurvivesADeathAfterTheSuperblockWrites() {
+    failOnFirstNode(SimFault.reads(DATA, IoFailure.VOLATILE_LOSS).once());
+    awaitOn(first, array -> array.status().degraded());
+    killFirstNodeAndAwaitReturn();
   }
 
   @Test

@@ -30,6 +30,24 @@ final class PlantedReAddBugs {
               "(forced && entry.cause().isTransient())",
               "entry.cause().isTransient()"),
           bug(
+              "readd-announced",
+              "a failure is announced before its cause is stored",
+              "dlm/cluster/MemberChangeCoordinator",
+              "change.recordCauses(failing);",
+              ""),
+          bug(
+              "readd-recovered",
+              "the recovery of a change ignores the stored cause",
+              "core/array/internal/membership/DiskFailureRecorder",
+              "member.recordFailureCause(entry.cause())",
+              "{}"),
+          bug(
+              "readd-start",
+              "the first node stores no absence before its first superblock write",
+              "core/array/internal/management/DiskFailureRecordUpdater",
+              "if (firstNode) {",
+              "if (false) {"),
+          bug(
               "readd-fail",
               "fail does not cancel the re-add of a faulty disk",
               "core/array/Members",
@@ -80,9 +98,9 @@ final class PlantedReAddBugs {
           bug(
               "readd-source",
               "the old copy is overwritten from a disk with read errors",
-              "core/array/internal/management/DiskFailureRecordUpdater",
-              "return set.inSync().size() == 1",
-              "return false"),
+              "core/readd/DiskFailureRecord",
+              ".withCause(DiskFailureCause.SOURCE_ERRORS)",
+              ""),
           bug(
               "readd-full",
               "a full disk is re-added without a trial write",
@@ -109,6 +127,18 @@ final class PlantedReAddBugs {
           new DirectedCheck(
               "readd-forgotten",
               "dlm.simulation.AutomaticReAddTest#theCauseSurvivesARestartOfAllNodesWithoutTheDisk",
+              "the disk is re-added"),
+          new DirectedCheck(
+              "readd-announced",
+              "dlm.simulation.AutomaticReAddTest#theCauseSurvivesTheDeathOfTheNodeThatAnnouncedTheFailure",
+              "the disk is re-added"),
+          new DirectedCheck(
+              "readd-recovered",
+              "dlm.simulation.AutomaticReAddTest#theCauseOfACacheLossSurvivesADeathAfterTheSuperblockWrites",
+              "the disk is re-added"),
+          new DirectedCheck(
+              "readd-start",
+              "dlm.simulation.AutomaticReAddTest#theCauseSurvivesADeathOfAllNodesDuringADegradedStart",
               "the disk is re-added"),
           new DirectedCheck(
               "readd-fail",

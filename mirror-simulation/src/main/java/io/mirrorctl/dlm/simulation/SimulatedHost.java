@@ -1,6 +1,7 @@
 package io.mirrorctl.dlm.simulation;
 
 import io.mirrorctl.core.array.ArrayOptions;
+import io.mirrorctl.core.array.ChecksumSupport;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Env;
@@ -504,21 +505,25 @@ final class SimulatedHost {
           cluster.profile().coherence(),
           this::find,
           new ClusterNode.StartOptions(
-              inSyncRecords, permission.degraded() == StartPermission.Degraded.IF_PROVEN));
+              inSyncRecords,
+              permission.degraded() == StartPermission.Degraded.IF_PROVEN,
+              ChecksumSupport.FULL,
+              reAddsAutomatically() ? Optional.of(_ -> true) : Optional.empty()));
+    }
+
+    private boolean reAddsAutomatically() {
+      return cluster.profile().reAddsAutomatically() && !earlierRelease;
     }
 
     /** Makes an assembled array available to the simulated clients. */
     void serve(ClusterArray assembled, UUID uuid) {
       cluster.trace().log("%s has the array in use, slot %d", SimulatedHost.this, assembled.slot());
       cluster.checksums().ifPresent(check -> check.watch(SimulatedHost.this, assembled));
-      if (cluster.profile().reAddsAutomatically() && !earlierRelease) {
+      if (reAddsAutomatically()) {
         assembled
             .array()
             .reAdd()
-            .start(
-                assembled.failureStore(),
-                new SimulatedDiskLocator(cluster.disks(), this, assembled),
-                true);
+            .start(new SimulatedDiskLocator(cluster.disks(), this, assembled), true);
       }
       unprovableDisks.forgetInSync();
       assembled.setClients(new ReportedClients());

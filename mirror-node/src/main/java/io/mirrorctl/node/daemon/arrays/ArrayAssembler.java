@@ -17,6 +17,8 @@ import io.mirrorctl.core.block.DeviceAccess;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.format.Superblock;
+import io.mirrorctl.core.readd.DiskId;
+import io.mirrorctl.core.readd.FailureRecording;
 import io.mirrorctl.dlm.cluster.ClusterNode;
 import io.mirrorctl.dlm.cluster.WriteCoherenceMode;
 import io.mirrorctl.nbd.NodeIdentity;
@@ -41,6 +43,7 @@ import java.util.Set;
 import java.util.UUID;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ConcurrentMap;
+import java.util.function.Predicate;
 import java.util.function.Supplier;
 
 /**
@@ -96,19 +99,22 @@ public final class ArrayAssembler {
   /**
    * Assembles an array.
    *
+   * @param isWanted see {@link FailureRecording#isWanted}
    * @param notices receives notices for the operator about disks that could not be opened
    */
   Mirror start(
       NodeRequest.Assemble request,
       DegradedStartMode mode,
       CurrentDiskRecord currentDisks,
+      LocalFailureRecords failureRecords,
+      Predicate<DiskId> isWanted,
       List<AssemblyNotice> notices)
       throws IOException {
     try {
       if (membership.isPresent()) {
         SharedArrayProperties properties = readProperties(request);
         if (properties.kind() == BitmapKind.CLUSTERED) {
-          return assembleClustered(request, mode, notices, properties, membership.get());
+          return assembleClustered(request, mode, isWanted, notices, properties, membership.get());
         }
       }
       if (request.coherent()) {
@@ -125,6 +131,7 @@ public final class ArrayAssembler {
           open(request, disk -> metered(disks.open(disk, access)), notices),
           options(request).claimedBy(node),
           request.readOnly() ? CurrentDiskRecord.NONE : currentDisks,
+          uuid -> Optional.of(new FailureRecording(failureRecords.open(uuid), isWanted)),
           env);
     } catch (ArrayException e) {
       throw e.after(AssemblyNotice.exclusionReasons(notices)).about(request.array());
@@ -186,6 +193,7 @@ public final class ArrayAssembler {
   private Mirror assembleClustered(
       NodeRequest.Assemble request,
       DegradedStartMode mode,
+      Predicate<DiskId> isWanted,
       List<AssemblyNotice> notices,
       SharedArrayProperties properties,
       ClusterMembership cluster)
@@ -214,7 +222,8 @@ public final class ArrayAssembler {
         new ClusterNode.StartOptions(
             degradedStartPolicy.inSyncRecords(),
             mode == DegradedStartMode.PROVEN_DEGRADED,
-            checksumSupport));
+            checksumSupport,
+            Optional.of(isWanted)));
   }
 
   /** Returns an opener that accepts only disks on which all nodes see the same data. */

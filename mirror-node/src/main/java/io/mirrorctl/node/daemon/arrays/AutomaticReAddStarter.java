@@ -3,7 +3,6 @@ package io.mirrorctl.node.daemon.arrays;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceAccess;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.core.readd.DiskFailureRecordStore;
 import io.mirrorctl.core.readd.DiskId;
 import io.mirrorctl.core.readd.DiskLocator;
 import io.mirrorctl.dlm.cluster.ClusterArray;
@@ -28,7 +27,7 @@ import java.util.stream.Stream;
 
 /**
  * The component that starts the automatic re-add of failed members for each array of a node. It
- * gives the re-add task access to the node's disks and failure records.
+ * gives the re-add task access to the node's disks.
  */
 public final class AutomaticReAddStarter {
   /**
@@ -42,7 +41,6 @@ public final class AutomaticReAddStarter {
   private final DiskOpener disks;
   private final MemberDiskScanner scanner;
   private final Env env;
-  private final Map<UUID, DiskFailureRecordStore> memoryStores = new ConcurrentHashMap<>();
 
   public AutomaticReAddStarter(
       NodeConfig config,
@@ -60,34 +58,13 @@ public final class AutomaticReAddStarter {
   /** Starts the automatic re-add for an array that has just been assembled. */
   public void startFor(RunningArray array) {
     if (!array.mirror().isReadOnly()) {
-      DiskFailureRecordStore store =
-          array.shared().map(ClusterArray::failureStore).orElseGet(() -> localStore(array.uuid()));
-      array.mirror().reAdd().start(store, new Locator(array), config.autoReAdd());
+      array.mirror().reAdd().start(new Locator(array), config.autoReAdd());
     }
   }
 
   /** Deletes this node's failure record of an array that no longer exists. */
   public void erase(UUID array) throws IOException {
-    memoryStores.remove(array);
-    Optional<Path> file = failureFile(array);
-    if (file.isPresent()) {
-      Files.deleteIfExists(file.get());
-    }
-  }
-
-  private Optional<Path> failureFile(UUID array) {
-    return config
-        .scan()
-        .last()
-        .map(last ->
-            last.resolveSibling(last.getFileName() + ".failures").resolve(array.toString()));
-  }
-
-  private DiskFailureRecordStore localStore(UUID array) {
-    Optional<Path> file = failureFile(array);
-    return file.isPresent()
-        ? new DiskFailureFileStore(file)
-        : memoryStores.computeIfAbsent(array, _ -> new DiskFailureFileStore(file));
+    arrays.failureRecords().erase(array);
   }
 
   private final class Locator implements DiskLocator {

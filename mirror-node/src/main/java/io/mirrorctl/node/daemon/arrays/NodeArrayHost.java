@@ -7,6 +7,8 @@ import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.internal.assembly.AssemblyNotice;
 import io.mirrorctl.core.env.BackgroundTasks;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.readd.DiskId;
+import io.mirrorctl.core.readd.FailureRecording;
 import io.mirrorctl.dlm.cluster.CoherenceRequiredException;
 import io.mirrorctl.dlm.cluster.DiskPathLossReason;
 import io.mirrorctl.dlm.lock.SlotState;
@@ -58,6 +60,7 @@ final class NodeArrayHost implements ArrayHost<RunningArray> {
   private final ArrayAssembler assembler;
   private final DiskCatalog catalog;
   private final CurrentDiskRecordStore currentDisks;
+  private final LocalFailureRecords failureRecords;
   private final RestartStateRecorder restartState;
   private final EventFeed events;
   private final Env env;
@@ -88,6 +91,7 @@ final class NodeArrayHost implements ArrayHost<RunningArray> {
     this.assembler = assembler;
     this.catalog = catalog;
     this.currentDisks = new CurrentDiskRecordStore(catalog.lastKnownDisks());
+    this.failureRecords = new LocalFailureRecords(catalog.lastKnownDisks());
     this.restartState = restartState;
     this.pathLossListener = pathLossListener;
     this.events = events;
@@ -116,6 +120,10 @@ final class NodeArrayHost implements ArrayHost<RunningArray> {
 
   void setVolumes(VolumeDisks value) {
     volumes = value;
+  }
+
+  LocalFailureRecords failureRecords() {
+    return failureRecords;
   }
 
   VolumeDisks volumes() {
@@ -247,6 +255,8 @@ final class NodeArrayHost implements ArrayHost<RunningArray> {
               selection.request(),
               needsProof ? DegradedStartMode.PROVEN_DEGRADED : DegradedStartMode.AS_REQUESTED,
               currentDisks.forAssembly(requirement(array, permission)),
+              failureRecords,
+              disk -> isWanted(disk, array, needsProof),
               notices);
       try {
         var started =
@@ -265,6 +275,14 @@ final class NodeArrayHost implements ArrayHost<RunningArray> {
     } finally {
       locks.forEach(ReentrantLock::unlock);
     }
+  }
+
+  /** Implements {@link FailureRecording#isWanted}. A search by UUID leaves no member out. */
+  private static boolean isWanted(DiskId missing, DesiredArray array, boolean automatic) {
+    return array.uuid().isPresent()
+        || (missing.isIdentified()
+            ? DiskSearchPatterns.isAmong(missing.name(), array.disks())
+            : automatic);
   }
 
   private static Requirement requirement(DesiredArray array, StartPermission permission) {

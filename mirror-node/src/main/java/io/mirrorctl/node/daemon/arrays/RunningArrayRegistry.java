@@ -79,6 +79,10 @@ public final class RunningArrayRegistry implements ClusterMembership.MembershipL
     host.setVolumes(volumes);
   }
 
+  LocalFailureRecords failureRecords() {
+    return host.failureRecords();
+  }
+
   VolumeDisks volumes() {
     return host.volumes();
   }

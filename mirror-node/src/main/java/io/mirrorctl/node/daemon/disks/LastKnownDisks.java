@@ -128,7 +128,7 @@ public final class LastKnownDisks {
     }
   }
 
-  Optional<Path> path() {
+  public Optional<Path> path() {
     return file.map(StateFile::path);
   }
 

@@ -8,6 +8,8 @@ import io.mirrorctl.core.array.ChecksumSupport;
 import io.mirrorctl.core.array.NewFiles;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapKind;
+import io.mirrorctl.core.readd.DiskFailureCause;
+import io.mirrorctl.core.readd.DiskFailureHistory;
 import io.mirrorctl.nbd.NbdClientTls;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.node.daemon.NodeRequest;
@@ -17,6 +19,7 @@ import io.mirrorctl.node.daemon.disks.DiskOpener;
 import io.mirrorctl.node.daemon.disks.LastKnownDisks;
 import io.mirrorctl.node.daemon.disks.MemberDiskScanner;
 import io.mirrorctl.node.daemon.events.EventFeed;
+import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.List;
@@ -25,6 +28,8 @@ import java.util.UUID;
 import java.util.function.BooleanSupplier;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
 
 class RunningArrayRegistryTest {
   @TempDir private Path directory;
@@ -78,6 +83,33 @@ class RunningArrayRegistryTest {
         new RestartStateRecorder(catalog, events, env),
         events,
         env);
+  }
+
+  @ParameterizedTest
+  @CsvSource({"false, false, UNKNOWN", "true, false, UNREACHABLE", "false, true, UNREACHABLE"})
+  void aStartStoresATransientCauseOnlyForADiskThatItWouldHaveUsed(
+      boolean listed, boolean byUuid, DiskFailureCause cause) throws Exception {
+    List<Path> disks = List.of(directory.resolve("a"), directory.resolve("b"));
+    new NewFiles(disks, 8 << 20, 0).make("vol", BitmapKind.INTERNAL, "", 0, Env.system());
+    List<String> names = disks.stream().map(Path::toString).toList();
+    RunningArrayRegistry arrays = arrays();
+    try {
+      UUID uuid = arrays.assemble(NodeRequest.Assemble.of("vol", names), Optional.empty()).uuid();
+      arrays.stop("vol");
+      Files.delete(disks.getLast());
+
+      var _ =
+          arrays.assemble(
+              NodeRequest.Assemble.of("vol", listed ? names : names.subList(0, 1)).withRun(true),
+              byUuid ? Optional.of(uuid) : Optional.empty());
+
+      assertThat(arrays.failureRecords().open(uuid).update(record -> record).disks())
+          .filteredOn(entry -> entry.disk().name().equals(names.getLast()))
+          .extracting(DiskFailureHistory::cause)
+          .containsExactly(cause);
+    } finally {
+      arrays.shutDown();
+    }
   }
 
   @Test

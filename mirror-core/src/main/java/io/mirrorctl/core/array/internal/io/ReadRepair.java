@@ -220,6 +220,27 @@ public final class ReadRepair {
       writes.failMember(failure);
       members.awaitFailuresRecorded();
     }
+    if (!errors.counted.isEmpty()) {
+      protectFailedDisks(errors.counted);
+    }
+  }
+
+  /**
+   * Keeps the failed disks from being overwritten automatically if the last in-sync member is among
+   * the unreadable ones. The record is stored before the read continues, so that it survives a
+   * crash.
+   */
+  private void protectFailedDisks(Set<Member> unreadable) throws IOException {
+    List<MirrorLeg> left = members.readable();
+    if (members.failureLog().isOpen()
+        && left.size() == 1
+        && unreadable.contains(left.getFirst().member())) {
+      members.awaitFailuresRecorded();
+      MemberSet set = members.current();
+      if (set.inSync().size() == 1) {
+        members.failureLog().recordSourceErrors(set);
+      }
+    }
   }
 
   /** The errors of one request. */

@@ -122,6 +122,7 @@ public final class ArrayStartupMetadataWriter {
    * superblocks but record a different array state.
    */
   private void recordRebuildingMembers() throws IOException {
+    members.failureLog().flush(); // These superblocks no longer list the missing members.
     MemberSet set = members.current();
     // An internal bitmap is valid only if it has the event count of the superblocks. That bitmap is
     // written later, so the count must not increase here.

@@ -116,13 +116,12 @@ public final class AutomaticReAdd {
 
   /**
    * Starts the loop, which runs until the array is closed. Call this at most once, and only for a
-   * writable array.
+   * writable array that has a {@link ClusterPort#failureRecording}.
    *
    * @param enabled if false, failures are still recorded, but no disk is re-added
    */
-  public void start(DiskFailureRecordStore store, DiskLocator locator, boolean enabled) {
+  public void start(DiskLocator locator, boolean enabled) {
     this.enabled = enabled;
-    recorder.open(store);
     members
         .spareAssigner()
         .setPolicy(
@@ -131,6 +130,15 @@ public final class AutomaticReAdd {
                 : Optional.empty());
     env.ioWhenPossible(() -> run(locator));
     env.ioWhenPossible(() -> spares.searchUnrecorded(locator));
+  }
+
+  /**
+   * Works like {@link #start(DiskLocator, boolean)} for an array that has started without a store.
+   * A crash before the loop's first pass loses the causes of the failures so far.
+   */
+  public void start(DiskFailureRecordStore store, DiskLocator locator, boolean enabled) {
+    recorder.open(store);
+    start(locator, enabled);
   }
 
   /**

@@ -17,12 +17,15 @@ import io.mirrorctl.core.readd.DiskFailureHistory;
 import io.mirrorctl.core.readd.DiskFailureRecord;
 import io.mirrorctl.core.readd.DiskId;
 import io.mirrorctl.core.readd.DiskLocator;
+import io.mirrorctl.core.readd.FailureRecording;
 import java.io.IOException;
+import java.time.Instant;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
 import java.util.UUID;
+import java.util.function.Predicate;
 import java.util.function.ToLongFunction;
 
 /**
@@ -47,10 +50,11 @@ public final class DiskFailureRecordUpdater {
    */
   private volatile Map<UUID, Integer> correctedErrors = Map.of();
 
+  private volatile boolean startPrepared;
   private volatile boolean startRecorded;
 
   /**
-   * Creates the updater for an array that has just started.
+   * Creates the updater for an array that is about to start.
    *
    * @param missingAtStart the device numbers of the members that were absent when this node started
    *     the array
@@ -135,21 +139,73 @@ public final class DiskFailureRecordUpdater {
     return values.build();
   }
 
-  private void recordStart(DiskLocator locator) throws IOException {
+  /**
+   * Opens the store, and queues the identities of the members and the causes of their absence. They
+   * must be stored before the start writes a superblock, because that write erases the evidence
+   * that a member was missing.
+   */
+  public void prepareStart(FailureRecording recording, Instant now) {
+    recorder.open(recording.store());
+    if (firstNode) {
+      MemberSet set = members.current();
+      recorder.enqueue(stored ->
+          withAbsences(withMembers(withoutObsolete(stored), set), recording.isWanted(), now));
+      startPrepared = true;
+    }
+  }
+
+  private DiskFailureRecord withoutObsolete(DiskFailureRecord stored) {
     // The event count decreases when an array is forced to start or is restored from a backup.
+    long events = Math.max(members.current().events(), eventsAtStart + 1);
+    return stored.without(entry ->
+        (forced && entry.cause().isTransient())
+            || (forced && entry.baseline().isPresent())
+            || entry.failure().before() > events);
+  }
+
+  private static DiskFailureRecord withMembers(DiskFailureRecord stored, MemberSet set) {
+    DiskFailureRecord record = stored;
+    for (MirrorLeg leg : set.writable()) {
+      DiskId disk = leg.member().id();
+      record = record.withIdentity(disk).withMember(disk, set.events());
+    }
+    return record;
+  }
+
+  /**
+   * Adds the missing members. If an operator may have left one out, its cause stays unknown until
+   * {@link #recordStart} has probed the disk, which can take too long for a start.
+   */
+  private DiskFailureRecord withAbsences(
+      DiskFailureRecord stored, Predicate<DiskId> isWanted, Instant now) {
+    DiskFailureRecord record = stored;
+    for (int number : missingAtStart) {
+      DiskId disk = record.diskWithNumber(number);
+      DiskFailureCause cause =
+          isWanted.test(disk) ? DiskFailureCause.UNREACHABLE : DiskFailureCause.UNKNOWN;
+      // A crash may have kept the record from showing that a spare has received a role.
+      record = record.withSpare(disk, false).withFailure(disk, absence(cause), now);
+    }
+    return record;
+  }
+
+  private DiskFailure absence(DiskFailureCause cause) {
+    return new DiskFailure(
+        forced ? DiskFailureCause.EXCLUDED : cause, eventsAtStart - 1, eventsAtStart + 1);
+  }
+
+  private void recordStart(DiskLocator locator) throws IOException {
     DiskFailureRecord record =
-        recorder.update(stored ->
-            stored.without(entry ->
-                (forced && entry.cause().isTransient())
-                    || (forced && entry.baseline().isPresent())
-                    || entry.failure().before() > members.current().events()));
+        startPrepared ? recorder.read() : recorder.update(this::withoutObsolete);
     for (int number : missingAtStart) {
       DiskId disk = record.diskWithNumber(number);
       Optional<DiskId> excluded = locator.findExcluded(disk);
-      DiskFailureCause cause =
-          forced || excluded.isPresent() ? DiskFailureCause.EXCLUDED : DiskFailureCause.UNREACHABLE;
-      recorder.report(
-          excluded.orElse(disk), new DiskFailure(cause, eventsAtStart - 1, eventsAtStart + 1));
+      if (excluded.isPresent()) {
+        recorder.enqueue(stored -> stored.withIdentity(excluded.get()));
+        recorder.report(excluded.get(), absence(DiskFailureCause.EXCLUDED));
+      } else {
+        recorder.report(disk, absence(DiskFailureCause.UNREACHABLE));
+      }
     }
   }
 
@@ -166,28 +222,18 @@ public final class DiskFailureRecordUpdater {
       }
     }
     for (DiskFailureHistory entry : record.disks()) {
-      if (entry.spare() && (entry.mayBecomeSpare() || entry.isDismissedSpare())) {
-        continue; // The members do not affect what becomes of a spare.
-      }
       boolean hasLeftArray =
           entry.cause() != DiskFailureCause.NONE && entry.failure().after() <= set.events();
-      if (hasLeftArray && set.isComplete()) {
+      if (hasLeftArray && set.isComplete() && !entry.isIndependentSpare()) {
         boolean mayReturn = entry.baseline().isPresent() && entry.disk().isIdentified();
         record =
             set.has(entry.disk().uuid()) || mayReturn
                 ? record.update(entry, DiskFailureRecordUpdater::replaced)
                 : record.without(entry::equals);
-      } else if (entry.cause() != DiskFailureCause.NONE && hasUncorrectedErrors(set)) {
-        // The record informs the other nodes, and outlasts a restart. It keeps a cause that takes
-        // precedence.
-        record =
-            record.update(
-                entry,
-                old ->
-                    old.withCause(DiskFailureCause.SOURCE_ERRORS).withBaseline(Optional.empty()));
       }
     }
-    return record;
+    // This covers bad blocks, and the disks that have failed after a read error.
+    return !set.isComplete() && hasUncorrectedErrors(set) ? record.withSourceErrors() : record;
   }
 
   /** A node that was ready to re-add the disk has not yet agreed to make it a spare. */

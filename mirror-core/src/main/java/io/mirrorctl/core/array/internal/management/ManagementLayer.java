@@ -31,9 +31,7 @@ public record ManagementLayer(
     MemberSetManager members = membership.members();
     var diskInitializer =
         new NewMemberDiskInitializer(
-            context.name(),
-            context.uuid(),
-            context.kind(),
+            context,
             member.sectorSize(),
             member.maxSectorSize(),
             members,
@@ -43,9 +41,8 @@ public record ManagementLayer(
             metadata.areas(),
             member.watchdog(),
             metadata.identityMonitor(),
-            cluster,
-            context.env(),
-            checksums);
+            checksums,
+            plan.missingNumbers());
     var resizer =
         new ArrayResizer(
             context.access(),

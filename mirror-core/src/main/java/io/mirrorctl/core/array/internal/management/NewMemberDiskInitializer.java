@@ -14,6 +14,8 @@ import io.mirrorctl.core.array.internal.member.MaxMemberSectorSize;
 import io.mirrorctl.core.array.internal.member.Member;
 import io.mirrorctl.core.array.internal.member.MirrorLeg;
 import io.mirrorctl.core.array.internal.member.SectorSize;
+import io.mirrorctl.core.array.internal.membership.ArrayContext;
+import io.mirrorctl.core.array.internal.membership.DiskFailureRecorder;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
 import io.mirrorctl.core.array.internal.membership.MemberSetManager;
 import io.mirrorctl.core.array.internal.membership.ResyncThreadCoordinator;
@@ -41,10 +43,13 @@ import io.mirrorctl.core.format.SuperblockFeature;
 import io.mirrorctl.core.format.SuperblockReadResult;
 import io.mirrorctl.core.format.content.DiskReuseDetector;
 import io.mirrorctl.core.format.content.ExistingDataDetector;
+import io.mirrorctl.core.readd.DiskFailureRecord;
 import java.io.IOException;
 import java.util.List;
 import java.util.Optional;
+import java.util.Set;
 import java.util.UUID;
+import java.util.function.IntPredicate;
 
 /**
  * An initializer that prepares a new disk to join a running array. This class writes the bitmap
@@ -69,11 +74,10 @@ public final class NewMemberDiskInitializer {
   private final ClusterPort cluster;
   private final Env env;
   private final ArrayChecksumManager checksums;
+  private final Set<Integer> missingAtStart;
 
   public NewMemberDiskInitializer(
-      String name,
-      UUID uuid,
-      BitmapKind kind,
+      ArrayContext context,
       SectorSize sectorSize,
       MaxMemberSectorSize maxSectorSize,
       MemberSetManager members,
@@ -83,12 +87,11 @@ public final class NewMemberDiskInitializer {
       MetadataAreaLocator areas,
       DiskWatchdog watchdog,
       DiskIdentityMonitor identityMonitor,
-      ClusterPort cluster,
-      Env env,
-      ArrayChecksumManager checksums) {
-    this.name = name;
-    this.uuid = uuid;
-    this.kind = kind;
+      ArrayChecksumManager checksums,
+      Set<Integer> missingAtStart) {
+    this.name = context.name();
+    this.uuid = context.uuid();
+    this.kind = context.kind();
     this.sectorSize = sectorSize;
     this.maxSectorSize = maxSectorSize;
     this.members = members;
@@ -98,9 +101,10 @@ public final class NewMemberDiskInitializer {
     this.areas = areas;
     this.watchdog = watchdog;
     this.identityMonitor = identityMonitor;
-    this.cluster = cluster;
-    this.env = env;
+    this.cluster = context.cluster();
+    this.env = context.env();
     this.checksums = checksums;
+    this.missingAtStart = missingAtStart;
   }
 
   /**
@@ -469,17 +473,28 @@ public final class NewMemberDiskInitializer {
    * Returns a device number that no member uses. An absent member may still return, so its number
    * is reused only as a last resort.
    */
-  private static int freeDeviceNumber(MemberSet set) {
+  private int freeDeviceNumber(MemberSet set) {
+    IntPredicate isReserved = reservedNumbers();
     Superblock any = set.superblock();
     int lowest = -1;
     for (int number = 0; number < Superblock.MAX_DEV; number++) {
       if (set.findByNumber(number).isEmpty()) {
-        if (any.roleOf(number) == Superblock.ROLE_SPARE) {
+        if (any.roleOf(number) == Superblock.ROLE_SPARE && !isReserved.test(number)) {
           return number;
         }
         lowest = lowest < 0 ? number : lowest;
       }
     }
     return lowest;
+  }
+
+  /**
+   * Selects the numbers of absent disks, which the superblocks list as unused. Without a failure
+   * record, only the members that were missing at this start are known.
+   */
+  private IntPredicate reservedNumbers() {
+    DiskFailureRecorder recorder = members.failureLog();
+    Optional<DiskFailureRecord> record = recorder.isOpen() ? recorder.tryRead() : Optional.empty();
+    return record.isPresent() ? record.get()::isReserved : missingAtStart::contains;
   }
 }

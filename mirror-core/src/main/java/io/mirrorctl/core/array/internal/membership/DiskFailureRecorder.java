@@ -12,7 +12,9 @@ import java.lang.System.Logger.Level;
 import java.time.Instant;
 import java.time.InstantSource;
 import java.util.List;
+import java.util.Optional;
 import java.util.Queue;
+import java.util.Set;
 import java.util.concurrent.ConcurrentLinkedQueue;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.UnaryOperator;
@@ -32,12 +34,13 @@ public final class DiskFailureRecorder {
   /** The maximum number of failure reports to queue until the array's failure store is open. */
   private static final int MAX_PENDING = 256;
 
-  private record Report(DiskId disk, DiskFailure failure, Instant time) {}
-
   private final InstantSource clock;
-  private final Queue<Report> pending = new ConcurrentLinkedQueue<>();
+  private final Queue<UnaryOperator<DiskFailureRecord>> pending = new ConcurrentLinkedQueue<>();
   private volatile @Nullable DiskFailureRecordStore store;
   private volatile boolean closed;
+
+  /** The event count at which read errors of the last in-sync member were last stored. */
+  private volatile long sourceErrorEvents = -1;
 
   DiskFailureRecorder(InstantSource clock) {
     this.clock = clock;
@@ -53,8 +56,14 @@ public final class DiskFailureRecorder {
 
   /** Queues a report without blocking. */
   public void report(DiskId disk, DiskFailure failure) {
+    Instant now = clock.instant();
+    enqueue(record -> record.withFailure(disk, failure, now));
+  }
+
+  /** Queues an idempotent change without blocking. */
+  public void enqueue(UnaryOperator<DiskFailureRecord> change) {
     if (isOpen() || pending.size() < MAX_PENDING) {
-      pending.add(new Report(disk, failure, clock.instant()));
+      pending.add(change);
     }
   }
 
@@ -74,20 +83,69 @@ public final class DiskFailureRecorder {
    * event count in the member's own superblock can be far lower than the array's event count. The
    * takeover raises the event count, but does not update the disks that are about to be failed.
    */
-  public void reportFailure(Member member, long before, long after) {
+  private void reportFailure(Member member, long before, long after) {
     long lastWritten = Math.min(before, member.superblock().events());
     report(member.id(), new DiskFailure(member.failureCause(), lastWritten, after));
   }
 
-  /** Stores the queued reports. If they cannot be stored, they stay queued for the next update. */
-  public void flush() {
-    if (pending.isEmpty()) {
+  /**
+   * Queues the identities of the new disks and spares that receive a role. The superblocks list
+   * only their numbers, so a later start without such a disk could not tell which one is missing.
+   */
+  public void reportNewMembers(MemberSet before, MemberSet after) {
+    for (MirrorLeg leg : after.newlyWritable(before)) {
+      if (!leg.member().superblock().isActive()) {
+        DiskId disk = leg.member().id();
+        enqueue(record -> record.withMember(disk, before.events()));
+      }
+    }
+  }
+
+  /**
+   * Stores why the given members are about to be failed. The members also learn the causes that
+   * other nodes have stored, because the recovery of an interrupted change can fail them at a later
+   * event count.
+   */
+  public void recordFailing(MemberSet set, Set<Integer> numbers) {
+    for (MirrorLeg leg : set.notFaulty()) {
+      Member member = leg.member();
+      if (numbers.contains(member.devNumber())) {
+        reportFailure(member, set.events(), set.events() + 1);
+        tryRead()
+            .flatMap(record -> record.find(member.uuid()))
+            .ifPresent(entry -> member.recordFailureCause(entry.cause()));
+      }
+    }
+  }
+
+  /** Stores that the only in-sync member of the set has had a read error. */
+  public void recordSourceErrors(MemberSet set) {
+    if (!isOpen() || set.isComplete() || set.events() == sourceErrorEvents) {
       return;
     }
     try {
-      var _ = read();
+      update(DiskFailureRecord::withSourceErrors);
+      sourceErrorEvents = set.events();
+    } catch (IOException e) {
+      // The automatic re-add tries again in each pass.
+      LOG.log(Level.WARNING, "cannot record a read error: {0}", e.getMessage());
+    }
+  }
+
+  /** Stores the queued reports. If they cannot be stored, they stay queued for the next update. */
+  public void flush() {
+    if (!pending.isEmpty()) {
+      var _ = tryRead();
+    }
+  }
+
+  /** Works like {@link #read}, but logs an error instead of throwing it. */
+  public Optional<DiskFailureRecord> tryRead() {
+    try {
+      return Optional.of(read());
     } catch (IOException e) {
       LOG.log(Level.WARNING, "cannot record why a disk failed: {0}", e.getMessage());
+      return Optional.empty();
     }
   }
 
@@ -120,13 +178,13 @@ public final class DiskFailureRecorder {
     if (target == null) {
       return DiskFailureRecord.EMPTY;
     }
-    List<Report> reports = List.copyOf(pending);
+    List<UnaryOperator<DiskFailureRecord>> reports = List.copyOf(pending);
     var refused = new AtomicBoolean();
     DiskFailureRecord result =
         target.update(stored -> {
           DiskFailureRecord record = stored;
-          for (Report report : reports) {
-            record = record.withFailure(report.disk(), report.failure(), report.time());
+          for (UnaryOperator<DiskFailureRecord> report : reports) {
+            record = report.apply(record);
           }
           DiskFailureRecord next = change.apply(record);
           refused.set(closed && !next.equals(stored));

@@ -180,6 +180,11 @@ public final class MemberSetCommitter {
     }
 
     @Override
+    public void recordCauses(Set<Integer> numbers) {
+      members.failureLog().recordFailing(members.current(), numbers);
+    }
+
+    @Override
     public Set<Integer> suspects() {
       return members.suspects();
     }

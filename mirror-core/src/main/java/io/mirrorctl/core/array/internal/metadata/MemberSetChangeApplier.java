@@ -92,6 +92,7 @@ public final class MemberSetChangeApplier implements MemberSetCommitter.ChangeAp
     // Store the causes of failures first, because the other nodes and the next start need them if
     // this node dies.
     members.failureLog().reportFailures(before, next);
+    members.failureLog().reportNewMembers(before, next);
     members.failureLog().flush();
     if (cluster.isShared()) {
       recordMissedSpares(before, next);

@@ -371,23 +371,9 @@ public final class PeerRequestHandler implements ArrayControl {
     Set<Integer> newFailures = new HashSet<>(members.confirmedNumbers());
     newFailures.removeAll(failing);
     reportedFailures.addAll(newFailures);
-    recordCauses(newFailures);
+    // Another node is about to mark these members as faulty, and may not know why.
+    members.failureLog().recordFailing(members.current(), newFailures);
     return new Held(newFailures, members.hasMissedWrite());
-  }
-
-  /**
-   * Records why the given members failed. Another node is about to mark these members as faulty,
-   * but only this node knows the cause.
-   */
-  private void recordCauses(Set<Integer> numbers) {
-    MemberSet set = members.current();
-    for (MirrorLeg leg : set.writable()) {
-      Member member = leg.member();
-      if (numbers.contains(member.devNumber())) {
-        members.failureLog().reportFailure(member, set.events(), set.events() + 1);
-        members.failureLog().flush();
-      }
-    }
   }
 
   /**

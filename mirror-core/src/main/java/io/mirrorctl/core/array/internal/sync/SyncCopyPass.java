@@ -19,6 +19,7 @@ import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Invariant;
 import io.mirrorctl.core.format.BadBlockLog;
 import io.mirrorctl.core.format.BitmapGeometry;
+import io.mirrorctl.core.readd.DiskFailureCause;
 import java.io.IOException;
 import java.util.ArrayList;
 import java.util.List;
@@ -430,6 +431,7 @@ public final class SyncCopyPass {
       var stopped = new MemberState.Faulty("recovery stopped: " + cause.getMessage());
       MemberSet next = current;
       for (MirrorLeg leg : current.recovering()) {
+        leg.member().recordFailureCause(DiskFailureCause.SOURCE_ERRORS);
         next = next.with(leg.member(), l -> l.with(stopped));
       }
       return next;
