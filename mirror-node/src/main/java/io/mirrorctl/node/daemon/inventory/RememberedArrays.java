@@ -144,6 +144,11 @@ public final class RememberedArrays implements Closeable {
     return new VolumeRecordStore(membership, localStore);
   }
 
+  /** Returns the store of the deleted files, which is in the directory of these records. */
+  public DeletedFileStore newDeletedFileStore() {
+    return new DeletedFileStore(localStore);
+  }
+
   /**
    * Returns the names of the arrays that this node shares with other nodes, or will share once they
    * have started.

@@ -51,6 +51,7 @@ public final class NodeVolumes implements Closeable {
   private final VolumeDeclarations declarations;
   private final VolumeUsers users;
   private final DeletionGuard guard;
+  private final DeletedVolumeRule deleted;
   private final LocalStateEraser eraser;
   private final Env env;
   private final ReentrantLock maintenance = new ReentrantLock();
@@ -90,6 +91,7 @@ public final class NodeVolumes implements Closeable {
     declarations = new VolumeDeclarations(store, arrays, remembered);
     guard = new DeletionGuard(membership, users, new GuardContext(), env);
     eraser = new LocalStateEraser(config, arrays, reAdd, pools);
+    deleted = new DeletedVolumeRule(membership, remembered.newDeletedFileStore(), pools, volumes);
     arrays.lastKnownVolumes().forEach(eraser::track);
     arrays.setVolumes(new Disks());
     arrays.addStartListener(array -> {
@@ -101,6 +103,7 @@ public final class NodeVolumes implements Closeable {
 
   /** Declares the ready volumes, and follows the records until this object is closed. */
   public void start() {
+    attempt(deleted::share);
     pools.addListener(volumes::onRecordsChanged);
     pools.start();
     maintain();
@@ -135,7 +138,7 @@ public final class NodeVolumes implements Closeable {
   }
 
   private VolumeStarter starter() {
-    return new VolumeStarter(volumes, declarations, guard, arrays, env);
+    return new VolumeStarter(volumes, declarations, guard, deleted, arrays, env);
   }
 
   private PoolNames names() {
@@ -164,6 +167,7 @@ public final class NodeVolumes implements Closeable {
       env.ioWhenPossible(() -> {
         updateScheduled.set(false);
         attempt(declarations::update);
+        declarations.records().ifPresent(all -> attempt(() -> deleted.update(all.values())));
       });
     }
   }
@@ -174,12 +178,14 @@ public final class NodeVolumes implements Closeable {
     }
     try {
       attempt(() -> store.maintain(this::onRecordsChanged));
+      attempt(deleted::share);
       attempt(guard::maintain);
       attempt(declarations::update);
       Optional<Map<UUID, VolumeRecord>> records = declarations.records();
       if (records.isPresent()) {
         attempt(() -> elect(records.get()));
         attempt(() -> recordCoherence(records.get()));
+        attempt(() -> deleted.update(records.get().values()));
         attempt(() -> eraser.run(records.get()));
       }
     } finally {

@@ -35,6 +35,7 @@ record VolumeStarter(
     Volumes volumes,
     VolumeDeclarations declarations,
     DeletionGuard guard,
+    DeletedVolumeRule deleted,
     RunningArrayRegistry arrays,
     Env env) {
   private static final Backoff POLLS = new Backoff(Duration.ofMillis(2), Duration.ofMillis(50));
@@ -45,6 +46,9 @@ record VolumeStarter(
   /** Returns the files for a start. Every start of a volume calls this method first. */
   List<String> files(String name, UUID uuid, boolean automatic) throws IOException {
     guard.refresh();
+    if (automatic) {
+      deleted.checkStart(name, uuid);
+    }
     return volumes.disksToStart(name, uuid, automatic);
   }
 
