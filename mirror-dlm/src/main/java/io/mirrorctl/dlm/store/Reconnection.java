@@ -26,9 +26,14 @@ public final class Reconnection {
           throw e;
         }
       }
-      // Unlike a commit, a read waits for the connection.
-      var _ = Await.response(store.children(StorePath.ROOT), ACTION);
+      await(store);
     }
+  }
+
+  /** Waits until the session is connected, and fails if it ends first. */
+  public static void await(Store store) throws IOException {
+    // Unlike a commit, a read waits for the connection.
+    var _ = Await.response(store.children(StorePath.ROOT), ACTION);
   }
 
   /**

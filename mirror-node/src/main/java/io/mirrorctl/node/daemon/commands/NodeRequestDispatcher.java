@@ -4,6 +4,7 @@ import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.resync.SyncSpeed;
 import io.mirrorctl.core.resync.SyncThread;
+import io.mirrorctl.dlm.store.Reconnection;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
@@ -224,12 +225,12 @@ public final class NodeRequestDispatcher {
       case NodeRequest.Locks r -> waitReports.locks(r.array());
       case NodeRequest.Why r -> waitReports.blockedOperations(r.array());
       case NodeRequest.Eject r ->
-          new Outcome(new NodeRemovalCommands(membership(), iscsi.targets()).eject(r));
-      case NodeRequest.Regroup _ -> new Outcome(membership().operations().regroup());
+          new Outcome(new NodeRemovalCommands(connected(), iscsi.targets()).eject(r));
+      case NodeRequest.Regroup _ -> new Outcome(connected().operations().regroup());
       case NodeRequest.RequireFencing r ->
-          new Outcome(membership().operations().requireFencing(r.required()));
+          new Outcome(connected().operations().requireFencing(r.required()));
       case NodeRequest.Unreachable r ->
-          new Outcome(membership().operations().reportUnreachable(r.node()));
+          new Outcome(connected().operations().reportUnreachable(r.node()));
       case NodeRequest.SetQuorumOwner r -> new Outcome(setQuorumOwner(r.node()));
       case NodeRequest.Leave r -> leave(r.shutdown());
       case NodeRequest.Targets _ -> iscsi.list();
@@ -242,7 +243,7 @@ public final class NodeRequestDispatcher {
           new Outcome(iscsi.targets().operations().headOperations().prefer(r.array(), r.node()));
       case NodeRequest.RenewLun r -> new Outcome(iscsi.targets().operations().renew(r.array()));
       case NodeRequest.ForgetHead r ->
-          new Outcome(new NodeRemovalCommands(membership(), iscsi.targets()).forget(r.node()));
+          new Outcome(new NodeRemovalCommands(connected(), iscsi.targets()).forget(r.node()));
       case NodeRequest.ChangeTarget r -> {
         try (var _ = volumeRules.holdFor(r.target())) {
           yield new Outcome(iscsi.change(r.target()));
@@ -299,6 +300,14 @@ public final class NodeRequestDispatcher {
         .toList();
   }
 
+  /**
+   * Returns the membership after any reconnection to ZooKeeper, during which it refuses changes.
+   */
+  private ClusterMembership connected() throws IOException {
+    Reconnection.await(membership().node().membership().store());
+    return membership();
+  }
+
   private ClusterMembership membership() throws IOException {
     return slots
         .membership()
@@ -323,7 +332,7 @@ public final class NodeRequestDispatcher {
   }
 
   private String setQuorumOwner(Optional<String> node) throws IOException {
-    ClusterAdminOperations operations = membership().operations();
+    ClusterAdminOperations operations = connected().operations();
     return node.isPresent() ? operations.setQuorumOwner(node.get()) : operations.releaseQuorum();
   }
 
