@@ -67,10 +67,11 @@ class PlantedVolumeBugsTest {
             NEEDED_FILE),
         Arguments.of(
             PlantedBug.of(
-                "volume-replaced-diverged: a replaced file is removed although it was used alone",
-                VOLUME + "ReplacedFileRule",
-                "if (mayHaveDiverged(array.status()))",
-                "if (false)"),
+                    "volume-replaced-diverged: a replaced file is removed although it was used alone",
+                    VOLUME + "ReplacedFileRule",
+                    "if (mayHaveDiverged(array.status()))",
+                    "if (false)")
+                .with(VOLUME + "ReplacedFileRule", "companions.containsAll(peers)", "false"),
             REPLACEMENT + "aReplacedFileThatWasUsedAloneIsKept",
             "the diverged file"),
         Arguments.of(
