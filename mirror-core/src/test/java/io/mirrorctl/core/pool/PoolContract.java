@@ -110,6 +110,18 @@ public abstract class PoolContract {
   }
 
   @Test
+  public void aReaderCanTellABlankFileFromAUsedOne() throws IOException {
+    pool().create(FILE, SMALL);
+    createWith(OTHER, 5);
+
+    try (BlockDevice blank = pool().open(FILE, READ);
+        BlockDevice used = pool().open(OTHER, READ)) {
+      assertThat(blank.extents(8192, MIB - 8192 - 4096)).allMatch(BlockDevice.Extent::zero);
+      assertThat(used.extents(0, 4096)).noneMatch(BlockDevice.Extent::zero);
+    }
+  }
+
+  @Test
   public void aCheckDecidesOnARemoval() throws IOException {
     pool().create(FILE, SMALL);
 
