@@ -235,9 +235,10 @@ final class AttachedClient {
     try {
       if (current != null && attachLock.hasLostLease(lockClient(current))) {
         evict(current);
-      } else {
-        endUnresponsiveSessions(env);
       }
+      // This also waits for evicted sessions. The attach lock calls again as soon as this method
+      // returns, and each call writes to ZooKeeper.
+      endUnresponsiveSessions(env);
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
     }

@@ -369,10 +369,11 @@ final class Export {
       List<? extends ExportSession> all, long sinceNanos) throws InterruptedException {
     List<ExportSession> leaving = new ArrayList<>();
     for (ExportSession session : all) {
+      if (session.awaitTermination(0)) {
+        continue; // This includes a refused session, which was never ending.
+      }
       if (session.isEnding()) {
-        if (!session.awaitTermination(0)) {
-          leaving.add(session);
-        }
+        leaving.add(session);
       } else if (!session.socket().wasOpenAfter(sinceNanos)) {
         session.socket().requestOpenCheck();
         leaving.add(session);
