@@ -8,7 +8,11 @@ import io.mirrorctl.core.env.BackgroundTasks;
 import io.mirrorctl.core.env.Timeouts;
 import io.mirrorctl.dlm.record.ClusterTextRecordStore;
 import io.mirrorctl.dlm.simulation.SimulatedNode;
+import io.mirrorctl.dlm.simulation.SimulatedZooKeeper;
 import io.mirrorctl.dlm.simulation.Simulation;
+import io.mirrorctl.dlm.store.CommitResult;
+import io.mirrorctl.dlm.store.Store;
+import io.mirrorctl.dlm.store.StoreOp;
 import io.mirrorctl.nbd.ExclusiveClientAttachLock.Client;
 import io.mirrorctl.nbd.failover.FailoverCodec;
 import io.mirrorctl.nbd.failover.FailoverRecord;
@@ -260,6 +264,7 @@ public final class FailoverSimulation implements VolumeClients {
 
   /** Erases ZooKeeper, and then restarts the nodes and adopts the volume as an operator must. */
   void eraseZooKeeper() {
+    cluster.log("ZooKeeper is erased");
     cluster.eraseZooKeeperImmediately();
     try {
       cluster.await("the nodes run", () -> cluster.liveNodes().size() == hosts.size());
@@ -268,6 +273,20 @@ public final class FailoverSimulation implements VolumeClients {
     } catch (IOException e) {
       throw new AssertionError(e);
     }
+  }
+
+  /** Removes only the failover record from ZooKeeper. */
+  void removeRecord() {
+    String path = "/failover/" + array;
+    SimulatedZooKeeper servers = cluster.zooKeeper();
+    Store operator = servers.connect(simulation.node("operator"), cluster.timing().session());
+    CompletableFuture<CommitResult> removal;
+    do {
+      removal =
+          operator.commit(
+              List.of(new StoreOp.Delete(path, servers.peek(path).orElseThrow().version())));
+      await("ZooKeeper responds", Duration.ofSeconds(1), removal::isDone);
+    } while (!(removal.resultNow() instanceof CommitResult.Committed));
   }
 
   void isolate(SimulatedCandidate host, Duration time, boolean sends, boolean receives) {

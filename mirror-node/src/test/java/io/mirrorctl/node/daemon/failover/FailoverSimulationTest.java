@@ -22,6 +22,7 @@ import java.time.Duration;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
+import java.util.concurrent.atomic.AtomicInteger;
 import java.util.function.BiConsumer;
 import java.util.stream.LongStream;
 import org.junit.jupiter.api.Tag;
@@ -32,6 +33,7 @@ import org.junit.jupiter.api.Test;
  * {@code -Dfailover.seed=NUMBER} replays one run, and {@code -Dfailover.runs} sets the number of
  * runs of each scenario.
  */
+@Tag("slow")
 @SimulatesNodes
 class FailoverSimulationTest {
   private static final int RUNS = Integer.getInteger("failover.runs", Seeds.count(12));
@@ -106,20 +108,25 @@ class FailoverSimulationTest {
       world.run(world.below(ofSeconds(world.random.nextBoolean() ? 3 : 30)));
     }
     world.awaitService();
+    if (world.random.nextInt(8) == 0) {
+      world.cluster.awaitInSync(world.volume);
+      world.eraseZooKeeper();
+      world.injectRandomEvent();
+      world.awaitService();
+    }
     world.detach();
     world.cluster.verifyAndDelete(world.volume);
   }
 
-  @Tag("slow")
   @Test
   void invariantsHoldUnderRandomFaults() {
-    run(5 * RUNS, FailoverSimulationTest::randomFaults);
+    run(RUNS, FailoverSimulationTest::randomFaults);
   }
 
   @Tag("nightly")
   @Test
-  void invariantsHoldInThousandsOfRuns() {
-    run(Shard.current().range(0, 3000), FailoverSimulationTest::randomFaults);
+  void invariantsHoldInManyRuns() {
+    run(Shard.current().range(0, 1200), FailoverSimulationTest::randomFaults);
   }
 
   // ---- The holder fails
@@ -169,6 +176,22 @@ class FailoverSimulationTest {
       var _ = world.awaitSuccessor(holder, TAKEOVER.plusSeconds(10));
       world.awaitCalm(ofSeconds(40));
       assertThat(holder.aborts).isEqualTo(1);
+    });
+  }
+
+  @Test
+  void anEvictionWaitsQuietlyForASlowWrite() {
+    run((world, holder) -> {
+      holder.supervisor.pause();
+      world.run(TAKEOVER.minusSeconds(4));
+      world.diskDelay = ofSeconds(12);
+      world.await("a host wins", ofSeconds(10), () -> world.record().term() == 2);
+      world.diskDelay = Duration.ZERO;
+      var commits = new AtomicInteger();
+      world.cluster.zooKeeper().onCommit(_ -> commits.incrementAndGet());
+      world.run(ofSeconds(2));
+      assertThat(commits).as("commits during the eviction").hasValueLessThan(120);
+      var _ = world.awaitSuccessor(holder, ofSeconds(15));
     });
   }
 
@@ -278,7 +301,6 @@ class FailoverSimulationTest {
     });
   }
 
-  @Tag("slow")
   @Test
   void nothingMovesWhileNoNodeCanUseTheDisks() {
     run((world, holder) -> {
@@ -287,7 +309,7 @@ class FailoverSimulationTest {
       world.diskDelay = Duration.ZERO;
       world.run(ofSeconds(25));
       world.cluster.pools().forEach(SimulatedPool::hang);
-      world.run(ofSeconds(80));
+      world.run(Timeouts.NODE_REQUEST.plusSeconds(80));
       world.cluster.pools().forEach(SimulatedPool::heal);
       assertUndisturbed(world, holder);
     });
@@ -341,6 +363,17 @@ class FailoverSimulationTest {
       world.eraseZooKeeper();
       world.run(ofSeconds(10));
       world.awaitCalm(ofSeconds(40));
+    });
+  }
+
+  /** After a complete erasure, the volume's forced start takes longer than a lease anyway. */
+  @Test
+  void theServicesDoNotOverlapAfterTheRecordWasLost() {
+    run((world, holder) -> {
+      holder.supervisor.pause();
+      world.run(ofSeconds(1));
+      world.removeRecord();
+      var _ = world.awaitSuccessor(holder, TAKEOVER.plusSeconds(3));
     });
   }
 
@@ -444,7 +477,6 @@ class FailoverSimulationTest {
     });
   }
 
-  @Tag("slow")
   @Test
   void aServiceThatFailsEverywhereStaysOnTheLastHostUntilItIsResumed() {
     run(

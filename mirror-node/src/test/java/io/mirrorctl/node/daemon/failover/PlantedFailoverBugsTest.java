@@ -51,6 +51,13 @@ class PlantedFailoverBugsTest {
               "aHolderWithAFrozenSupervisorIsEvictedWhileItWrites",
               "until another host serves"),
           bug(
+              "flood: an eviction keeps ZooKeeper busy until the last write ends",
+              "nbd/server/AttachedClient",
+              "evict(current);",
+              "evict(current); return;",
+              "anEvictionWaitsQuietlyForASlowWrite",
+              "commits during the eviction"),
+          bug(
               "grace: a successor waits for the grace period",
               LOCK,
               "skipsGrace ? _ -> Optional.empty() : standing",
@@ -181,7 +188,7 @@ class PlantedFailoverBugsTest {
               RULES,
               "return observer.hasLeaseEnded()",
               "return (term == 0 || observer.hasLeaseEnded())",
-              "theServicesDoNotOverlapAfterZooKeeperWasErased",
+              "theServicesDoNotOverlapAfterTheRecordWasLost",
               "the services overlap"),
           bug(
               "reserve: any standby takes an array that is moving",

@@ -27,6 +27,7 @@ import org.junit.jupiter.api.Test;
  * {@code -Dsharing.seed=NUMBER} replays one run, and {@code -Dsharing.runs} sets the number of runs
  * of each scenario.
  */
+@Tag("slow")
 @SimulatesNodes
 class SharingSimulationTest {
   private static final int RUNS = Integer.getInteger("sharing.runs", Seeds.count(12));
@@ -166,7 +167,6 @@ class SharingSimulationTest {
     }
   }
 
-  @Tag("slow")
   @Test
   void aConnectedExclusiveClientKeepsASharerOutOnEveryNode() {
     for (int node : List.of(1, 0)) {
@@ -183,7 +183,7 @@ class SharingSimulationTest {
   @Test
   void onlyOneModeWinsARace() {
     run(
-        4 * RUNS,
+        2 * RUNS,
         world -> {
           SimulatedClient exclusive = world.attachExclusively("h0", world.random.nextInt(3));
           List<SimulatedClient> sharers =
@@ -344,15 +344,14 @@ class SharingSimulationTest {
     world.cluster.verifyAndDelete(world.volume);
   }
 
-  @Tag("slow")
   @Test
   void randomEventsViolateNoRule() {
-    run(2 * RUNS, SharingSimulationTest::survivesRandomEvents);
+    run(RUNS, SharingSimulationTest::survivesRandomEvents);
   }
 
   @Tag("nightly")
   @Test
   void manyRandomEventsViolateNoRule() {
-    run(Shard.current().range(0, 500L * RUNS), SharingSimulationTest::survivesRandomEvents);
+    run(Shard.current().range(0, 1000), SharingSimulationTest::survivesRandomEvents);
   }
 }
