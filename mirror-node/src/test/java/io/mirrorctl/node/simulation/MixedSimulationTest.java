@@ -2,12 +2,16 @@ package io.mirrorctl.node.simulation;
 
 import io.mirrorctl.core.Seeds;
 import io.mirrorctl.core.resync.SyncSpeed;
+import io.mirrorctl.node.daemon.failover.FailoverSimulation;
+import io.mirrorctl.node.daemon.sharing.SharingSimulation;
 import java.io.IOException;
 import java.time.Duration;
 import java.util.List;
 import java.util.SplittableRandom;
+import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
 import java.util.stream.LongStream;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
 
@@ -20,6 +24,7 @@ class MixedSimulationTest {
     return Seeds.of(48);
   }
 
+  @Tag("slow")
   @ParameterizedTest
   @MethodSource("seeds")
   void noDataIsLostAndEveryVolumeRecovers(long seed) throws IOException {
@@ -31,7 +36,13 @@ class MixedSimulationTest {
     if (random.nextBoolean()) {
       world.setSyncSpeed(new SyncSpeed(64 << 10, 64 << 10));
     }
-    var _ = world.create(NAMES.getFirst());
+    UUID array = world.create("a");
+    List<VolumeClients> clients =
+        world.isClustered()
+            ? List.of(
+                new FailoverSimulation(world, "a", array),
+                new SharingSimulation(world, "b", world.create("b")))
+            : List.of();
     // In some runs, a disk stays dead until the volumes have recovered without it.
     SimulatedPool first = world.pools().getFirst();
     SimulatedPool.Disk disk = first.disk();
@@ -52,25 +63,32 @@ class MixedSimulationTest {
       switch (random.nextInt(8)) {
         case 0 -> faults.strike(node);
         case 1, 2, 3, 4 -> operator.act(node, name);
+        case 5 -> {
+          if (!clients.isEmpty()) {
+            // Sharers attach only through these events, so they get most of them.
+            clients.get(Math.min(1, random.nextInt(4))).injectRandomEvent();
+          }
+        }
         default -> write(world, node, name);
       }
       world.run(Duration.ofMillis(random.nextInt(3000)));
     }
     world.setStepListener(_ -> {});
     faults.awaitEnd();
+    operator.awaitCommands();
+    clients.forEach(VolumeClients::awaitService);
     world.run(Duration.ofSeconds(10));
-    operator.finish();
+    operator.cancelDrains();
     VolumeLivenessChecker.awaitRecovery(world);
     first.mount(disk);
     world.awaitTidy();
     VolumeLivenessChecker.awaitRecovery(world);
+    clients.forEach(VolumeClients::detach);
 
     for (String name : NAMES) {
       if (world.record(name).isPresent()) {
-        world.awaitInSync(name);
-        world.verify(name);
         operator.checkSize(name);
-        world.delete(name);
+        world.verifyAndDelete(name);
       }
     }
     operator.deleteSnapshots();

@@ -16,6 +16,11 @@ record PoolCaller(
         || identity.filter(self -> world.hasDeparted(self.incarnation())).isPresent();
   }
 
+  boolean reaches(SimulatedPool pool) {
+    String host = node.process().name();
+    return host.equals(pool.host()) || !(world.isIsolated(host) || world.isIsolated(pool.host()));
+  }
+
   void delay() {
     node.delay();
   }

@@ -19,7 +19,7 @@ final class RandomFaults {
   void strike(SimulatedNodeProcess node) {
     SimulatedPool pool = world.pools().get(random.nextInt(world.pools().size()));
     SimulatedNode process = node.process();
-    switch (random.nextInt(world.isClustered() ? 11 : 6)) {
+    switch (random.nextInt(world.isClustered() ? 12 : 6)) {
       case 0 -> kill(node);
       case 1 -> inject("pause " + process, 12, process::pause, process::resume);
       case 2, 3 -> inject("lose " + pool.label(), 50, () -> pool.setReachable(false), pool::heal);
@@ -28,6 +28,12 @@ final class RandomFaults {
       case 6 -> inject("cut " + process, 12, process::cut, process::restore);
       case 7 -> node.session().ifPresent(world.zooKeeper()::expire);
       case 8 -> inject("stop ZooKeeper", 10, world.zooKeeper()::stop, world.zooKeeper()::start);
+      case 9 ->
+          inject(
+              "isolate " + process,
+              40,
+              () -> world.isolate(node.number()),
+              () -> world.reconnect(node.number()));
       default -> cutPower(node);
     }
   }

@@ -94,13 +94,15 @@ final class RandomOperator {
     return id;
   }
 
-  /** Waits for all commands, and makes the pools that were being emptied suitable again. */
-  void finish() throws IOException {
+  void awaitCommands() {
     world.await(
         "all commands have ended",
         () ->
             commands.stream()
                 .allMatch(one -> one.result().isDone() || one.node().process().isKilled()));
+  }
+
+  void cancelDrains() throws IOException {
     for (SimulatedPool pool : world.pools()) {
       world.execute(node -> node.volumes().setDrained(pool.label(), false));
     }

@@ -58,6 +58,9 @@ public final class SimulatedNodeProcess {
     this.world = world;
     String name = "h" + number;
     process = world.simulation().node(name);
+    if (world.isIsolated(name)) {
+      process.cut();
+    }
     env = process.threadedEnv();
     NodeConfig base =
         world.isClustered()

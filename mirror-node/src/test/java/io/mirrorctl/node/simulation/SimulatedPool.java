@@ -208,7 +208,7 @@ public final class SimulatedPool {
 
     private void arrive() throws PoolException {
       travel(caller);
-      if (!isAvailable()) {
+      if (!isAvailable() || !caller.reaches(SimulatedPool.this)) {
         throw failure(PoolException.Reason.UNAVAILABLE);
       }
     }

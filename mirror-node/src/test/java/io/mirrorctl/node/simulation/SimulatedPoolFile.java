@@ -248,7 +248,7 @@ final class SimulatedPoolFile {
       from.get(data);
       user.onFileWrite(offset);
       Optional<ClientWrites.Write> write = user.world().clientWrites().find(user, offset, data);
-      if (write.isPresent() && !closed && !defective) {
+      if (write.isPresent() && !closed && !defective && user.reaches(pool)) {
         writeForClient(write.get(), offset, data, options);
       } else {
         begin(offset, data.length);
@@ -324,7 +324,7 @@ final class SimulatedPoolFile {
 
     @Override
     public boolean isConnected() {
-      return pool.serves(SimulatedPoolFile.this);
+      return pool.serves(SimulatedPoolFile.this) && user.reaches(pool);
     }
 
     @Override

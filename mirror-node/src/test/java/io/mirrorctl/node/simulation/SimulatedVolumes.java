@@ -104,6 +104,7 @@ public final class SimulatedVolumes {
   private final SimulatedZooKeeper zooKeeper;
   private final boolean clustered;
   private final Timing timing;
+  private final Set<String> isolated = new HashSet<>();
   private final ClientWrites clientWrites = new ClientWrites(this);
   private final SimulatedZooKeeperBackup emptyZooKeeper;
   private final Map<Integer, Path> stateDirectories = new HashMap<>();
@@ -315,6 +316,21 @@ public final class SimulatedVolumes {
     if (node(number).process().isKilled()) {
       nodes.set(number - 1, new SimulatedNodeProcess(number, this));
     }
+  }
+
+  /** Cuts the node and the pools of a host off from ZooKeeper and from the other hosts. */
+  void isolate(int host) {
+    isolated.add("h" + host);
+    node(host).process().cut();
+  }
+
+  void reconnect(int host) {
+    isolated.remove("h" + host);
+    node(host).process().restore();
+  }
+
+  boolean isIsolated(String host) {
+    return isolated.contains(host);
   }
 
   /** Ends all faults of nodes, pools and ZooKeeper, except for swapped disks. */
