@@ -61,7 +61,7 @@ public final class DirectoryPool implements Pool {
     this.served = served;
     this.env = env;
     this.images = new DirectoryImages(this, env);
-    this.removalTimer = new RemovalTimer(env);
+    this.removalTimer = new RemovalTimer(env::millis, env.random());
   }
 
   /** Returns the pool of a standalone node, which is unavailable while a cluster owns it. */

@@ -80,13 +80,7 @@ public interface Pool {
    * @return the result of the check
    * @throws PoolException with {@link Reason#EXPIRED} after {@link RemovalTimer#LIMIT}
    */
-  default boolean removeIf(MemberFileName file, BooleanSupplier isNeedless) throws PoolException {
-    if (!isNeedless.getAsBoolean()) {
-      return false;
-    }
-    remove(file);
-    return true;
-  }
+  boolean removeIf(MemberFileName file, BooleanSupplier isNeedless) throws PoolException;
 
   /**
    * Opens a file, and never creates it. In a served pool, every access other than {@link

@@ -1,8 +1,8 @@
 package io.mirrorctl.core.pool;
 
-import io.mirrorctl.core.env.Env;
 import java.time.Duration;
 import java.util.function.LongSupplier;
+import java.util.random.RandomGenerator;
 
 /**
  * Limits the time between the check that a file is needless and its removal; see {@link
@@ -17,9 +17,9 @@ public final class RemovalTimer {
   private final LongSupplier millis;
   private final long origin;
 
-  public RemovalTimer(Env env) {
-    this.millis = env::millis;
-    this.origin = env.millis() - env.random().nextLong(Long.MAX_VALUE / 2);
+  public RemovalTimer(LongSupplier millis, RandomGenerator random) {
+    this.millis = millis;
+    this.origin = millis.getAsLong() - random.nextLong(Long.MAX_VALUE / 2);
   }
 
   public long ticket() {

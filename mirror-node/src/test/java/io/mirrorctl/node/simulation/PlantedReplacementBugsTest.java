@@ -17,6 +17,14 @@ class PlantedReplacementBugsTest {
     return Stream.of(
         Arguments.of(
             PlantedBug.of(
+                "volume-replaced-late: a paused node can still remove a kept file",
+                "core/pool/RemovalTimer",
+                "age > LIMIT.toMillis()",
+                "false"),
+            "aPausedNodeDoesNotActOnAnOldCheck",
+            "a needed file was removed"),
+        Arguments.of(
+            PlantedBug.of(
                 "volume-stranded: a new file that a power failure has left faulty is never given up",
                 "dlm/volume/ReplacementRules",
                 "&& !isStranded(file)",

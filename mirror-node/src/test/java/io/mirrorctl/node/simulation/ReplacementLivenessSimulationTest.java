@@ -7,6 +7,7 @@ import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.format.BadBlockLog;
+import io.mirrorctl.core.pool.RemovalTimer;
 import io.mirrorctl.core.resync.SyncSpeed;
 import io.mirrorctl.dlm.volume.VolumeRecord;
 import io.mirrorctl.dlm.volume.VolumeReport.StrayKind;
@@ -275,6 +276,28 @@ class ReplacementLivenessSimulationTest {
     world.heal();
 
     assertKept(1);
+  }
+
+  @Test
+  void aPausedNodeDoesNotActOnAnOldCheck() throws IOException {
+    startSingleHost(3, SyncSpeed.DEFAULT);
+    loseAndReplace(1);
+    world.setReplaceAfter(Optional.empty());
+    world.setStepListener(step -> {
+      if (step.what().equals("before remove")) {
+        step.node().process().pause();
+      }
+    });
+    pool(1).heal();
+    world.await("the removal is decided", () -> !world.node(1).process().isRunning());
+    world.setStepListener(_ -> {});
+    pool(3).setReachable(false);
+    world.run(RemovalTimer.LIMIT.plusSeconds(1));
+    world.node(1).process().resume();
+    assertKept(1);
+
+    world.heal();
+    assertFinishes();
   }
 
   @Test

@@ -11,10 +11,10 @@ import io.mirrorctl.core.pool.PoolFile;
 import io.mirrorctl.core.pool.PoolImages;
 import io.mirrorctl.core.pool.PoolSpace;
 import io.mirrorctl.core.pool.PoolStatus;
+import io.mirrorctl.core.pool.RemovalTimer;
 import io.mirrorctl.core.pool.SnapshotId;
 import io.mirrorctl.node.daemon.PoolConfig;
 import java.io.IOException;
-import java.time.Duration;
 import java.time.Instant;
 import java.util.ArrayList;
 import java.util.HashMap;
@@ -25,12 +25,10 @@ import java.util.Optional;
 import java.util.TreeMap;
 import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
+import java.util.function.BooleanSupplier;
 
 /** A pool in memory, which can become unreachable, hang, fill up, or show another disk. */
 public final class SimulatedPool {
-  /** The time within which a paused node is expelled, and fenced at a pool with a kept file. */
-  private static final Duration FENCING_TIME = Duration.ofSeconds(30);
-
   /** The file system of a pool. */
   record Disk(
       UUID uuid,
@@ -160,9 +158,10 @@ public final class SimulatedPool {
     return reachable && disk.uuid().equals(uuid);
   }
 
-  /** Returns whether the pool was available so recently that no check could have missed it. */
+  /** Returns whether the pool was available so recently that a valid check may have seen it. */
   boolean wasJustAvailable() {
-    return isAvailable() || world.simulation().nanos() - lastAvailableNanos < 500_000_000L;
+    return isAvailable()
+        || world.simulation().nanos() - lastAvailableNanos <= RemovalTimer.LIMIT.toNanos();
   }
 
   boolean serves(SimulatedPoolFile file) {
@@ -307,9 +306,24 @@ public final class SimulatedPool {
 
     @Override
     public void remove(MemberFileName file) throws PoolException {
-      long sentNanos = world.simulation().nanos();
-      List<SimulatedPool> availableWhenSent =
-          world.pools().stream().filter(SimulatedPool::wasJustAvailable).toList();
+      remove(file, () -> {});
+    }
+
+    @Override
+    public boolean removeIf(MemberFileName file, BooleanSupplier isNeedless) throws PoolException {
+      arrive();
+      var timer =
+          new RemovalTimer(() -> world.simulation().time().toMillis(), world.simulation().random());
+      long ticket = timer.ticket();
+      caller.delay();
+      if (!isNeedless.getAsBoolean()) {
+        return false;
+      }
+      remove(file, () -> timer.check(ticket, file));
+      return true;
+    }
+
+    private void remove(MemberFileName file, Effect check) throws PoolException {
       change(
           "remove",
           () -> {
@@ -317,9 +331,10 @@ public final class SimulatedPool {
               if (existing(file).isOpen(false)) {
                 throw failure(PoolException.Reason.IN_USE);
               }
-              SimulatedPoolFile removed = disk.files().remove(file);
-              boolean isLate = world.simulation().nanos() - sentNanos > FENCING_TIME.toNanos();
-              world.onRemoved(file, removed, isLate ? List.of() : availableWhenSent);
+              check.run();
+              SimulatedPoolFile removed = existing(file);
+              disk.files().remove(file);
+              world.onRemoved(file, removed);
             }
           });
     }

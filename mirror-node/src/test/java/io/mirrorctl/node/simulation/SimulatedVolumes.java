@@ -660,16 +660,15 @@ public final class SimulatedVolumes {
 
   // Checks.
 
-  /** A pool that is lost while the request travels still counts, because no check can see that. */
-  void onRemoved(
-      MemberFileName file, SimulatedPoolFile removed, List<SimulatedPool> availableWhenSent) {
+  /** A pool that was lost within the time limit of a removal still counts. */
+  void onRemoved(MemberFileName file, SimulatedPoolFile removed) {
     UUID array = file.array();
     if (!contents.containsKey(array) || isReleased(array) || released.contains(file)) {
       return;
     }
     long copies =
         pools.stream()
-            .filter(pool -> pool.wasJustAvailable() || availableWhenSent.contains(pool))
+            .filter(SimulatedPool::wasJustAvailable)
             .flatMap(pool -> pool.disk().files().entrySet().stream())
             .filter(
                 entry -> entry.getKey().array().equals(array) && isCurrent(array, entry.getValue()))

@@ -15,6 +15,7 @@ import java.time.Instant;
 import java.util.Map;
 import java.util.Optional;
 import java.util.UUID;
+import java.util.function.BooleanSupplier;
 import java.util.function.Supplier;
 
 /**
@@ -69,6 +70,11 @@ record UniquePool(Pool pool, String label, Supplier<Optional<String>> twin) impl
   @Override
   public void remove(MemberFileName file) throws PoolException {
     unique().remove(file);
+  }
+
+  @Override
+  public boolean removeIf(MemberFileName file, BooleanSupplier isNeedless) throws PoolException {
+    return unique().removeIf(file, isNeedless);
   }
 
   @Override
