@@ -29,7 +29,7 @@ import java.util.function.IntFunction;
 record ClusterJoiner(
     ClusterConfig config,
     ZooKeeperOptions servers,
-    ZooKeeperConnector connector,
+    EnsembleConnector connector,
     ClusterNode.NodeContext self,
     Env env) {
   private static final System.Logger LOG = System.getLogger(ClusterJoiner.class.getName());

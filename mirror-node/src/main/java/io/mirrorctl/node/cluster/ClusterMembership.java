@@ -95,7 +95,7 @@ public final class ClusterMembership implements Closeable {
   private ClusterMembership(
       ClusterConfig config,
       ClusterNode.NodeContext self,
-      ZooKeeperConnector connector,
+      EnsembleConnector connector,
       Env env,
       Consumer<ClusterEvent> events,
       Optional<EmbeddedZooKeeper> embedded) {
@@ -148,7 +148,7 @@ public final class ClusterMembership implements Closeable {
   public static ClusterMembership join(
       ClusterConfig config,
       ClusterNode.NodeContext self,
-      ZooKeeperConnector connector,
+      EnsembleConnector connector,
       Env env,
       Consumer<ClusterEvent> events,
       BooleanSupplier cancelled)

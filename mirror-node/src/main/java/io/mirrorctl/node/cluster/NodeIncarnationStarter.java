@@ -64,7 +64,7 @@ final class NodeIncarnationStarter {
       ClusterConfig config,
       ClusterNode.NodeContext self,
       ZooKeeperOptions servers,
-      ZooKeeperConnector connector,
+      EnsembleConnector connector,
       Env env,
       Consumer<ClusterEvent> events,
       Executor eventExecutor) {

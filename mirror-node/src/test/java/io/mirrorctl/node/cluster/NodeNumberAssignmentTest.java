@@ -221,7 +221,7 @@ class NodeNumberAssignmentTest {
     return ClusterMembership.join(
         config,
         ClusterMembership.newSelf(config),
-        ZooKeeperConnector.NETWORK,
+        EnsembleConnector.NETWORK,
         Env.system(),
         _ -> {},
         () -> false);

@@ -109,7 +109,7 @@ class RejoinWithOldWritesTest {
         ClusterMembership.join(
             config,
             ClusterMembership.newSelf(config),
-            ZooKeeperConnector.NETWORK,
+            EnsembleConnector.NETWORK,
             env,
             _ -> {},
             () -> false);

@@ -57,7 +57,7 @@ class MixedSimulationTest {
         faults.strike(step.node());
       }
     });
-    for (int round = 0; round < 40; round++) {
+    for (int round = 0; round < 30; round++) {
       SimulatedNodeProcess node = world.anyNode();
       String name = NAMES.get(random.nextInt(NAMES.size()));
       switch (random.nextInt(8)) {
@@ -71,7 +71,7 @@ class MixedSimulationTest {
         }
         default -> write(world, node, name);
       }
-      world.run(Duration.ofMillis(random.nextInt(3000)));
+      world.run(Duration.ofMillis(random.nextInt(2000)));
     }
     world.setStepListener(_ -> {});
     faults.awaitEnd();

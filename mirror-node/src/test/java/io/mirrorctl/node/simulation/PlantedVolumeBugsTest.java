@@ -92,10 +92,11 @@ class PlantedVolumeBugsTest {
             "after a start with --run"),
         Arguments.of(
             PlantedBug.of(
-                "volume-adopt-name: an adopted file keeps the name that a trash list has",
-                VOLUME + "FileAdopter",
-                "Copy.of(context.newFile(volume, file.fileName().array(), file.pool())).withFormerName(Optional.of(file.name()))",
-                "Copy.of(file).withFormerName(Optional.of(file.asTemporary().name()))"),
+                    "volume-adopt-name: an adopted file keeps the name that a trash list has",
+                    VOLUME + "FileAdopter",
+                    "Copy.of(context.newFile(volume, file.fileName().array(), file.pool())).withFormerName(Optional.of(file.name()))",
+                    "Copy.of(file).withFormerName(Optional.of(file.asTemporary().name()))")
+                .with("node/daemon/volumes/VolumeStarter", "deleted.checkStart(name, uuid);", ""),
             RECOVERY + "aRestoredTrashListDoesNotMatchAdoptedFiles",
             NEEDED_FILE),
         Arguments.of(
@@ -116,10 +117,12 @@ class PlantedVolumeBugsTest {
             "after a kill"),
         Arguments.of(
             PlantedBug.of(
-                "volume-namesake: a restored record starts the old volume of a reused name",
-                VOLUME + "NamesakeRule",
-                "&& !parts.array().equals(array)",
-                "&& false"),
+                    "volume-namesake: a restored record starts the old volume of a reused name",
+                    VOLUME + "NamesakeRule",
+                    "&& !parts.array().equals(array)",
+                    "&& false")
+                // Like an earlier release, the nodes then remember no deletion.
+                .with("node/daemon/volumes/VolumeStarter", "deleted.checkStart(name, uuid);", ""),
             RECOVERY + "aRestoredRecordDoesNotStartTheOldVolumeOfAReusedName",
             "was served instead of the new one"),
         Arguments.of(

@@ -210,6 +210,8 @@ class VolumeMaintenanceSimulationTest {
             "dlm/volume/NamesakeRule",
             "pool.status().isEmpty()",
             "false")
+        // Like an earlier release, the nodes then remember no deletion.
+        .with("node/daemon/volumes/VolumeStarter", "deleted.checkStart(name, uuid);", "")
         .assertFoundBy(
             TEST + "aRestoredRecordWaitsForTheUnavailablePoolsOfTheNewerVolume",
             "was served instead of the new one");

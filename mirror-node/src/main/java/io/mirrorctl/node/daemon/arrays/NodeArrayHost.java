@@ -29,6 +29,7 @@ import io.mirrorctl.node.daemon.disks.DiskCatalog;
 import io.mirrorctl.node.daemon.disks.DiskSearchPatterns;
 import io.mirrorctl.node.daemon.disks.LastKnownDisks;
 import io.mirrorctl.node.daemon.disks.OpenDiskSet;
+import io.mirrorctl.node.daemon.disks.PoolFileNames;
 import io.mirrorctl.node.daemon.events.EventFeed;
 import io.mirrorctl.node.daemon.events.NodeEventFactory;
 import java.io.IOException;
@@ -277,12 +278,20 @@ final class NodeArrayHost implements ArrayHost<RunningArray> {
     }
   }
 
-  /** Implements {@link FailureRecording#isWanted}. A search by UUID leaves no member out. */
-  private static boolean isWanted(DiskId missing, DesiredArray array, boolean automatic) {
-    return array.uuid().isPresent()
-        || (missing.isIdentified()
-            ? DiskSearchPatterns.isAmong(missing.name(), array.disks())
-            : automatic);
+  /**
+   * Implements {@link FailureRecording#isWanted}. The start of a volume by its UUID leaves no
+   * member out. Names are compared as text, because the path of a missing disk may hang.
+   */
+  private boolean isWanted(DiskId missing, DesiredArray array, boolean automatic) {
+    boolean byUuid = array.uuid().isPresent();
+    if (array.source() == DesiredArray.Source.VOLUME
+        || (byUuid && array.disks().stream().anyMatch(PoolFileNames::isPoolFile))) {
+      return true;
+    }
+    return missing.isIdentified()
+        ? array.disks().contains(missing.name())
+            || (byUuid && catalog.scanner().lists(missing.name()))
+        : automatic;
   }
 
   private static Requirement requirement(DesiredArray array, StartPermission permission) {

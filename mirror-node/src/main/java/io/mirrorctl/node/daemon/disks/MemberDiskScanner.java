@@ -341,6 +341,15 @@ public final class MemberDiskScanner {
     return patterns;
   }
 
+  /**
+   * Returns whether a location names exactly this disk, which need not exist. This method does not
+   * block.
+   */
+  public boolean lists(String disk) {
+    String location = DiskSearchPatterns.literal(disk);
+    return patterns.contains(location) || remembered.contains(location);
+  }
+
   /** Returns whether a scan would include the given disk. */
   public boolean covers(String disk) {
     return DiskSearchPatterns.isAmong(disk, disks());

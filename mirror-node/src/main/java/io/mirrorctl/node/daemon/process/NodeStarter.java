@@ -9,8 +9,8 @@ import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.cluster.ClusterEvent;
 import io.mirrorctl.node.cluster.ClusterMembership;
+import io.mirrorctl.node.cluster.EnsembleConnector;
 import io.mirrorctl.node.cluster.MembershipLostException;
-import io.mirrorctl.node.cluster.ZooKeeperConnector;
 import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.control.ControlSocketFile;
 import io.mirrorctl.node.daemon.events.EventFeed;
@@ -101,7 +101,7 @@ final class NodeStarter {
                   ClusterMembership.join(
                       config.cluster().orElseThrow(),
                       self.get(),
-                      ZooKeeperConnector.NETWORK,
+                      EnsembleConnector.NETWORK,
                       env,
                       this::report,
                       cancelled))

@@ -26,8 +26,8 @@ record DeletionRequests(Lockspace.Node node) {
   private static final String ACTION = "exchanging requests to delete a volume";
   private static final char ANSWER_SEPARATOR = '@';
 
-  /** Precedes the name in a request that bars nothing. Earlier releases bar that unused name. */
-  private static final String QUERY_PREFIX = "?";
+  /** Ends the ID of a request that bars nothing. Earlier releases answer it like any other. */
+  private static final String QUERY_SUFFIX = ".query";
 
   /**
    * A request to report the clients of a volume.
@@ -46,15 +46,14 @@ record DeletionRequests(Lockspace.Node node) {
 
   /** Returns a request that has not been published yet. */
   Request newRequest(String volume, UUID uuid, boolean bars) {
-    return new Request(ownPrefix() + node.env().randomUuid(), volume, uuid, bars);
+    return new Request(
+        ownPrefix() + node.env().randomUuid() + (bars ? "" : QUERY_SUFFIX), volume, uuid, bars);
   }
 
   /** Publishes a request. If this method fails, the request may exist nevertheless. */
   void publish(Request request) throws IOException {
     boolean _ = commit(new StoreOp.Create(ROOT, Bytes.EMPTY, StoreOp.Lifetime.PERSISTENT));
-    if (!create(
-        request.id(),
-        request.uuid() + " " + (request.bars() ? "" : QUERY_PREFIX) + request.volume())) {
+    if (!create(request.id(), request.uuid() + " " + request.volume())) {
       throw new IOException(ACTION + " failed, because this node is no longer in the cluster");
     }
   }
@@ -85,14 +84,10 @@ record DeletionRequests(Lockspace.Node node) {
   private static Optional<Request> decode(String id, String text) {
     int space = text.indexOf(' ');
     String name = text.substring(space + 1);
-    boolean bars = !name.startsWith(QUERY_PREFIX);
+    boolean bars = !id.endsWith(QUERY_SUFFIX);
     try {
       return Optional.of(
-          new Request(
-              id,
-              bars ? name : name.substring(QUERY_PREFIX.length()),
-              UUID.fromString(text.substring(0, Math.max(0, space))),
-              bars));
+          new Request(id, name, UUID.fromString(text.substring(0, Math.max(0, space))), bars));
     } catch (IllegalArgumentException unreadable) {
       return Optional.empty();
     }

@@ -19,7 +19,7 @@ import io.mirrorctl.nbd.server.NbdServerConfig;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.node.cluster.ClusterConfig;
 import io.mirrorctl.node.cluster.ClusterMembership;
-import io.mirrorctl.node.cluster.ZooKeeperConnector;
+import io.mirrorctl.node.cluster.EnsembleConnector;
 import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.PoolConfig;
 import io.mirrorctl.node.daemon.VolumeConfig;
@@ -135,7 +135,7 @@ class PoolCatalogTest {
         ClusterMembership.join(
             config,
             ClusterMembership.newSelf(config),
-            ZooKeeperConnector.NETWORK,
+            EnsembleConnector.NETWORK,
             env,
             _ -> {},
             () -> false);

@@ -12,10 +12,10 @@ import java.util.concurrent.CompletionStage;
 
 /** A node's access to the ZooKeeper servers. */
 @FunctionalInterface
-public interface ZooKeeperConnector {
+public interface EnsembleConnector {
   /** Reaches the servers over the network. */
-  ZooKeeperConnector NETWORK =
-      new ZooKeeperConnector() {
+  EnsembleConnector NETWORK =
+      new EnsembleConnector() {
         @Override
         public CompletionStage<Store> connect(ZooKeeperOptions servers, Loop loop) {
           return ZooKeeperStore.connect(servers, loop).thenApply(store -> store);
