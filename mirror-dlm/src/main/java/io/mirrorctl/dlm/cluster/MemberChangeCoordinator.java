@@ -129,7 +129,9 @@ final class MemberChangeCoordinator {
         Set<Integer> suspects = change.suspects();
         pathCheck.check(held, messageHandler.control(), suspects);
         change.confirm(suspects);
-        applied = apply(held, change);
+        // A member may have timed out during the check. I/O cannot be held until its failure is
+        // confirmed too, because requests still wait for it.
+        applied = change.suspects().isEmpty() && apply(held, change);
       }
     }
   }
