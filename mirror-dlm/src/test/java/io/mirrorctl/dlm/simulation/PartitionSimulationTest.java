@@ -27,12 +27,12 @@ class PartitionSimulationTest {
   /** The time for which a server may be unreachable, plus the time for the decision. */
   private static final Duration STALL = Duration.ofSeconds(14);
 
+  private long seed;
   private Simulation simulation;
   private SimulatedCluster world;
   private LastingFaults network;
 
   private void start(int nodes, int disks) throws IOException {
-    long seed = 0;
     do {
       simulation = new Simulation(++seed);
       world =
@@ -377,8 +377,15 @@ class PartitionSimulationTest {
     assertThat(inSync()).containsExactly(1, 2);
   }
 
+  /** Only some schedules interrupt a change of members, so several are tried. */
   @Test
   void theWinnerServesEvenIfAThirdDiskHangs() throws IOException {
+    for (int schedule = 0; schedule < 5; schedule++) {
+      partitionWhileAThirdDiskHangs();
+    }
+  }
+
+  private void partitionWhileAThirdDiskHangs() throws IOException {
     start(2, 3);
     host(1).reportClients(1, true);
 
