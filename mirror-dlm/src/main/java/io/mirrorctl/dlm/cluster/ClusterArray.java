@@ -10,7 +10,6 @@ import io.mirrorctl.core.array.SearchTime;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.core.readd.DiskFailureRecordStore;
 import io.mirrorctl.core.readd.DiskLocator;
 import io.mirrorctl.core.resync.SyncThread;
 import io.mirrorctl.dlm.cluster.DiskPathFailureDiagnoser.RetryDiagnosis;
@@ -77,7 +76,6 @@ public final class ClusterArray implements Mirror {
       NewDiskFencingGuard newDiskGuard,
       DiskServerNodeFencer fencer,
       Lockspace.Node context,
-      DiskFailureRecordStore failures,
       Optional<ClusterRangeLockManager> ranges) {}
 
   private final Components components;
@@ -274,11 +272,6 @@ public final class ClusterArray implements Mirror {
    */
   public void admit(BlockDevice disk, DiskLocator.Action action) throws IOException {
     components.newDiskGuard().admit(disk, action::accept);
-  }
-
-  /** Returns the cluster's record of why the disks of this array failed. */
-  public DiskFailureRecordStore failureStore() {
-    return components.failures();
   }
 
   private Members members() {

@@ -441,7 +441,6 @@ final class ClusteredArrayJoiner {
                   newDiskGuard,
                   fencer,
                   node.lockspaceContext(),
-                  failureStore,
                   rangeBytes.map(bytes ->
                       new ClusterRangeLockManager(
                           lockspace,
