@@ -10,6 +10,7 @@ import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.format.SuperblockReadResult;
 import io.mirrorctl.core.pool.MemberFileSize;
 import io.mirrorctl.core.pool.Pool;
+import io.mirrorctl.core.readd.DiskFailureRecord;
 import io.mirrorctl.dlm.log.Slf4jLoggerBridge;
 import io.mirrorctl.dlm.volume.VolumeRecord.Copy;
 import io.mirrorctl.dlm.volume.VolumeRecord.Reason;
@@ -155,6 +156,7 @@ final class MemberReplacer {
       return;
     }
     ReplacementRules rules = rules(MemberSnapshot.read(running.array()));
+    recordDepartures(ownership.record(), running, rules.members());
     VolumeRecord record = change(ownership, rules::updated);
     removeDiscarded(record, running, rules.members());
     if (!mayStart) {
@@ -182,6 +184,13 @@ final class MemberReplacer {
     if (copy.isPresent()) {
       joinAutomatically(ownership, copy.get(), running);
     }
+  }
+
+  /** Precedes a change of the files, because a complete array forgets its former members. */
+  private void recordDepartures(VolumeRecord record, RunningVolume running, MemberSnapshot members)
+      throws IOException {
+    DiskFailureRecord failures = running.array().reAdd().failureRecord();
+    records.updateDepartures(record.uuid(), known -> known.updated(record, members, failures));
   }
 
   /** Changes the record, and notes the replacements that the change has given up. */
@@ -401,6 +410,7 @@ final class MemberReplacer {
       throws IOException {
     ReplacementRules rules = rules(MemberSnapshot.read(running.array()));
     if (!rules.members().isInUse(file) && !rules.members().isSpare(file)) {
+      recordDepartures(ownership.record(), running, rules.members());
       change(ownership, record -> rules.withoutAttempt(record, file));
     }
   }
@@ -445,6 +455,7 @@ final class MemberReplacer {
     try (var ownership = records.own(seen, VolumeRecords.COMMAND_TIMEOUT)) {
       VolumeRecord record = ownership.record();
       Optional<VolumeFile> old = replacedByCommand(record, oldDisk, running);
+      recordDepartures(record, running, MemberSnapshot.of(running.array()));
       Copy copy =
           records.locked(current ->
               recordNew(

@@ -65,6 +65,14 @@ record MemberSnapshot(
     return member(file).filter(member -> member.state() instanceof MemberState.InSync).isPresent();
   }
 
+  /** Returns the device numbers of the in-sync members. */
+  List<Integer> inSyncNumbers() {
+    return status.members().stream()
+        .filter(member -> member.state() instanceof MemberState.InSync)
+        .map(MemberStatus::devNumber)
+        .toList();
+  }
+
   boolean isSpare(VolumeFile file) {
     return member(file).filter(member -> member.state() instanceof MemberState.Spare).isPresent();
   }

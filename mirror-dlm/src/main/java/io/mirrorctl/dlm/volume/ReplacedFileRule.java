@@ -23,6 +23,7 @@ import java.util.stream.IntStream;
  */
 record ReplacedFileRule(ReplacedFile replaced, MirrorArray array, PoolInventory pools) {
   static final String DEGRADED = "its volume does not have all copies in sync";
+  static final String DIVERGED = "it may hold writes that the other copies lack";
 
   /** Returns whether the file is a whole copy, and the volume lacks one. Does not block. */
   boolean lacksCopies() {
@@ -32,7 +33,7 @@ record ReplacedFileRule(ReplacedFile replaced, MirrorArray array, PoolInventory 
   /** Returns why the contents of the file require it to be kept. */
   Optional<String> checkFile() throws IOException {
     if (mayHaveDiverged(array.status())) {
-      return Optional.of("it may hold writes that the other copies lack");
+      return Optional.of(DIVERGED);
     }
     // A lost member has missed the writes, and therefore has no better copy of uncertain sectors.
     if (replaced.wasMoved()) {
@@ -85,10 +86,25 @@ record ReplacedFileRule(ReplacedFile replaced, MirrorArray array, PoolInventory 
   }
 
   /**
-   * Returns whether the file and other former members were last used as an array of their own.
-   * Otherwise the file is merely old: one of its peers is in sync, has continued without it, or has
-   * been replaced and is gone.
+   * Returns whether the file is unchanged since it left the volume, and one of its peers continued
+   * without it. Earlier releases record no departures, so that peer must then be in sync now.
    */
+  boolean isMerelyOld(Departures departures) {
+    if (replaced.asMember().isEmpty()) {
+      return true;
+    }
+    Superblock own = replaced.asMember().orElseThrow();
+    return departures
+        .of(replaced.file())
+        .map(left -> own.events() <= left.events() && hasPeerIn(own, left.remaining()))
+        .orElseGet(() -> hasPeerIn(own, MemberSnapshot.of(array).inSyncNumbers()));
+  }
+
+  private static boolean hasPeerIn(Superblock own, List<Integer> numbers) {
+    return peers(own).stream().anyMatch(numbers::contains);
+  }
+
+  /** Returns whether the file and other former members were last used as an array of their own. */
   boolean wasUsedSeparately(VolumeRecord record) throws IOException {
     if (replaced.unfinished() || replaced.asMember().isEmpty()) {
       return false;
@@ -96,8 +112,7 @@ record ReplacedFileRule(ReplacedFile replaced, MirrorArray array, PoolInventory 
     Superblock own = replaced.asMember().orElseThrow();
     List<Integer> peers = peers(own);
     MemberSnapshot members = MemberSnapshot.of(array);
-    boolean hasCurrentPeer =
-        inSync(members.status()).stream().anyMatch(one -> peers.contains(one.devNumber()));
+    boolean hasCurrentPeer = hasPeerIn(own, members.inSyncNumbers());
     List<Integer> companions = new ArrayList<>();
     for (VolumeFile file : record.claimedFiles().toList()) {
       if (!file.equals(replaced.file()) && !members.isInUse(file)) {

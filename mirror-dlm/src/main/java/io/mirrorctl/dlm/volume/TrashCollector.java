@@ -179,6 +179,8 @@ final class TrashCollector {
         records.change(
             record.get().uuid(),
             now -> now.trash().contains(entry) ? now.withTrash(file, Reason.KEPT) : now);
+      } else if (!rule.isMerelyOld(records.readDepartures(record.get().uuid()))) {
+        keptBecause.put(file, ReplacedFileRule.DIVERGED);
       } else {
         return Optional.of(rule);
       }
@@ -213,6 +215,7 @@ final class TrashCollector {
     records.change(
         entry.file().fileName().array(),
         now -> now.trash().contains(entry) ? now.withoutTrash(entry.file()) : now);
+    records.updateDepartures(entry.file().fileName().array(), known -> known.without(entry.file()));
   }
 
   /**
@@ -233,6 +236,9 @@ final class TrashCollector {
     }
     return records.locked(current -> {
       boolean isUnchanged = current.find(record.uuid()).equals(Optional.of(record));
+      if (isUnchanged) {
+        records.updateDepartures(record.uuid(), _ -> Departures.NONE);
+      }
       if (isUnchanged && record.state() == State.FORGOTTEN) {
         records.releaseName(current, record.name());
       } else if (isUnchanged) {

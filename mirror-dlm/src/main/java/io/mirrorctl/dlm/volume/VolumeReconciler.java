@@ -286,6 +286,10 @@ final class VolumeReconciler {
           } else {
             steps.request(key, record.name(), () -> explain(entry));
           }
+          if (mayCollect && collector.lackOfCopies(entry).isPresent()) {
+            UUID pool = file.pool();
+            steps.request("fence " + pool, pools.label(pool), () -> fenceDeparted(pool));
+          }
         } else if (isCoordinator && isRemoved(file.pool(), pools, unknown)) {
           steps.request(
               file.name(),
@@ -320,6 +324,22 @@ final class VolumeReconciler {
 
   private boolean explain(Trash entry) {
     collector.explain(entry);
+    return false;
+  }
+
+  /**
+   * Protects a kept file from the late removal of an expelled node, which has no ticket if that
+   * node or the pool's server runs an earlier release. Returns false, because more nodes can
+   * depart.
+   */
+  private boolean fenceDeparted(UUID pool) throws IOException {
+    try {
+      context.pools().run(pool, _ -> {}); // Every operation starts with the fence.
+    } catch (PoolException e) {
+      if (e.reason() != PoolException.Reason.UNAVAILABLE) {
+        throw e;
+      }
+    }
     return false;
   }
 

@@ -21,6 +21,7 @@ import java.util.UUID;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.concurrent.locks.ReentrantLock;
+import java.util.function.UnaryOperator;
 import java.util.stream.Collectors;
 
 /**
@@ -284,6 +285,14 @@ final class VolumeRecords {
     Set<UUID> pools = Collections.unmodifiableSet(new TreeSet<>(store.readDrainedPools()));
     drainedPools = pools;
     return pools;
+  }
+
+  Departures readDepartures(UUID array) throws IOException {
+    return store.readDepartures(array);
+  }
+
+  void updateDepartures(UUID array, UnaryOperator<Departures> change) throws IOException {
+    store.updateDepartures(array, change);
   }
 
   void setDrained(UUID pool, boolean drained) throws IOException {

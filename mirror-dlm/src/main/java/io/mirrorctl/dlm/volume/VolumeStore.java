@@ -6,6 +6,7 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
 import java.util.UUID;
+import java.util.function.UnaryOperator;
 
 /**
  * The durable store of the {@link VolumeRecord}s of a cluster or a single host. The key of a record
@@ -46,6 +47,12 @@ public interface VolumeStore {
 
   /** Returns the records of the snapshots, which the same lock guards. Does not block. */
   SnapshotStore snapshots();
+
+  /** Returns the departures of a volume's files. An unreadable record lists none. */
+  Departures readDepartures(UUID array) throws IOException;
+
+  /** Changes the departures of a volume's files by compare-and-set, which needs no lock. */
+  void updateDepartures(UUID array, UnaryOperator<Departures> change) throws IOException;
 
   /** Returns the pools that an operator is emptying. */
   Set<UUID> readDrainedPools() throws IOException;

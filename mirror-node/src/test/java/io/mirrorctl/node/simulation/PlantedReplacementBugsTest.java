@@ -73,6 +73,14 @@ class PlantedReplacementBugsTest {
             "the kept file"),
         Arguments.of(
             PlantedBug.of(
+                "volume-used-elsewhere: a file is removed although it was used with another disk",
+                "dlm/volume/TrashCollector",
+                "!rule.isMerelyOld(",
+                "false && !rule.isMerelyOld("),
+            "aFileThatWasUsedElsewhereWithAnotherDiskIsKept",
+            "the kept file"),
+        Arguments.of(
+            PlantedBug.of(
                 "volume-erased-superblock: a file without a superblock counts as blank",
                 "dlm/volume/ReplacedFile",
                 "!extent.zero()",

@@ -71,7 +71,9 @@ class PlantedVolumeBugsTest {
                     VOLUME + "ReplacedFileRule",
                     "if (mayHaveDiverged(array.status()))",
                     "if (false)")
-                .with(VOLUME + "ReplacedFileRule", "companions.containsAll(peers)", "false"),
+                .with(VOLUME + "ReplacedFileRule", "companions.containsAll(peers)", "false")
+                .with(
+                    VOLUME + "TrashCollector", "!rule.isMerelyOld(", "false && !rule.isMerelyOld("),
             REPLACEMENT + "aReplacedFileThatWasUsedAloneIsKept",
             "the diverged file"),
         Arguments.of(

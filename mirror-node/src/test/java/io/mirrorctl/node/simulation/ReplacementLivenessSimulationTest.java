@@ -13,6 +13,7 @@ import io.mirrorctl.dlm.volume.VolumeRecord;
 import io.mirrorctl.dlm.volume.VolumeReport.StrayKind;
 import io.mirrorctl.dlm.volume.VolumeRequest;
 import java.io.IOException;
+import java.nio.ByteBuffer;
 import java.time.Duration;
 import java.util.Collection;
 import java.util.List;
@@ -247,6 +248,43 @@ class ReplacementLivenessSimulationTest {
 
     world.await("the oldest file is removed", () -> filesIn(1).isEmpty());
     assertFinishes();
+  }
+
+  @Tag("slow")
+  @Test
+  void aFileThatWasUsedElsewhereWithAnotherDiskIsKept() throws IOException {
+    startSingleHost(4, SyncSpeed.DEFAULT);
+    SimulatedPool.Disk taken = pool(1).disk().copy();
+    loseAndReplace(1);
+    loseAndReplace(2);
+    // The volume's event count must exceed the one that the file reaches elsewhere.
+    for (int i = 0; i < 3; i++) {
+      world.setReplaceAfter(Optional.empty());
+      lose(3);
+      pool(3).heal();
+      world.awaitInSync("v");
+    }
+
+    SimulatedVolumes elsewhere = SimulatedVolumes.singleHost(Seeds.first() + 1, 0);
+    elsewhere.addPool("h1", "p1", taken);
+    elsewhere.addPool("h1", "other");
+    elsewhere.adopt("v", Optional.empty());
+    elsewhere.execute(node -> {
+      node.startByOperator("v", false);
+      var _ = node.volumes().addMember("v", "h1:other", false);
+      node.running("v")
+          .orElseThrow()
+          .clientDevice()
+          .write(0, ByteBuffer.allocate(4096).putLong(0, -1));
+    });
+    elsewhere.awaitInSync("v");
+    pool(1)
+        .disk()
+        .files()
+        .replaceAll((_, _) -> List.copyOf(taken.files().values()).getFirst().copy());
+    pool(1).heal();
+
+    assertKept(1);
   }
 
   @Test

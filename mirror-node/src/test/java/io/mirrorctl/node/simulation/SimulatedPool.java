@@ -55,6 +55,7 @@ public final class SimulatedPool {
   private Disk disk;
   private long capacity = 1L << 30;
   private boolean reachable = true;
+  private boolean issuesTickets = true;
   private int sectorBytes = 512;
   private boolean full;
   private boolean reflinks = true;
@@ -107,6 +108,11 @@ public final class SimulatedPool {
   void mount(Disk next) {
     touch();
     disk = next;
+  }
+
+  /** Makes the pool behave like a server of an earlier release, whose removals never expire. */
+  void disableTickets() {
+    issuesTickets = false;
   }
 
   public void setReachable(boolean next) {
@@ -319,7 +325,7 @@ public final class SimulatedPool {
       if (!isNeedless.getAsBoolean()) {
         return false;
       }
-      remove(file, () -> timer.check(ticket, file));
+      remove(file, issuesTickets ? () -> timer.check(ticket, file) : () -> {});
       return true;
     }
 

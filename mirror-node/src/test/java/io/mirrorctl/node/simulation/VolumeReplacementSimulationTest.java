@@ -22,6 +22,7 @@ import java.util.Set;
 import java.util.TreeSet;
 import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
+import java.util.stream.Stream;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
@@ -334,6 +335,25 @@ class VolumeReplacementSimulationTest {
     world.heal();
     world.awaitTidy();
     world.verify("v");
+  }
+
+  @Tag("slow")
+  @Test
+  void aLateRemovalWithoutATicketIsRefusedWhileNoNodeRunsTheVolume() throws IOException {
+    world.pool("h1:p").disableTickets();
+    SimulatedNodeProcess remover = pauseBeforeRemovalAndLoseACopy();
+    world.pool("h2:p").setReachable(false);
+    List<Integer> others =
+        Stream.of(1, 2, 3).filter(id -> !world.node(id).equals(remover)).toList();
+    others.forEach(id -> world.node(id).process().kill());
+    world.run(Duration.ofSeconds(15));
+    for (int id : others) {
+      world.restart(id);
+    }
+    world.run(Duration.ofSeconds(40));
+    remover.process().resume();
+    world.run(Duration.ofSeconds(5));
+    assertThat(world.pool("h1:p").disk().files()).as("the replaced file").hasSize(1);
   }
 
   @Test

@@ -2,6 +2,7 @@ package io.mirrorctl.node.daemon.inventory;
 
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.dlm.cluster.ClusterNode;
+import io.mirrorctl.dlm.volume.Departures;
 import io.mirrorctl.dlm.volume.SnapshotStore;
 import io.mirrorctl.dlm.volume.VolumeRecord;
 import io.mirrorctl.dlm.volume.VolumeStore;
@@ -20,6 +21,7 @@ import java.util.TreeSet;
 import java.util.UUID;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.locks.ReentrantLock;
+import java.util.function.UnaryOperator;
 import org.jspecify.annotations.Nullable;
 
 /**
@@ -34,6 +36,7 @@ public final class VolumeRecordStore implements VolumeStore {
   private static final int VERSION = 2;
   private static final String SETTINGS = "volumes";
   private static final String DRAINED = "drained";
+  private static final String DEPARTURES = "departures-";
   private static final String SNAPSHOTS = "snapshots";
   private static final Duration LOCK_TIMEOUT = Duration.ofSeconds(60);
 
@@ -246,6 +249,43 @@ public final class VolumeRecordStore implements VolumeStore {
   private static ArrayException noStateDirectory() {
     return ArrayException.failed(
         "the node has no state directory in which to record volumes; a Java program sets one with ScanConfig.withLast");
+  }
+
+  @Override
+  public Departures readDepartures(UUID array) throws IOException {
+    String key = DEPARTURES + array;
+    return departuresIn(key, Optional.ofNullable(bound(settings).readAll().get(key)));
+  }
+
+  @Override
+  public void updateDepartures(UUID array, UnaryOperator<Departures> change) throws IOException {
+    String key = DEPARTURES + array;
+    bound(settings)
+        .change(
+            key,
+            text -> {
+              Departures next = change.apply(departuresIn(key, text));
+              return next.files().isEmpty()
+                  ? Optional.empty()
+                  : Optional.of(VersionedJsonCodec.encode(next));
+            });
+  }
+
+  private Departures departuresIn(String key, Optional<String> text) {
+    try {
+      return text.isEmpty()
+          ? Departures.NONE
+          : VersionedJsonCodec.decode(text.get(), Departures.class);
+    } catch (IOException e) {
+      if (reported.add(SETTINGS + "/" + key)) {
+        LOG.log(
+            Level.WARNING,
+            "cannot read the record {0}, so replaced files may be kept: {1}",
+            key,
+            e.getMessage());
+      }
+      return Departures.NONE;
+    }
   }
 
   @Override

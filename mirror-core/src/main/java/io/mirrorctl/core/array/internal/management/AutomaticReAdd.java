@@ -82,7 +82,6 @@ public final class AutomaticReAdd {
   private final ClusterPort cluster;
   private final DiskReAddConsensus consensus;
   private final SpareRestorer spares;
-  private final DamageCheck damage;
   private final BooleanSupplier isClosing;
   private final Env env;
   private final Map<FailureKey, FailedDiskMonitor> monitors = new HashMap<>();
@@ -109,7 +108,6 @@ public final class AutomaticReAdd {
     this.cluster = cluster;
     this.consensus = members.reAddConsensus();
     this.spares = new SpareRestorer(array, members, commands, damage, cluster, isClosing, env);
-    this.damage = damage;
     this.isClosing = isClosing;
     this.env = env;
   }
@@ -227,16 +225,6 @@ public final class AutomaticReAdd {
   /** Returns the current record of why disks have failed. This method may block. */
   public DiskFailureRecord failureRecord() throws IOException {
     return recorder.read();
-  }
-
-  /**
-   * Returns whether the members provably hold all data, so that no former member is needed: all of
-   * them are in sync, without bad blocks or damaged sectors. This method may block.
-   */
-  public boolean holdsAllData() throws IOException {
-    damage.refresh();
-    MemberSet set = members.current();
-    return damage.isInSync(set) && !damage.isDamaged(set);
   }
 
   private void run(DiskLocator locator) {
