@@ -50,6 +50,19 @@ class VolumeReplacementSimulationTest {
         "the old copy is in the trash", () -> !world.strays(StrayKind.PENDING_REMOVAL).isEmpty());
   }
 
+  /** A node that loses a disk in the middle of this change abandons the array. */
+  private void awaitRemovalOfOldMember() {
+    world.await(
+        "the old copy has left the array",
+        () ->
+            world.nodes().stream()
+                .allMatch(node ->
+                    world
+                        .status(node, "v")
+                        .filter(status -> status.members().size() == 2)
+                        .isPresent()));
+  }
+
   private boolean isRebuilding(String name) {
     return world.status(name).stream()
         .flatMap(status -> status.members().stream())
@@ -266,6 +279,7 @@ class VolumeReplacementSimulationTest {
   void aReplacedFileIsKeptWhileTheCurrentCopiesAreLost() throws IOException {
     UUID array = createAndLoseFirstPool();
     awaitReplacement(array);
+    awaitRemovalOfOldMember();
     world.setReplaceAfter(Optional.empty());
     world.pool("h3:p").setReachable(false);
     world.write("v");
@@ -450,9 +464,7 @@ class VolumeReplacementSimulationTest {
   void aKeptFileGetsANewNameBeforeItIsUsedAgain() throws IOException {
     UUID array = createAndLoseFirstPool();
     awaitReplacement(array);
-    world.await(
-        "the old copy has left the array",
-        () -> world.status("v").orElseThrow().members().size() == 2);
+    awaitRemovalOfOldMember();
     world.setReplaceAfter(Optional.empty());
     world.pool("h3:p").setReachable(false);
     world.write("v");
