@@ -4,6 +4,7 @@ import io.mirrorctl.core.Seeds;
 import io.mirrorctl.core.resync.SyncSpeed;
 import io.mirrorctl.node.daemon.failover.FailoverSimulation;
 import io.mirrorctl.node.daemon.sharing.SharingSimulation;
+import io.mirrorctl.tiers.Shard;
 import java.io.IOException;
 import java.time.Duration;
 import java.util.List;
@@ -12,6 +13,7 @@ import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
 import java.util.stream.LongStream;
 import org.junit.jupiter.api.Tag;
+import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
 
@@ -98,6 +100,14 @@ class MixedSimulationTest {
             world.files().isEmpty()
                 && !world.hasRecords()
                 && world.pools().stream().allMatch(pool -> pool.images().list().isEmpty()));
+  }
+
+  @Tag("nightly")
+  @Test
+  void theSameHoldsInThousandsOfRuns() throws IOException {
+    for (long run : Shard.current().range(0, 2000).toArray()) {
+      noDataIsLostAndEveryVolumeRecovers(Seeds.first() + run);
+    }
   }
 
   /** The writes are sequential, because the simulated clients do not order them. */

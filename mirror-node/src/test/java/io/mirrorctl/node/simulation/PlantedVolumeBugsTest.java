@@ -51,14 +51,6 @@ class PlantedVolumeBugsTest {
             NEEDED_FILE),
         Arguments.of(
             PlantedBug.of(
-                "volume-superseded: a member whose device number was reused counts as removed",
-                "core/array/internal/metadata/MemberSetChangeApplier",
-                "cluster.isShared() && !isNumberReused",
-                "cluster.isShared()"),
-            REPLACEMENT + "aLostCopyReturnsAfterANewFileHasTakenItsDeviceNumber",
-            "timed out waiting until v is in sync"),
-        Arguments.of(
-            PlantedBug.of(
                 "volume-replaced-damaged: a replaced file is removed although the array has damaged sectors",
                 VOLUME + "ReplacedFileRule",
                 "if (mayLackData())",

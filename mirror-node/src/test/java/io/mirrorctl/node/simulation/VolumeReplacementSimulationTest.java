@@ -296,7 +296,7 @@ class VolumeReplacementSimulationTest {
   }
 
   @Test
-  void aLostCopyReturnsAfterANewFileHasTakenItsDeviceNumber() throws IOException {
+  void aLostCopyThatOnlyOneNodeHasOpenReturnsAfterAMove() throws IOException {
     world.setReplaceAfter(Optional.empty());
     UUID array = world.create("v", "h1:p", "h2:p");
     world.stopNodes();
