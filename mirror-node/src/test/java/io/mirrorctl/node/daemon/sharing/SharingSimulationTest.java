@@ -270,7 +270,7 @@ class SharingSimulationTest {
                           "group.attached.lock",
                           Lock.class,
                           SimulatedSession.sharingOf(node, world.volume).orElseThrow());
-              return lock.convert(LockMode.NL).thenCompose(_ -> lock.convert(LockMode.EX));
+              return lock.convert(LockMode.NL).thenCompose(_ -> lock.convert(LockMode.EX)).join();
             });
   }
 
