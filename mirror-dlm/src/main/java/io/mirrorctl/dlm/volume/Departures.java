@@ -8,6 +8,7 @@ import io.mirrorctl.core.readd.DiskFailureRecord;
 import io.mirrorctl.dlm.volume.VolumeRecord.Copy;
 import java.util.List;
 import java.util.Optional;
+import java.util.stream.Stream;
 
 /**
  * The state in which files have left one volume. It proves that a file is merely old, even after
@@ -72,6 +73,19 @@ public record Departures(List<Departure> files) {
                 .orElse(now);
     return of(file)
         .filter(known -> known.events() == events)
-        .orElseGet(() -> new Departure(file, events, members.inSyncNumbers()));
+        .orElseGet(
+            () -> new Departure(file, events, remainingAfter(events, file, members, failures)));
+  }
+
+  /** A member that continued without the file may itself have left before this is recorded. */
+  private static List<Integer> remainingAfter(
+      long events, VolumeFile file, MemberSnapshot members, DiskFailureRecord failures) {
+    Stream<Integer> leftLater =
+        failures.disks().stream()
+            .filter(entry -> entry.disk().isIdentified() && !file.matches(entry.disk().name()))
+            .filter(entry ->
+                entry.cause() != DiskFailureCause.NONE && entry.failure().before() >= events)
+            .map(entry -> entry.disk().number());
+    return Stream.concat(members.inSyncNumbers().stream(), leftLater).distinct().toList();
   }
 }

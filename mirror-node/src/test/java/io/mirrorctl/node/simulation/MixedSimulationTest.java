@@ -81,6 +81,7 @@ class MixedSimulationTest {
     clients.forEach(VolumeClients::awaitService);
     world.run(Duration.ofSeconds(10));
     operator.cancelDrains();
+    operator.resolveMovedFiles();
     VolumeLivenessChecker.awaitRecovery(world);
     first.mount(disk);
     world.awaitTidy();

@@ -57,6 +57,14 @@ class PlantedReplacementBugsTest {
             "the kept file"),
         Arguments.of(
             PlantedBug.of(
+                "volume-moved-peer: a lost file is kept because its peer has moved",
+                "dlm/volume/Departures",
+                "entry.failure().before() >= events",
+                "false"),
+            "aFileThatIsLostWhileItsPeerMovesIsRemoved",
+            "nothing is left over"),
+        Arguments.of(
+            PlantedBug.of(
                 "volume-merely-old: a file is kept because its peers were replaced too",
                 "dlm/volume/ReplacedFileRule",
                 "companions.containsAll(peers)",

@@ -8,9 +8,11 @@ import io.mirrorctl.dlm.volume.SnapshotInfo;
 import io.mirrorctl.dlm.volume.SnapshotRecord;
 import io.mirrorctl.dlm.volume.VolumeRecord;
 import io.mirrorctl.dlm.volume.VolumeRecord.State;
+import io.mirrorctl.dlm.volume.VolumeReport;
 import io.mirrorctl.node.daemon.VolumeChange;
 import java.io.IOException;
 import java.nio.ByteBuffer;
+import java.time.Duration;
 import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
@@ -106,6 +108,32 @@ final class RandomOperator {
     for (SimulatedPool pool : world.pools()) {
       world.execute(node -> node.volumes().setDrained(pool.label(), false));
     }
+  }
+
+  /**
+   * From now on, acknowledges the uncertain sectors in which a moved file differs from its volume.
+   * This is the only one of the manual's exceptions that these faults can cause.
+   */
+  void resolveMovedFiles() {
+    for (SimulatedNodeProcess node : world.liveNodes()) {
+      var _ =
+          world.submit(
+              node,
+              _ -> {
+                for (VolumeReport.StrayFile stray : node.volumes().report().strayFiles()) {
+                  if (stray.reason().contains("uncertain sectors")) {
+                    node.core()
+                        .arrays()
+                        .find(stray.file().fileName().volume())
+                        .mirror()
+                        .damage()
+                        .acknowledge();
+                  }
+                }
+                return true;
+              });
+    }
+    world.simulation().after(Duration.ofSeconds(10), this::resolveMovedFiles);
   }
 
   void checkSize(String name) {

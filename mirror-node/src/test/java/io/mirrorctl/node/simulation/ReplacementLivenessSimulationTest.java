@@ -240,6 +240,23 @@ class ReplacementLivenessSimulationTest {
   }
 
   @Test
+  void aFileThatIsLostWhileItsPeerMovesIsRemoved() throws IOException {
+    startSingleHost(4, SyncSpeed.DEFAULT);
+    world.setStepListener(step -> {
+      if (step.what().equals("after create")) {
+        pool(2).setReachable(false);
+      }
+      step.node().sleep(Duration.ofSeconds(1)); // The move ends before the next pass.
+    });
+    world.execute(node ->
+        node.volumes().replaceMember("v", pool(1).label(), Optional.of(pool(3).label()), false));
+    world.setStepListener(_ -> {});
+    world.awaitInSync("v");
+    pool(2).heal();
+    assertFinishes();
+  }
+
+  @Test
   void aFileIsRemovedAfterBothMembersWereReplacedInTurn() throws IOException {
     startSingleHost(4, SyncSpeed.DEFAULT);
     loseAndReplace(1);
