@@ -10,7 +10,9 @@ import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.format.SuperblockReadResult;
 import io.mirrorctl.core.pool.MemberFileSize;
 import io.mirrorctl.core.pool.Pool;
+import io.mirrorctl.core.readd.DiskFailureCause;
 import io.mirrorctl.core.readd.DiskFailureRecord;
+import io.mirrorctl.core.readd.ReAddStatus;
 import io.mirrorctl.dlm.log.Slf4jLoggerBridge;
 import io.mirrorctl.dlm.volume.VolumeRecord.Copy;
 import io.mirrorctl.dlm.volume.VolumeRecord.Reason;
@@ -110,7 +112,19 @@ final class MemberReplacer {
       throws ArrayException {
     return placement(pools, current)
         .forReplacement(
-            record, old, needOf(array), attemptsFor(old).pools(), collector::mayBeFailedAttempt);
+            record,
+            old,
+            isSpent(old, array),
+            needOf(array),
+            attemptsFor(old).pools(),
+            collector::mayBeFailedAttempt);
+  }
+
+  /** Returns whether the array refuses to re-add a file that was only out of reach. */
+  private static boolean isSpent(VolumeFile file, MirrorArray array) {
+    return array.reAdd().unusedDisks().stream()
+        .filter(disk -> file.matches(disk.disk()) && disk.state() == ReAddStatus.State.MANUAL)
+        .anyMatch(disk -> disk.cause().isTransient() || disk.cause() == DiskFailureCause.FLAPPING);
   }
 
   private Placement placement(PoolListings pools, VolumeRecords.Snapshot current) {

@@ -102,6 +102,8 @@ record Placement(PoolListings pools, VolumeRecords.Snapshot records, boolean clu
   /**
    * Chooses the pool for the replacement of a file.
    *
+   * @param isSpent whether the old file will not be re-added although its disk is sound. Its own
+   *     pool is then the last choice
    * @param failedPools the pools in which earlier attempts have failed, the most recent one last
    * @param isFailedAttempt tests whether a file in the trash counts as left from such an attempt
    * @throws ArrayException if no pool is eligible; the message is a clause that gives the reasons
@@ -109,6 +111,7 @@ record Placement(PoolListings pools, VolumeRecords.Snapshot records, boolean clu
   PoolState forReplacement(
       VolumeRecord volume,
       VolumeFile old,
+      boolean isSpent,
       Need need,
       List<UUID> failedPools,
       Predicate<Trash> isFailedAttempt)
@@ -123,8 +126,9 @@ record Placement(PoolListings pools, VolumeRecords.Snapshot records, boolean clu
     // A pool that has lost the file, but is available, can take a new one.
     candidates.removeIf(pool ->
         pool.pool().uuid().equals(old.pool())
-            && (pool.status().isEmpty() || pools.listed(old).isPresent()));
+            && (pool.status().isEmpty() || (pools.listed(old).isPresent() && !isSpent)));
     candidates.sort(Comparator.comparingLong(pool -> discardedFiles(volume, pool).count()));
+    candidates.sort(Comparator.comparing(pool -> isSpent && pool.pool().uuid().equals(old.pool())));
     candidates.sort(Comparator.comparingInt(pool -> failedPools.indexOf(pool.pool().uuid())));
     List<String> obstacles = new ArrayList<>();
     for (PoolState pool : candidates) {

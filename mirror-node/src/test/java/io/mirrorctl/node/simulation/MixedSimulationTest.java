@@ -77,11 +77,11 @@ class MixedSimulationTest {
     }
     world.setStepListener(_ -> {});
     faults.awaitEnd();
+    operator.resolveExceptions(() -> first.mount(disk));
     operator.awaitCommands();
     clients.forEach(VolumeClients::awaitService);
     world.run(Duration.ofSeconds(10));
     operator.cancelDrains();
-    operator.resolveMovedFiles();
     VolumeLivenessChecker.awaitRecovery(world);
     first.mount(disk);
     world.awaitTidy();

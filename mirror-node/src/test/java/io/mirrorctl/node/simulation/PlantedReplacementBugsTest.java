@@ -65,6 +65,14 @@ class PlantedReplacementBugsTest {
             "nothing is left over"),
         Arguments.of(
             PlantedBug.of(
+                "volume-own-pool: a member that cannot be re-added blocks the only suitable pool",
+                "dlm/volume/Placement",
+                "&& !isSpent",
+                ""),
+            "aMemberThatCannotBeReAddedIsReplacedInItsOwnPool",
+            "every volume has its copies"),
+        Arguments.of(
+            PlantedBug.of(
                 "volume-merely-old: a file is kept because its peers were replaced too",
                 "dlm/volume/ReplacedFileRule",
                 "companions.containsAll(peers)",

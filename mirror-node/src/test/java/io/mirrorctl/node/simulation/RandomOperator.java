@@ -111,10 +111,12 @@ final class RandomOperator {
   }
 
   /**
-   * From now on, acknowledges the uncertain sectors in which a moved file differs from its volume.
-   * This is the only one of the manual's exceptions that these faults can cause.
+   * From now on, resolves the two exceptions of the manual that random faults can cause: a moved
+   * file differs in uncertain sectors, or an interrupted join prevents a degraded start.
+   *
+   * @param restoreDisk brings back the disk for which a start waits
    */
-  void resolveMovedFiles() {
+  void resolveExceptions(Runnable restoreDisk) {
     for (SimulatedNodeProcess node : world.liveNodes()) {
       var _ =
           world.submit(
@@ -130,10 +132,15 @@ final class RandomOperator {
                         .acknowledge();
                   }
                 }
+                if (node.core().arrays().table().stream()
+                    .anyMatch(entry ->
+                        entry.state().failure().toString().contains("failed while joining"))) {
+                  restoreDisk.run();
+                }
                 return true;
               });
     }
-    world.simulation().after(Duration.ofSeconds(10), this::resolveMovedFiles);
+    world.simulation().after(Duration.ofSeconds(10), () -> resolveExceptions(restoreDisk));
   }
 
   void checkSize(String name) {

@@ -257,6 +257,23 @@ class ReplacementLivenessSimulationTest {
   }
 
   @Test
+  void aMemberThatCannotBeReAddedIsReplacedInItsOwnPool() throws IOException {
+    startSingleHost(2, SyncSpeed.DEFAULT);
+    world.setStepListener(step -> {
+      if (step.what().startsWith("before a write")) {
+        pool(1).setReachable(false); // The member misses the new size.
+      }
+    });
+    world.run(Duration.ofSeconds(30));
+    world.setCountsFileWrites(true);
+    world.execute(node -> node.volumes().grow("v", 2 * SimulatedVolumes.SIZE, false));
+    world.setStepListener(_ -> {});
+    pool(1).heal();
+    VolumeLivenessChecker.awaitRecovery(world);
+    world.verify("v");
+  }
+
+  @Test
   void aFileIsRemovedAfterBothMembersWereReplacedInTurn() throws IOException {
     startSingleHost(4, SyncSpeed.DEFAULT);
     loseAndReplace(1);

@@ -95,7 +95,8 @@ final class StartRefusalRenderer {
                   inParentheses(cause.faulty()));
       case StartVerdict.RecordNotSealed _ ->
           "the cluster cannot confirm which disks are current. The array was stopped by an operator, used with an earlier release, or used outside this cluster";
-      case StartVerdict.UncountedJoin _ -> "a node of an earlier release may have used the array";
+      case StartVerdict.UncountedJoin _ ->
+          "a node of an earlier release may have used the array, or a node has failed while joining the cluster";
       case StartVerdict.NewerVote _ ->
           "ZooKeeper's record of the array is older than a node's own record; ZooKeeper may have been restored from a backup";
       case StartVerdict.NoMajority cause ->
