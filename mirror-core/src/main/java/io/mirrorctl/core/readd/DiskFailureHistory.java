@@ -38,6 +38,10 @@ public record DiskFailureHistory(
   private static final Duration FLAPPING_WINDOW = Duration.ofMinutes(10);
   private static final Duration MIN_STABLE_TIME = Duration.ofSeconds(2);
 
+  /** The stored refusal of a disk that needs a full rebuild. Every release reads this text. */
+  public static final String NOT_COVERED_BY_BITMAP =
+      "the bitmap does not cover the writes that the disk has missed, so the disk may be a backup or a snapshot";
+
   public DiskFailureHistory {
     lastError = DiskFailureRecord.singleLine(lastError);
     if (!failure.cause().isTransient() && failure.cause() != DiskFailureCause.REPLACED) {
@@ -209,5 +213,10 @@ public record DiskFailureHistory(
   public DiskFailureHistory withLastError(String error, boolean protectsData) {
     return new DiskFailureHistory(
         disk, failure, failureTimes, readyNodes, error, protectsData, returned, spare, baseline);
+  }
+
+  /** Returns whether the disk was refused because its contents have changed since it failed. */
+  public boolean wasFoundChanged() {
+    return refused && !lastError.equals(NOT_COVERED_BY_BITMAP);
   }
 }

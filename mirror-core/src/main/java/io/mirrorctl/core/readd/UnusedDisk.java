@@ -26,4 +26,9 @@ public record UnusedDisk(
             : explanation + "; " + remedy.advice() + command.map(": "::concat).orElse("");
     return new ReAddStatus(disk, cause, state, reason);
   }
+
+  /** Returns whether the disk has returned, and is refused only because it needs a full rebuild. */
+  public boolean needsFullRebuild() {
+    return state == State.MANUAL && explanation.endsWith(DiskFailureHistory.NOT_COVERED_BY_BITMAP);
+  }
 }

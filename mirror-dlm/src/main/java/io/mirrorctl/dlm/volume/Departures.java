@@ -71,6 +71,11 @@ public record Departures(List<Departure> files) {
                 .max(Long::compare)
                 .or(() -> of(file).map(Departure::events))
                 .orElse(now);
+    if (failures.disks().stream()
+        .anyMatch(entry -> file.matches(entry.disk().name()) && entry.wasFoundChanged())) {
+      return new Departure(
+          file, events, List.of()); // Without peers, it never counts as merely old.
+    }
     return of(file)
         .filter(known -> known.events() == events)
         .orElseGet(

@@ -10,9 +10,7 @@ import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.format.SuperblockReadResult;
 import io.mirrorctl.core.pool.MemberFileSize;
 import io.mirrorctl.core.pool.Pool;
-import io.mirrorctl.core.readd.DiskFailureCause;
 import io.mirrorctl.core.readd.DiskFailureRecord;
-import io.mirrorctl.core.readd.ReAddStatus;
 import io.mirrorctl.dlm.log.Slf4jLoggerBridge;
 import io.mirrorctl.dlm.volume.VolumeRecord.Copy;
 import io.mirrorctl.dlm.volume.VolumeRecord.Reason;
@@ -120,11 +118,9 @@ final class MemberReplacer {
             collector::mayBeFailedAttempt);
   }
 
-  /** Returns whether the array refuses to re-add a file that was only out of reach. */
   private static boolean isSpent(VolumeFile file, MirrorArray array) {
     return array.reAdd().unusedDisks().stream()
-        .filter(disk -> file.matches(disk.disk()) && disk.state() == ReAddStatus.State.MANUAL)
-        .anyMatch(disk -> disk.cause().isTransient() || disk.cause() == DiskFailureCause.FLAPPING);
+        .anyMatch(disk -> file.matches(disk.disk()) && disk.needsFullRebuild());
   }
 
   private Placement placement(PoolListings pools, VolumeRecords.Snapshot current) {

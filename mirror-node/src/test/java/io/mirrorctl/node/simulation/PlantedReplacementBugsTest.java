@@ -73,6 +73,22 @@ class PlantedReplacementBugsTest {
             "every volume has its copies"),
         Arguments.of(
             PlantedBug.of(
+                "volume-false-peer: a file without a role counts as the peer of a stale one",
+                "core/array/internal/assembly/SplitBrainDetection",
+                "placement.superblock().isActive()",
+                "true"),
+            "anAnnouncedFileIsNotMistakenForTheFormerPeerOfALostOne",
+            "v is in sync"),
+        Arguments.of(
+            PlantedBug.of(
+                "volume-refused-removed: a file is removed although the re-add found it changed",
+                "dlm/volume/Departures",
+                "entry.wasFoundChanged()",
+                "false"),
+            "aFileThatWasRestoredFromABackupIsKept",
+            "the kept file"),
+        Arguments.of(
+            PlantedBug.of(
                 "volume-merely-old: a file is kept because its peers were replaced too",
                 "dlm/volume/ReplacedFileRule",
                 "companions.containsAll(peers)",

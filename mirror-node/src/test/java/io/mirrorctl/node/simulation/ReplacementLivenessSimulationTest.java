@@ -3,7 +3,6 @@ package io.mirrorctl.node.simulation;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.Seeds;
-import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.format.BadBlockLog;
@@ -25,7 +24,6 @@ import java.util.function.BooleanSupplier;
 import java.util.function.Consumer;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
-import org.junit.jupiter.api.extension.ExtendWith;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.EnumSource;
 
@@ -33,7 +31,6 @@ import org.junit.jupiter.params.provider.EnumSource;
  * Tests that a replacement finishes without a command, and leaves only files that may be needed.
  */
 @SimulatesNodes
-@ExtendWith(SuppressLogging.class)
 class ReplacementLivenessSimulationTest {
   private static final SyncSpeed SLOW = new SyncSpeed(16 << 10, 16 << 10);
   private static final Duration LONG_TIME = Duration.ofSeconds(40);
@@ -128,6 +125,44 @@ class ReplacementLivenessSimulationTest {
     world.startNodes();
 
     assertFinishes();
+  }
+
+  @Tag("slow")
+  @Test
+  void anAnnouncedFileIsNotMistakenForTheFormerPeerOfALostOne() throws IOException {
+    start(SimulatedVolumes.cluster(Seeds.first(), 3), SyncSpeed.DEFAULT);
+    world.setReplaceAfter(Optional.empty());
+    lose(1);
+    world.execute(
+        node -> node.volumes().replaceMember("v", pool(2).label(), Optional.empty(), false));
+    world.run(Duration.ofSeconds(10));
+    world.setReplaceAfter(Optional.of(Duration.ZERO));
+    interruptWhen(
+        () -> filesIn(2).stream().filter(file -> file.allocated() > 0).count() > 1, _ -> killAll());
+    world.stopNodes();
+    world.heal();
+    assertFinishes();
+  }
+
+  @Tag("slow")
+  @Test
+  void aFileThatWasRestoredFromABackupIsKept() throws IOException {
+    startSingleHost(3, SyncSpeed.DEFAULT);
+    world.setReplaceAfter(Optional.empty());
+    SimulatedPool.Disk backup = pool(1).disk().copy();
+    for (int i = 0; i < 2; i++) {
+      lose(1);
+      pool(1).heal();
+      world.awaitInSync("v");
+    }
+    lose(1);
+    world.stopNodes();
+    pool(1).mount(backup);
+    world.heal();
+    world.run(Duration.ofSeconds(90));
+    world.setReplaceAfter(Optional.of(Duration.ZERO));
+    world.awaitInSync("v");
+    assertKept(1);
   }
 
   /** What interrupts a replacement. */

@@ -81,10 +81,15 @@ record PoolNames(PoolCatalog pools, Volumes volumes, RunningArrayRegistry arrays
             .filter(file -> file.pool().equals(pool.uuid()))
             .map(file -> pool.pool().location(file.fileName()))
             .toList();
-    if (files.size() != 1) {
+    if (files.size() > 1) {
       throw ArrayException.failed(
-          "%s has %s member in %s; mirrorctl detail %s lists the members"
-              .formatted(array, files.isEmpty() ? "no" : "more than one", pool.label(), array));
+          "%s has more than one member in %s; name one of them: %s"
+              .formatted(array, pool.label(), String.join(", ", files)));
+    }
+    if (files.isEmpty()) {
+      throw ArrayException.failed(
+          "%s has no member in %s; mirrorctl detail %s lists the members"
+              .formatted(array, pool.label(), array));
     }
     return knownAs(array, files.getFirst());
   }

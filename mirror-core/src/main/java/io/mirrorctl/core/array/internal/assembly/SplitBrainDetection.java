@@ -67,7 +67,10 @@ public final class SplitBrainDetection {
     Set<PlacedDisk> connected = new HashSet<>();
     Set<Integer> unconnectedNumbers = new HashSet<>();
     for (PlacedDisk placement : placements) {
-      unconnectedNumbers.add(placement.superblock().devNumber());
+      // A disk that never got a role may have taken the number of a removed peer.
+      if (placement.superblock().isActive()) {
+        unconnectedNumbers.add(placement.superblock().devNumber());
+      }
     }
     boolean grown = true;
     while (grown) {

@@ -23,9 +23,7 @@ final class ReAddAttempt implements ReAddPreconditionCheck {
   // Every release reads them, so they must not be reworded.
   static final String CHANGED_ELSEWHERE =
       "the disk has been used elsewhere or restored from a copy since its failure was recorded";
-  static final String NOT_COVERED_BY_BITMAP =
-      "the bitmap does not cover the writes that the disk has missed, so the disk"
-          + " may be a backup or a snapshot";
+  static final String NOT_COVERED_BY_BITMAP = DiskFailureHistory.NOT_COVERED_BY_BITMAP;
 
   private final DiskFailureHistory history;
   private final MemberSetManager members;
