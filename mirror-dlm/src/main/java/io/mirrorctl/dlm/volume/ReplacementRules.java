@@ -105,7 +105,7 @@ record ReplacementRules(
   private VolumeRecord withOutcome(VolumeRecord record, Copy fresh) {
     VolumeFile file = fresh.file();
     Optional<Copy> old = fresh.replaces().flatMap(record::copy);
-    if (old.isEmpty() || members.isInSync(file)) {
+    if (old.isEmpty() || hasFinished(record, file)) {
       // The old member can return to the role of another lost one.
       return old.flatMap(copy ->
               members.isInUse(copy.file()) ? displaced(record, file).flatMap(record::copy) : old)
@@ -126,6 +126,17 @@ record ReplacementRules(
                 && !isDue(fresh)
                 && !isStranded(file);
     return isNeeded ? record : withoutAttempt(record, file);
+  }
+
+  /** A command can move a new file on before its own replacement is recorded as finished. */
+  private boolean hasFinished(VolumeRecord record, VolumeFile fresh) {
+    return Stream.iterate(
+            Optional.of(fresh),
+            Optional::isPresent,
+            file -> file.flatMap(record::replacementOf).map(Copy::file))
+        .limit(record.files().size())
+        .flatMap(Optional::stream)
+        .anyMatch(members::isInSync);
   }
 
   /** Returns the lost member that a file in use has left without a role and a replacement. */

@@ -89,6 +89,14 @@ class PlantedReplacementBugsTest {
             "the kept file"),
         Arguments.of(
             PlantedBug.of(
+                "volume-moved-twice: a second move hides that the first one has finished",
+                "dlm/volume/ReplacementRules",
+                "|| hasFinished(record, file)",
+                "|| members.isInSync(file)"),
+            "aCopyThatMovesTwiceInQuickSuccessionLeavesNoFile",
+            "nothing is left over"),
+        Arguments.of(
+            PlantedBug.of(
                 "volume-merely-old: a file is kept because its peers were replaced too",
                 "dlm/volume/ReplacedFileRule",
                 "companions.containsAll(peers)",

@@ -165,6 +165,21 @@ class ReplacementLivenessSimulationTest {
     assertKept(1);
   }
 
+  @Test
+  void aCopyThatMovesTwiceInQuickSuccessionLeavesNoFile() throws IOException {
+    startSingleHost(4, SyncSpeed.DEFAULT);
+    // The slow steps let each rebuild end while its command still owns the volume.
+    world.setStepListener(step -> step.node().sleep(Duration.ofMillis(200)));
+    world.execute(node -> {
+      for (int from = 2; from <= 3; from++) {
+        var _ =
+            node.volumes()
+                .replaceMember("v", pool(from).label(), Optional.of(pool(from + 1).label()), false);
+      }
+    });
+    assertFinishes();
+  }
+
   /** What interrupts a replacement. */
   enum Fault {
     POWER_FAILURE,
