@@ -225,8 +225,10 @@ public final class MirrorArray implements Closeable {
 
   private void start(AssembledArrayState assembly) throws IOException {
     assembly.excludedDisks().forEach(disk -> IoTask.closeQuietly(disk, disk.name()));
+    // Only the first node has read traces that nobody was writing.
+    boolean crossed = context.cluster().otherSlots().isEmpty() && assembly.hasCrossedTraces();
     for (MirrorLeg leg : membership.members().current().legs()) {
-      metadata.identityMonitor().add(leg.member());
+      metadata.identityMonitor().add(leg.member(), !crossed);
     }
     assembly.loadBits(metadata.bitmap());
     if (!isReadOnly()) {

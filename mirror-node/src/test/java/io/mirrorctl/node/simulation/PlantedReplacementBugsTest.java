@@ -97,6 +97,14 @@ class PlantedReplacementBugsTest {
             "nothing is left over"),
         Arguments.of(
             PlantedBug.of(
+                "volume-crossed-traces: each copy counts as a snapshot of the other",
+                "core/array/MirrorArray",
+                "!crossed",
+                "true"),
+            "aVolumeStartsAlthoughEachCopyIsAheadInAnotherSlot",
+            "v is in sync"),
+        Arguments.of(
+            PlantedBug.of(
                 "volume-merely-old: a file is kept because its peers were replaced too",
                 "dlm/volume/ReplacedFileRule",
                 "companions.containsAll(peers)",

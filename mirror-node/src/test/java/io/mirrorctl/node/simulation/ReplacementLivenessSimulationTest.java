@@ -2,10 +2,12 @@ package io.mirrorctl.node.simulation;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
+import com.google.common.collect.Iterables;
 import io.mirrorctl.core.Seeds;
 import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.format.BadBlockLog;
+import io.mirrorctl.core.format.RollbackDetectionCounter;
 import io.mirrorctl.core.pool.RemovalTimer;
 import io.mirrorctl.core.resync.SyncSpeed;
 import io.mirrorctl.dlm.volume.VolumeRecord;
@@ -22,6 +24,8 @@ import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.function.BooleanSupplier;
 import java.util.function.Consumer;
+import java.util.function.LongFunction;
+import java.util.stream.LongStream;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -177,6 +181,29 @@ class ReplacementLivenessSimulationTest {
                 .replaceMember("v", pool(from).label(), Optional.of(pool(from + 1).label()), false);
       }
     });
+    assertFinishes();
+  }
+
+  /** In a partition, each of two nodes can advance its trace on another member before they die. */
+  @Tag("slow")
+  @Test
+  void aVolumeStartsAlthoughEachCopyIsAheadInAnotherSlot() throws IOException {
+    start(SimulatedVolumes.cluster(Seeds.first(), 2), SyncSpeed.DEFAULT);
+    world.stopNodes();
+    for (int pool = 1; pool <= 2; pool++) {
+      SimulatedPoolFile file = Iterables.getOnlyElement(filesIn(pool));
+      LongFunction<ByteBuffer> read = offset -> ByteBuffer.wrap(file.peek(offset, 4096));
+      long offset =
+          LongStream.range(0, SimulatedVolumes.DATA_OFFSET / 4096)
+              .map(number -> number * 4096)
+              .filter(at -> RollbackDetectionCounter.ofPage(read.apply(at)).isKnown())
+              .toArray()[pool];
+      ByteBuffer page = read.apply(offset);
+      RollbackDetectionCounter.ofPage(page).next(0).next(0).encodeInto(page);
+      file.poke(offset, page.array());
+    }
+    world.startNodes();
+    world.run(LONG_TIME);
     assertFinishes();
   }
 

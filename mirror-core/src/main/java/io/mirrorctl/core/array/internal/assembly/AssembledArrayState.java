@@ -514,6 +514,11 @@ public final class AssembledArrayState {
     return traces.highestTrace(slot);
   }
 
+  /** Returns whether the traces cannot show which in-sync member is older. */
+  public boolean hasCrossedTraces() {
+    return traces.areCrossed(plan);
+  }
+
   public SharedArrayProperties sharedProperties() {
     return new SharedArrayProperties(
         plan.freshest().setUuid(),

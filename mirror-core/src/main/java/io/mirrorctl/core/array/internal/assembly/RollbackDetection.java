@@ -123,6 +123,25 @@ public final class RollbackDetection {
     return events <= others && isOlderInAnySlot(one, other) && !isOlderInAnySlot(other, one);
   }
 
+  /**
+   * Returns whether each of two in-sync members is ahead of the other in some slot, and the bitmaps
+   * cover the difference. No rollback causes that, but nodes that were each cut off from another
+   * member do.
+   */
+  boolean areCrossed(AssemblyPlan plan) {
+    List<CandidateDisk> inSync =
+        plan.placements().stream()
+            .filter(AssemblyPlan.Placement::isInSync)
+            .map(AssemblyPlan.Placement::candidate)
+            .toList();
+    return inSync.stream().allMatch(one -> isCoveredByBitmap(one, plan))
+        && inSync.stream()
+            .anyMatch(one ->
+                inSync.stream()
+                    .anyMatch(
+                        other -> isOlderInAnySlot(one, other) && isOlderInAnySlot(other, one)));
+  }
+
   private boolean hasTrace(CandidateDisk candidate) {
     return tracesByDisk.get(candidate).stream().anyMatch(RollbackDetectionCounter::isKnown);
   }

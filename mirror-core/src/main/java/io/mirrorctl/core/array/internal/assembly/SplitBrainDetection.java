@@ -80,7 +80,9 @@ public final class SplitBrainDetection {
         boolean inUse = !(placement.state() instanceof MemberState.Faulty);
         if ((inUse || otherMembers(own).anyMatch(number -> !unconnectedNumbers.contains(number)))
             && connected.add(placement)) {
-          unconnectedNumbers.remove(own.devNumber());
+          if (own.isActive()) {
+            unconnectedNumbers.remove(own.devNumber());
+          }
           grown = true;
         }
       }

@@ -293,7 +293,7 @@ public final class NewMemberDiskInitializer {
       throws IOException {
     checkCapacity(candidate.device(), candidate.superblock().dataOffset());
     Member member = Member.of(candidate, watchdog);
-    identityMonitor.add(member);
+    identityMonitor.add(member, true);
     MemberSet set = members.current();
     placeBitmap(member, set);
     if (set.minus(attached).findByNumber(member.devNumber()).isPresent()) {

@@ -116,9 +116,10 @@ public final class DiskIdentityMonitor {
    * Starts monitoring the identity of a member whose superblock has already been read. The disk is
    * verified immediately, because the device may have reconnected since the superblock was read.
    *
+   * @param checkAllSlots whether to compare the traces of other nodes with those on another member
    * @throws ArrayException if the device now refers to a different disk
    */
-  public void add(Member member) throws ArrayException {
+  public void add(Member member, boolean checkAllSlots) throws ArrayException {
     add(member.device(), member.uuid());
     ExpectedDisk expected = expectedDisks.get(member.uuid());
     if (expected == null || !expected.isRemote) {
@@ -126,7 +127,7 @@ public final class DiskIdentityMonitor {
     }
     Optional<Mismatch> other;
     try {
-      other = verifier.findMismatch(member.device(), member.uuid(), true);
+      other = verifier.findMismatch(member.device(), member.uuid(), checkAllSlots);
     } catch (IOException e) {
       return; // The array itself handles a disk that cannot be read.
     }
