@@ -86,7 +86,12 @@ class RunningArrayRegistryTest {
   }
 
   @ParameterizedTest
-  @CsvSource({"false, false, UNKNOWN", "true, false, UNREACHABLE", "false, true, UNREACHABLE"})
+  @CsvSource({
+    "false, false, UNKNOWN",
+    "true, false, UNREACHABLE",
+    "false, true, UNKNOWN",
+    "true, true, UNREACHABLE"
+  })
   void aStartStoresATransientCauseOnlyForADiskThatItWouldHaveUsed(
       boolean listed, boolean byUuid, DiskFailureCause cause) throws Exception {
     List<Path> disks = List.of(directory.resolve("a"), directory.resolve("b"));
