@@ -28,7 +28,7 @@ record ReplacedFile(VolumeFile file, SuperblockReadResult own, boolean unfinishe
       throws IOException {
     SuperblockReadResult own = pools.readSuperblock(file);
     boolean unfinished =
-        own instanceof SuperblockReadResult.Valid(Superblock superblock) && superblock.isActive()
+        (own instanceof SuperblockReadResult.Valid(Superblock superblock) && superblock.isActive())
             ? isPartlyRebuilt(superblock)
             : pools.call(file.pool(), pool -> isBlank(pool, file, status));
     return new ReplacedFile(file, own, unfinished);

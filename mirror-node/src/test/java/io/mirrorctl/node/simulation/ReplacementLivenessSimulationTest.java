@@ -198,7 +198,7 @@ class ReplacementLivenessSimulationTest {
               .map(number -> number * 4096)
               .filter(at -> RollbackDetectionCounter.ofPage(read.apply(at)).isKnown())
               .toArray()[pool];
-      ByteBuffer page = read.apply(offset);
+      ByteBuffer page = ByteBuffer.wrap(file.peek(offset, 4096));
       RollbackDetectionCounter.ofPage(page).next(0).next(0).encodeInto(page);
       file.poke(offset, page.array());
     }

@@ -99,7 +99,7 @@ final class DeletedVolumeRule {
       return;
     }
     try {
-      for (VolumeFile file : deleted) {
+      for (VolumeFile file : List.copyOf(deleted)) {
         if (!trash.contains(file) && isListed(file).equals(Optional.of(false))) {
           store.setShared(membership.get().node(), file, false);
           store.setLocal(file, false);

@@ -228,7 +228,7 @@ final class DeletionGuard {
 
   @GuardedBy("refreshing")
   private void honour(Set<Request> current) throws IOException {
-    current.stream().filter(Request::bars).forEach(honoured::add);
+    honoured.addAll(current.stream().filter(Request::bars).toList());
     try {
       for (Request request : List.copyOf(honoured)) {
         if (!current.contains(request) && !context.isRunningAfterDeletion(request.uuid())) {
