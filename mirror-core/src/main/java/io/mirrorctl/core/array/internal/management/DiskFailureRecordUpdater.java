@@ -184,9 +184,23 @@ public final class DiskFailureRecordUpdater {
       DiskFailureCause cause =
           isWanted.test(disk) ? DiskFailureCause.UNREACHABLE : DiskFailureCause.UNKNOWN;
       // A crash may have kept the record from showing that a spare has received a role.
-      record = record.withSpare(disk, false).withFailure(disk, absence(cause), now);
+      record = record.withSpare(disk, false);
+      record = withUnfinishedFailure(record, disk).withFailure(disk, absence(cause), now);
     }
     return record;
+  }
+
+  /**
+   * Extends a recent failure to this start, because a crash has left the disk its role. After a
+   * takeover, only that entry explains why the disk's event count is far below the array's.
+   */
+  private DiskFailureRecord withUnfinishedFailure(DiskFailureRecord record, DiskId disk) {
+    return record
+        .find(disk.uuid())
+        .filter(entry -> entry.cause().isTransient() && !entry.refused())
+        .filter(entry -> entry.failure().after() >= eventsAtStart - DiskFailure.MAX_LAG)
+        .map(entry -> record.update(entry, old -> old.extendedTo(eventsAtStart)))
+        .orElse(record);
   }
 
   private DiskFailure absence(DiskFailureCause cause) {

@@ -126,6 +126,31 @@ class FailureCausesAtCrashTest {
   }
 
   @Test
+  void anAbsenceContinuesTheFailureOfAnInterruptedTakeover() throws IOException {
+    assertThat(matchesAfterATakeover(1)).as("the disk is unchanged").isTrue();
+  }
+
+  @Test
+  void anAbsenceDoesNotContinueAnOlderFailure() throws IOException {
+    assertThat(matchesAfterATakeover(DiskFailure.MAX_LAG + 1)).isFalse();
+  }
+
+  /** Starts without b, which still has its role so many events after a takeover has failed it. */
+  private boolean matchesAfterATakeover(int laterEvents) throws IOException {
+    Superblock own = ArrayRig.superblock(b);
+    var failure = new DiskFailure(UNREACHABLE, own.events(), own.events() + 1000);
+    var _ =
+        store.update(
+            record -> record.withFailure(DiskId.of(own, b.name()), failure, Instant.EPOCH));
+    ArrayRig.rewrite(a, builder -> builder.events(failure.after() + laterEvents));
+
+    start(RUN, a).close();
+
+    DiskFailureRecord stored = store.update(record -> record);
+    return stored.find(own.deviceUuid()).orElseThrow().failure().matchesEventCount(own.events());
+  }
+
+  @Test
   void aForcedStartExcludesTheMissingMember() throws IOException {
     start(RUN, a, b).close();
     assertCauseAtFirstSuperblock(b, EXCLUDED, RUN.withForce(true), a.reopen());

@@ -105,7 +105,15 @@ class PlantedFailureCauseBugsTest {
                 "cluster.isShared() && !isNumberReused",
                 "cluster.isShared()"),
             "aDiskWhoseNumberAnotherNodeReusesDoesNotCountAsRemoved",
-            "the causes"));
+            "the causes"),
+        Arguments.of(
+            PlantedBug.of(
+                "cause-unfinished: a start replaces the failure of an interrupted takeover",
+                "core/array/internal/management/DiskFailureRecordUpdater",
+                "withUnfinishedFailure(record, disk).with",
+                "record.with"),
+            "anAbsenceContinuesTheFailureOfAnInterruptedTakeover",
+            "the disk is unchanged"));
   }
 
   @ParameterizedTest
