@@ -76,14 +76,27 @@ public record Departures(List<Departure> files) {
       return new Departure(
           file, events, List.of()); // Without peers, it never counts as merely old.
     }
-    return of(file)
-        .filter(known -> known.events() == events)
-        .orElseGet(
-            () -> new Departure(file, events, remainingAfter(events, file, members, failures)));
+    Optional<Departure> known = of(file);
+    if (known.isPresent() && known.get().events() == events) {
+      return known.get();
+    }
+    // An interrupted re-add extends the failure, but may leave the file with its former peers.
+    Stream<Integer> former =
+        known.filter(left -> isSameFailure(left, failures)).stream()
+            .flatMap(left -> left.remaining().stream());
+    Stream<Integer> current = remainingAfter(events, file, members, failures);
+    return new Departure(file, events, Stream.concat(former, current).distinct().toList());
+  }
+
+  private static boolean isSameFailure(Departure left, DiskFailureRecord failures) {
+    return failures.disks().stream()
+        .filter(entry -> left.file().matches(entry.disk().name()))
+        .anyMatch(entry ->
+            entry.cause() != DiskFailureCause.NONE && entry.failure().before() < left.events());
   }
 
   /** A member that continued without the file may itself have left before this is recorded. */
-  private static List<Integer> remainingAfter(
+  private static Stream<Integer> remainingAfter(
       long events, VolumeFile file, MemberSnapshot members, DiskFailureRecord failures) {
     Stream<Integer> leftLater =
         failures.disks().stream()
@@ -91,6 +104,6 @@ public record Departures(List<Departure> files) {
             .filter(entry ->
                 entry.cause() != DiskFailureCause.NONE && entry.failure().before() >= events)
             .map(entry -> entry.disk().number());
-    return Stream.concat(members.inSyncNumbers().stream(), leftLater).distinct().toList();
+    return Stream.concat(members.inSyncNumbers().stream(), leftLater);
   }
 }

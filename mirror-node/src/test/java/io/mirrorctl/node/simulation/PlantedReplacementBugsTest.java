@@ -166,7 +166,15 @@ class PlantedReplacementBugsTest {
                 "!members.isInUse(successor)",
                 "true"),
             "aMemberThatReturnsToTheRoleOfAnotherLostOneLeavesNoFile",
-            "the displaced file is removed"));
+            "the displaced file is removed"),
+        Arguments.of(
+            PlantedBug.of(
+                "volume-forgotten-peers: an interrupted re-add erases the peers of a departure",
+                "dlm/volume/Departures",
+                "left -> isSameFailure(left, failures)",
+                "left -> false"),
+            "aFileIsRemovedAfterItsPeerHasMovedAndItsReAddWasInterrupted",
+            "may hold writes"));
   }
 
   @ParameterizedTest

@@ -334,6 +334,21 @@ class ReplacementLivenessSimulationTest {
   }
 
   @Test
+  void aFileIsRemovedAfterItsPeerHasMovedAndItsReAddWasInterrupted() throws IOException {
+    startSingleHost(4, SyncSpeed.DEFAULT);
+    world.setReplaceAfter(Optional.empty());
+    lose(1);
+    world.execute(node ->
+        node.volumes().replaceMember("v", pool(2).label(), Optional.of(pool(3).label()), false));
+    world.run(LONG_TIME);
+    pool(1).heal();
+    interruptWhen(() -> true, _ -> pool(1).setReachable(false));
+    world.setReplaceAfter(Optional.of(Duration.ZERO));
+
+    assertFinishes();
+  }
+
+  @Test
   void aMemberThatCannotBeReAddedIsReplacedInItsOwnPool() throws IOException {
     startSingleHost(2, SyncSpeed.DEFAULT);
     world.setStepListener(step -> {
