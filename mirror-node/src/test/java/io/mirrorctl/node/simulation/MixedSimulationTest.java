@@ -59,7 +59,7 @@ class MixedSimulationTest {
         faults.strike(step.node());
       }
     });
-    for (int round = 0; round < 30; round++) {
+    for (int round = 0; round < 40; round++) {
       SimulatedNodeProcess node = world.anyNode();
       String name = NAMES.get(random.nextInt(NAMES.size()));
       switch (random.nextInt(8)) {
@@ -73,7 +73,7 @@ class MixedSimulationTest {
         }
         default -> write(world, node, name);
       }
-      world.run(Duration.ofMillis(random.nextInt(2000)));
+      world.run(Duration.ofMillis(random.nextInt(3000)));
     }
     world.setStepListener(_ -> {});
     faults.awaitEnd();

@@ -120,13 +120,13 @@ class FailoverSimulationTest {
 
   @Test
   void invariantsHoldUnderRandomFaults() {
-    run(RUNS, FailoverSimulationTest::randomFaults);
+    run(5 * RUNS, FailoverSimulationTest::randomFaults);
   }
 
   @Tag("nightly")
   @Test
   void invariantsHoldInManyRuns() {
-    run(Shard.current().range(0, 1200), FailoverSimulationTest::randomFaults);
+    run(Shard.current().range(0, 3000), FailoverSimulationTest::randomFaults);
   }
 
   // ---- The holder fails

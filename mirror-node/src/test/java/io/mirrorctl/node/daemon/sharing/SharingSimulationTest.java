@@ -183,7 +183,7 @@ class SharingSimulationTest {
   @Test
   void onlyOneModeWinsARace() {
     run(
-        2 * RUNS,
+        4 * RUNS,
         world -> {
           SimulatedClient exclusive = world.attachExclusively("h0", world.random.nextInt(3));
           List<SimulatedClient> sharers =
@@ -346,12 +346,12 @@ class SharingSimulationTest {
 
   @Test
   void randomEventsViolateNoRule() {
-    run(RUNS, SharingSimulationTest::survivesRandomEvents);
+    run(2 * RUNS, SharingSimulationTest::survivesRandomEvents);
   }
 
   @Tag("nightly")
   @Test
   void manyRandomEventsViolateNoRule() {
-    run(Shard.current().range(0, 1000), SharingSimulationTest::survivesRandomEvents);
+    run(Shard.current().range(0, 500L * RUNS), SharingSimulationTest::survivesRandomEvents);
   }
 }
