@@ -34,8 +34,14 @@ public record Departures(List<Departure> files) {
     files = List.copyOf(files);
   }
 
+  /** Returns the latest departure of a file. */
   Optional<Departure> of(VolumeFile file) {
-    return files.stream().filter(one -> one.file().equals(file)).findFirst();
+    return allOf(file).findFirst();
+  }
+
+  /** Returns each state in which a file may be, starting with the latest. */
+  Stream<Departure> allOf(VolumeFile file) {
+    return files.stream().filter(one -> one.file().equals(file));
   }
 
   Departures without(VolumeFile file) {
@@ -51,10 +57,28 @@ public record Departures(List<Departure> files) {
             .flatMap(file ->
                 record
                     .copy(file)
-                    .map(copy -> latest(copy, members, failures))
-                    .or(() -> of(file))
-                    .stream())
+                    .map(copy -> withEarlier(latest(copy, members, failures), failures))
+                    .orElseGet(() -> allOf(file)))
             .toList());
+  }
+
+  /**
+   * Adds the earlier departures in the same failure that name other peers. An interrupted re-add
+   * extends the failure, but may leave the file in its former state.
+   */
+  private Stream<Departure> withEarlier(Departure latest, DiskFailureRecord failures) {
+    Stream<Departure> earlier =
+        allOf(latest.file())
+            .filter(left ->
+                !latest.remaining().isEmpty() && !latest.remaining().containsAll(left.remaining()))
+            .filter(left -> !hasReturnedAfter(left, failures));
+    return Stream.concat(Stream.of(latest), earlier);
+  }
+
+  private static boolean hasReturnedAfter(Departure left, DiskFailureRecord failures) {
+    return failures.disks().stream()
+        .filter(entry -> left.file().matches(entry.disk().name()))
+        .anyMatch(entry -> entry.failure().before() >= left.events());
   }
 
   private Departure latest(Copy copy, MemberSnapshot members, DiskFailureRecord failures) {
@@ -76,27 +100,14 @@ public record Departures(List<Departure> files) {
       return new Departure(
           file, events, List.of()); // Without peers, it never counts as merely old.
     }
-    Optional<Departure> known = of(file);
-    if (known.isPresent() && known.get().events() == events) {
-      return known.get();
-    }
-    // An interrupted re-add extends the failure, but may leave the file with its former peers.
-    Stream<Integer> former =
-        known.filter(left -> isSameFailure(left, failures)).stream()
-            .flatMap(left -> left.remaining().stream());
-    Stream<Integer> current = remainingAfter(events, file, members, failures);
-    return new Departure(file, events, Stream.concat(former, current).distinct().toList());
-  }
-
-  private static boolean isSameFailure(Departure left, DiskFailureRecord failures) {
-    return failures.disks().stream()
-        .filter(entry -> left.file().matches(entry.disk().name()))
-        .anyMatch(entry ->
-            entry.cause() != DiskFailureCause.NONE && entry.failure().before() < left.events());
+    return of(file)
+        .filter(known -> known.events() == events)
+        .orElseGet(
+            () -> new Departure(file, events, remainingAfter(events, file, members, failures)));
   }
 
   /** A member that continued without the file may itself have left before this is recorded. */
-  private static Stream<Integer> remainingAfter(
+  private static List<Integer> remainingAfter(
       long events, VolumeFile file, MemberSnapshot members, DiskFailureRecord failures) {
     Stream<Integer> leftLater =
         failures.disks().stream()
@@ -104,6 +115,6 @@ public record Departures(List<Departure> files) {
             .filter(entry ->
                 entry.cause() != DiskFailureCause.NONE && entry.failure().before() >= events)
             .map(entry -> entry.disk().number());
-    return Stream.concat(members.inSyncNumbers().stream(), leftLater);
+    return Stream.concat(members.inSyncNumbers().stream(), leftLater).distinct().toList();
   }
 }

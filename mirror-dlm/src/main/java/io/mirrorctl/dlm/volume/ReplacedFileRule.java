@@ -95,8 +95,9 @@ record ReplacedFileRule(ReplacedFile replaced, MirrorArray array, PoolInventory 
     }
     Superblock own = replaced.asMember().orElseThrow();
     return departures
-        .of(replaced.file())
+        .allOf(replaced.file())
         .map(left -> own.events() <= left.events() && hasPeerIn(own, left.remaining()))
+        .reduce(Boolean::logicalOr)
         .orElseGet(() -> hasPeerIn(own, MemberSnapshot.of(array).inSyncNumbers()));
   }
 

@@ -171,7 +171,7 @@ class PlantedReplacementBugsTest {
             PlantedBug.of(
                 "volume-forgotten-peers: an interrupted re-add erases the peers of a departure",
                 "dlm/volume/Departures",
-                "left -> isSameFailure(left, failures)",
+                "left -> !hasReturnedAfter(left, failures)",
                 "left -> false"),
             "aFileIsRemovedAfterItsPeerHasMovedAndItsReAddWasInterrupted",
             "may hold writes"));

@@ -184,23 +184,30 @@ public final class DiskFailureRecordUpdater {
       DiskFailureCause cause =
           isWanted.test(disk) ? DiskFailureCause.UNREACHABLE : DiskFailureCause.UNKNOWN;
       // A crash may have kept the record from showing that a spare has received a role.
-      record = record.withSpare(disk, false);
-      record = withUnfinishedFailure(record, disk).withFailure(disk, absence(cause), now);
+      record = withAbsence(record.withSpare(disk, false), disk, absence(cause), now);
     }
     return record;
   }
 
   /**
-   * Extends a recent failure to this start, because a crash has left the disk its role. After a
-   * takeover, only that entry explains why the disk's event count is far below the array's.
+   * Adds an absence. If the disk has just failed, but a crash has left it its role, the absence
+   * begins with that failure. After a takeover, nothing else explains why the disk's event count is
+   * far below the array's.
    */
-  private DiskFailureRecord withUnfinishedFailure(DiskFailureRecord record, DiskId disk) {
+  private DiskFailureRecord withAbsence(
+      DiskFailureRecord record, DiskId disk, DiskFailure absence, Instant now) {
+    long before =
+        record
+            .find(disk.uuid())
+            .filter(entry -> entry.cause().isTransient() && !entry.refused())
+            .map(DiskFailureHistory::failure)
+            .filter(failure -> failure.after() >= eventsAtStart - DiskFailure.MAX_LAG)
+            .orElse(absence)
+            .before();
+    // The first report replaces the earlier cause, and the second one only widens the range.
     return record
-        .find(disk.uuid())
-        .filter(entry -> entry.cause().isTransient() && !entry.refused())
-        .filter(entry -> entry.failure().after() >= eventsAtStart - DiskFailure.MAX_LAG)
-        .map(entry -> record.update(entry, old -> old.extendedTo(eventsAtStart)))
-        .orElse(record);
+        .withFailure(disk, absence, now)
+        .withFailure(disk, new DiskFailure(absence.cause(), before, absence.after()), now);
   }
 
   private DiskFailure absence(DiskFailureCause cause) {

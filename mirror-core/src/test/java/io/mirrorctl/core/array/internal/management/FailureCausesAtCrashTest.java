@@ -135,6 +135,15 @@ class FailureCausesAtCrashTest {
     assertThat(matchesAfterATakeover(DiskFailure.MAX_LAG + 1)).isFalse();
   }
 
+  @Test
+  void anInterruptedTakeoverGivesNoTransientCauseToAMemberThatWasLeftOut() throws IOException {
+    wanted = false;
+
+    var _ = matchesAfterATakeover(1);
+
+    assertCause(b, UNKNOWN);
+  }
+
   /** Starts without b, which still has its role so many events after a takeover has failed it. */
   private boolean matchesAfterATakeover(int laterEvents) throws IOException {
     Superblock own = ArrayRig.superblock(b);

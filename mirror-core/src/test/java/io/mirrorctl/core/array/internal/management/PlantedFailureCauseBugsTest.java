@@ -110,8 +110,8 @@ class PlantedFailureCauseBugsTest {
             PlantedBug.of(
                 "cause-unfinished: a start replaces the failure of an interrupted takeover",
                 "core/array/internal/management/DiskFailureRecordUpdater",
-                "withUnfinishedFailure(record, disk).with",
-                "record.with"),
+                "absence.cause(), before,",
+                "absence.cause(), absence.before(),"),
             "anAbsenceContinuesTheFailureOfAnInterruptedTakeover",
             "the disk is unchanged"));
   }
