@@ -27,10 +27,10 @@ final class PoolHosts implements AutoCloseable {
   private EmbeddedZooKeeper zookeeper;
 
   /** One host. Its processes can be killed and restarted. */
-  record Host(NodeProcess node, DiskServerProcess server) {
+  record Host(List<String> program, NodeProcess node, DiskServerProcess server) {
     /** Returns a command that is sent to this host's node. */
     Tool mirrorctl(Object... arguments) {
-      List<Object> command = new ArrayList<>(Jvm.mirrorctl());
+      List<Object> command = new ArrayList<>(program);
       command.addAll(List.of(arguments));
       return configure(Tool.of(command));
     }
@@ -66,12 +66,18 @@ final class PoolHosts implements AutoCloseable {
 
   /** Starts a host with a new, overcommitted pool. */
   Host add(String name) throws IOException {
+    return add(name, Jvm.mirrorctl());
+  }
+
+  /** Starts such a host with another program, such as an earlier release. */
+  Host add(String name, List<String> program) throws IOException {
     Path home = Files.createDirectory(directory.resolve(name));
     Path pool = resources.register(MountedImage.create(home, "xfs", 512)).directory();
     UUID uuid =
         PoolMarker.adopt(pool, Optional.of("c"), OptionalDouble.of(100), Env.system()).uuid();
     Path socket = home.resolve("pool.sock");
-    var server = DiskServerProcess.start(pool, "--name", "pool", "--nbd", "unix:" + socket);
+    var server =
+        DiskServerProcess.startWith(program, pool, "--name", "pool", "--nbd", "unix:" + socket);
     resources.register(server::kill);
     Path config =
         Files.writeString(
@@ -86,9 +92,11 @@ final class PoolHosts implements AutoCloseable {
             pools: [{name: pool, uuid: %4$s, url: "nbd+unix:///?socket=%5$s"}]
             """
                 .formatted(name, zookeeper.connectString(), home, uuid, socket));
-    NodeProcess node = NodeProcess.start(home.resolve("node.log"), "--config", config);
+    List<String> command = new ArrayList<>(program);
+    command.addAll(List.of("node", "--config", config.toString()));
+    NodeProcess node = NodeProcess.ofCommand(home.resolve("node.log"), command);
     resources.register(node::kill);
-    hosts.add(new Host(node, server));
+    hosts.add(new Host(program, node, server));
     ClusterNodes.eventually(
         "the first node knows the pool",
         () -> hosts.getFirst().mirrorctl("status").run().out().contains(name + ":pool"));

@@ -1,0 +1,81 @@
+package io.mirrorctl.it;
+
+import static io.mirrorctl.it.ClusterNodes.eventually;
+import static org.assertj.core.api.Assertions.assertThat;
+
+import io.mirrorctl.core.TestTimeout;
+import io.mirrorctl.core.block.HostPrerequisites;
+import io.mirrorctl.it.PoolHosts.Host;
+import io.mirrorctl.node.answer.ExitCode;
+import java.io.IOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.util.List;
+import java.util.stream.Stream;
+import org.junit.jupiter.api.Tag;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
+import org.junit.jupiter.api.io.TempDir;
+
+/**
+ * Tests replacements and deletions beside a host of release 0.5, which knows no departures, removal
+ * tickets or deletion queries.
+ */
+@Tag("slow")
+@Timeout(value = 2 * TestTimeout.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
+class VolumesBesideEarlierHostIT {
+  @TempDir Path directory;
+
+  @Test
+  void aVolumeOfTheEarlierReleaseIsRepairedAndDeleted() throws Exception {
+    HostPrerequisites.requireRoot();
+    try (var cluster = new PoolHosts(directory)) {
+      Host current = cluster.add("h1");
+      Host old = cluster.add("h2", ReleasedProgram.of(ReleasedProgram.FIFTH).command());
+      create(old, 'a');
+      Host third = cluster.add("h3");
+
+      old.kill();
+      eventually(
+          "the member fails",
+          () -> {
+            ChecksumArrays.write(current.node(), ChecksumArrays.MIB, 'b');
+            return ClusterNodes.states(current.node()).contains("faulty");
+          });
+      current.mirrorctl("add", "m", "h3:pool").run();
+      eventually(
+          "the copy is replaced",
+          () -> ClusterNodes.states(current.node()).equals(List.of("in-sync", "in-sync")));
+
+      // The earlier node starts while the departure of its file is recorded.
+      old.node().restart();
+      ChecksumArrays.assertFilledWith(old.node(), 0, 'a');
+      ChecksumArrays.assertFilledWith(old.node(), ChecksumArrays.MIB, 'b');
+      assertThat(memberFiles(old)).isEqualTo(1);
+      old.server().restart();
+      eventually("the replaced file is removed", () -> memberFiles(old) == 0);
+
+      Tool dryRun = current.mirrorctl("delete", "m", "--force", "--dry-run");
+      try (var _ = ClusterNodes.connect(old.node())) {
+        assertThat(dryRun.runUnchecked().status()).isEqualTo(ExitCode.PROTECTED.code());
+      }
+      eventually("the volume is unused", () -> dryRun.runUnchecked().status() == 0);
+      current.mirrorctl("delete", "m", "--force").run();
+      eventually("no file remains", () -> memberFiles(current) + memberFiles(third) == 0);
+
+      create(old, 'c');
+      ChecksumArrays.assertFilledWith(current.node(), 0, 'c');
+    }
+  }
+
+  private static void create(Host host, char letter) throws IOException {
+    host.mirrorctl("create", "m", "--size", "4M").run();
+    ChecksumArrays.write(host.node(), 0, letter);
+  }
+
+  private static long memberFiles(Host host) throws IOException {
+    try (Stream<Path> files = Files.list(host.pool())) {
+      return files.filter(file -> file.getFileName().toString().startsWith("m.")).count();
+    }
+  }
+}
