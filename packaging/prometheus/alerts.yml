@@ -112,7 +112,7 @@ groups:
       - alert: MirrorVolumesNeedAttention
         expr: |
           max without (instance, severity, array, subject) (
-            mirrorctl_problem{code=~"volume-waiting|files-unclaimed|files-kept", severity!="info"})
+            mirrorctl_problem{code=~"volume-waiting|files-unclaimed|files-kept|snapshot-space", severity!="info"})
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -166,7 +166,7 @@ groups:
         expr: |
           mirrorctl_problem{severity="warning",
             code!~"array-degraded|node-down|iscsi-path-hidden|sync-paused|node-halted|lease-expired",
-            code!~"pool-degraded|pool-space-low|volume-waiting|files-unclaimed|files-kept"}
+            code!~"pool-degraded|pool-space-low|volume-waiting|files-unclaimed|files-kept|snapshot-space"}
         for: 1m
         labels: {severity: warning}
         annotations:

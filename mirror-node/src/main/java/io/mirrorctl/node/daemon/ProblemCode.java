@@ -262,6 +262,12 @@ public enum ProblemCode {
       null,
       "A snapshot has lost a copy, because its file or its pool was removed. Lost copies are not rebuilt.",
       "Save the snapshot with `export` or `create --from` if it is still needed, and remove it with `delete VOLUME@NAME --force`."),
+  SNAPSHOT_SPACE(
+      Severity.WARNING,
+      Scope.NODE,
+      null,
+      "The next snapshot of a volume would be refused, because a pool lacks the space for it.",
+      "Delete snapshots that you no longer need with `delete VOLUME@NAME`, remove foreign files from the pool, or enlarge the pool."),
   STATE_SPACE_LOW(
       Severity.WARNING,
       Scope.NODE,
