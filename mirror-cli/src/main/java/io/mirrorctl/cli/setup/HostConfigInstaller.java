@@ -83,7 +83,7 @@ final class HostConfigInstaller {
    * Works like {@link #install(HostSetupSettings, boolean)}.
    *
    * @param lostAddresses the earlier addresses that this host no longer has
-   * @param notes receives remarks about the operator's own settings
+   * @param notes receives remarks about the operator's own settings, and about faulty pools
    */
   void install(
       HostSetupSettings settings,
@@ -142,7 +142,9 @@ final class HostConfigInstaller {
       }
     }
     for (HostPools.Entry pool : settings.pools().entries()) {
+      pools.grow(pool, notes); // A full pool has no room for a new marker.
       pools.adopt(pool, settings);
+      pools.reserve(pool, notes);
     }
     if (!host.runsSystemd()) {
       desired.commands().forEach(command -> steps.accept(new Step("run", command)));

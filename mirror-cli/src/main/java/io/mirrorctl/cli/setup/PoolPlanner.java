@@ -9,6 +9,7 @@ import io.mirrorctl.cli.host.MdadmAutoAssemblyExclusion;
 import io.mirrorctl.cli.setup.HostPools.Entry;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.pool.PoolMarker;
+import io.mirrorctl.core.pool.PoolReserve;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.disks.DiskOpener;
@@ -143,7 +144,8 @@ final class PoolPlanner {
   }
 
   private static void checkEmpty(Path directory) throws IOException {
-    List<String> harmless = List.of("lost+found", PoolMarker.FILE_NAME + ".new");
+    List<String> harmless =
+        List.of("lost+found", PoolMarker.FILE_NAME + ".new", PoolReserve.FILE_NAME);
     try (Stream<Path> entries = Files.list(directory)) {
       Optional<Path> other =
           entries.filter(entry -> !harmless.contains(entry.getFileName().toString())).findFirst();

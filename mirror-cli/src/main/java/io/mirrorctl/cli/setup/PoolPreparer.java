@@ -4,6 +4,7 @@ import io.mirrorctl.cli.host.HostSystem;
 import io.mirrorctl.cli.setup.HostConfigInstaller.Step;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.pool.PoolMarker;
+import io.mirrorctl.core.pool.PoolReserve;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import java.io.IOException;
@@ -86,6 +87,40 @@ record PoolPreparer(HostSystem host, boolean dryRun, Consumer<Step> steps) {
               owner(settings),
               OptionalDouble.of(overcommit),
               Env.system());
+    }
+  }
+
+  /** Grows a pool whose disk has grown. A faulty pool must not prevent its own replacement. */
+  void grow(HostPools.Entry pool, Consumer<String> notes) {
+    try {
+      Optional<MountedPoolDisk> disk = MountedPoolDisk.find(host, pool);
+      if (disk.isPresent() && disk.get().canGrow()) {
+        if (!dryRun) {
+          disk.get().grow();
+        }
+        steps.accept(new Step("grow", pool.directory()));
+      }
+    } catch (IOException e) {
+      notes.accept(
+          "cannot adapt the pool in %s to the size of its disk: %s; check the disk and the package xfsprogs, and repeat mirrorctl setup"
+              .formatted(pool.directory(), e.getMessage()));
+    }
+  }
+
+  /** Restores the reserve of a pool, if it is available and has room. */
+  void reserve(HostPools.Entry pool, Consumer<String> notes) {
+    Path directory = Path.of(pool.directory());
+    try {
+      if (markerOf(pool).isPresent() && PoolReserve.needsRestoring(directory, pool.uuid())) {
+        if (!dryRun) {
+          PoolReserve.restore(directory, pool.uuid());
+        }
+        steps.accept(new Step("reserve", directory.resolve(PoolReserve.FILE_NAME).toString()));
+      }
+    } catch (IOException e) {
+      notes.accept(
+          "cannot create the reserve of the pool in %s: %s; check its disk, and repeat mirrorctl setup"
+              .formatted(directory, e.getMessage()));
     }
   }
 

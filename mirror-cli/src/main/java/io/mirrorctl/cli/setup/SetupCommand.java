@@ -34,6 +34,7 @@ import picocli.CommandLine.Option;
       "Without options, a new host gets a standalone node. The command writes ordinary files to"
           + " /etc/mirrorctl/ and enables systemd units. It can be repeated, restarts only services"
           + " whose settings have changed, keeps your own settings in those files, and never overwrites a disk that holds data."
+          + " It also grows a pool whose disk has grown."
     },
     footer = {
       "",

@@ -13,6 +13,7 @@ import io.mirrorctl.core.block.HostPrerequisites;
 import io.mirrorctl.core.pool.MemberFileName;
 import io.mirrorctl.core.pool.MountedImage;
 import io.mirrorctl.core.pool.PoolMarker;
+import io.mirrorctl.core.pool.PoolReserve;
 import io.mirrorctl.node.MirrorNode;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
@@ -28,12 +29,14 @@ import java.io.StringWriter;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.nio.file.attribute.PosixFilePermissions;
+import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.UUID;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -252,6 +255,7 @@ class PoolSetupTest {
   void anUnmountedPoolIsNeverMarkedAgain() throws IOException {
     setup(0, "--pool", pool);
     Files.delete(pool.resolve(PoolMarker.FILE_NAME));
+    Files.deleteIfExists(pool.resolve(PoolReserve.FILE_NAME));
 
     setupWithoutChanges(0);
     setupWithoutChanges(4, "--pool", pool);
@@ -325,6 +329,62 @@ class PoolSetupTest {
     NodeRig.overwrite(image, 108, "theirs\0\0\0");
     assertThat(disk.findPool()).isEmpty();
     assertRefused(disk, marker);
+  }
+
+  @Test
+  void anExistingPoolGetsAReserveUntilItIsRemoved() throws IOException {
+    try (var xfs = MountedImage.create(directory, "xfs", 512)) {
+      pool = xfs.directory();
+      Path reserve = pool.resolve(PoolReserve.FILE_NAME);
+      setup(0, "--pool", pool);
+      Files.delete(reserve);
+      assertThat(setup(0, "--dry-run")).contains(reserve.toString());
+      assertThat(reserve).doesNotExist();
+      setup(0);
+      long capacity = pool.toFile().getTotalSpace();
+      assertThat(Files.size(reserve)).isBetween(capacity / 100, capacity / 50);
+      assertThat(setup(0)).doesNotContain(reserve.toString());
+
+      setup(0, "--remove");
+      assertThat(reserve).doesNotExist();
+    }
+  }
+
+  @Tag("slow")
+  @Test
+  void aFullPoolGrowsWithItsDiskAndNoOtherFileSystemDoes() throws IOException {
+    try (var xfs = MountedImage.create(directory, "xfs", 512)) {
+      HostSystem real = HostSystem.local();
+      String device = xfs.device().toString();
+      String path = xfs.directory().toString();
+      real.run("xfs_io", "-c", "label -s mirrorctl", path);
+      UUID uuid = new PoolDisk(real, xfs.device()).findPool().orElseThrow();
+      var disk = Optional.of(new HostPools.Disk(device, false));
+      var entry = new HostPools.Entry("p", uuid, path, path, disk, 0);
+      assertThat(grow(entry, false)).isEmpty();
+
+      xfs.fill();
+      real.run("truncate", "-s", "+100M", directory.resolve("image").toString());
+      real.run("losetup", "--set-capacity", device);
+      assertThat(grow(new HostPools.Entry("p", new UUID(1, 2), path, path, disk, 0), false))
+          .isEmpty();
+      assertThat(grow(new HostPools.Entry("p", uuid, path, path, Optional.empty(), 0), false))
+          .isEmpty();
+      assertThat(grow(entry, true)).containsExactly("grow");
+      assertThat(xfs.directory().toFile().getUsableSpace()).isLessThan(1 << 20);
+
+      assertThat(grow(entry, false)).containsExactly("grow");
+      assertThat(xfs.directory().toFile().getUsableSpace()).isGreaterThan(80 << 20);
+      assertThat(grow(entry, false)).isEmpty();
+    }
+  }
+
+  /** Returns the actions of the steps, and the notes. */
+  private static List<String> grow(HostPools.Entry pool, boolean dryRun) {
+    List<String> output = new ArrayList<>();
+    new PoolPreparer(HostSystem.local(), dryRun, step -> output.add(step.action()))
+        .grow(pool, output::add);
+    return output;
   }
 
   private static String run(List<String> command) throws IOException {

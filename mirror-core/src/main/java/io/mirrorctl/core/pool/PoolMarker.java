@@ -37,7 +37,8 @@ public record PoolMarker(UUID uuid, Optional<String> cluster, double overcommit,
   public static final int MAX_OVERCOMMIT = 1_000_000;
 
   private static final String KIND = "mirrorctl-pool";
-  private static final Set<String> BLANK_ENTRIES = Set.of("lost+found", FILE_NAME + ".new");
+  private static final Set<String> BLANK_ENTRIES =
+      Set.of("lost+found", FILE_NAME + ".new", PoolReserve.FILE_NAME);
 
   public PoolMarker {
     checkArgument(
@@ -124,12 +125,13 @@ public record PoolMarker(UUID uuid, Optional<String> cluster, double overcommit,
   }
 
   /**
-   * Makes a pool unavailable until it is adopted again, without erasing anything. This method does
-   * nothing if the directory has no marker.
+   * Makes a pool unavailable until it is adopted again, and erases only its reserve. This method
+   * does nothing if the directory has no marker.
    */
   public static void retire(Path directory) throws IOException {
     Optional<PoolMarker> marker = read(directory);
     if (marker.isPresent() && !marker.get().retired) {
+      Files.deleteIfExists(directory.resolve(PoolReserve.FILE_NAME));
       PoolMarker old = marker.get();
       new PoolMarker(old.uuid, old.cluster, old.overcommit, true).write(directory);
     }
