@@ -74,7 +74,7 @@ public final class AttachmentDetacher {
           env);
     }
     if (attachment.device().isPresent()) {
-      new DeviceUnmounter(name, attachment.device().get(), notes).checkUnused();
+      new DeviceUnmounter(name, attachment.device().get(), notes).checkUnused(env);
     }
     attachment.unmount(notes, env);
   }

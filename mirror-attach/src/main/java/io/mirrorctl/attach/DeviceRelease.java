@@ -17,11 +17,15 @@ import java.util.function.Consumer;
  * @param notes receives a message for each file system that is thawed
  */
 public record DeviceRelease(String array, Consumer<String> notes, Env env) {
-  /** Thaws the device's mounted file systems. */
+  /**
+   * Thaws the device's mounted file systems and cancels their trims, so that systemd can unmount
+   * them.
+   */
   public void thaw() throws IOException {
     Optional<Path> device = device();
     if (device.isPresent()) {
       new DeviceUnmounter(array, device.get(), notes).thawMounted();
+      FileSystemTrimmer.cancel(BlockDeviceBackend.mounts(device.get()), env);
     }
   }
 

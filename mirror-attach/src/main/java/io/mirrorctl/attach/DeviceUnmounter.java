@@ -36,12 +36,14 @@ record DeviceUnmounter(String array, Path disk, Consumer<String> notes) {
 
   /**
    * Checks for the obstacles to {@link #unmount} that can be found without changing anything. A
-   * detach that is refused here neither ends a freeze nor removes only some of the mounts.
+   * detach that is refused here neither ends a freeze nor removes only some of the mounts. It does
+   * cancel a trim.
    *
    * @throws CommandException if a file system is in use
    */
-  void checkUnused() throws IOException {
+  void checkUnused(Env env) throws IOException {
     List<MountPoint> mounts = BlockDeviceBackend.mounts(disk);
+    FileSystemTrimmer.cancel(mounts, env);
     for (MountPoint mount : mounts) {
       checkUnobstructed(mount, mounts);
       Optional<String> user = OpenFileProcessFinder.describeFirstUserOfMount(mount.path());
@@ -73,6 +75,7 @@ record DeviceUnmounter(String array, Path disk, Consumer<String> notes) {
       if (MountPoint.all().contains(mount)) {
         checkUnobstructed(mount, List.of());
         thaw(mount);
+        FileSystemTrimmer.cancel(List.of(mount), env);
         unmount(mount);
       }
     }

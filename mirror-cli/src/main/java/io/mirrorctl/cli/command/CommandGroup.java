@@ -37,6 +37,7 @@ import io.mirrorctl.cli.command.watch.LocksCommand;
 import io.mirrorctl.cli.command.watch.MonitorCommand;
 import io.mirrorctl.cli.command.watch.WhyCommand;
 import io.mirrorctl.cli.demo.DemoCommand;
+import io.mirrorctl.cli.setup.ReclaimCommand;
 import io.mirrorctl.cli.setup.SetupCommand;
 import io.mirrorctl.cli.shutdown.OrderShutdownCommand;
 import io.mirrorctl.cli.simulate.SimulateCommand;
@@ -89,6 +90,7 @@ public enum CommandGroup {
       ConfigCommand.class,
       ServeDiskCommand.class,
       ProtectDisksCommand.class,
+      ReclaimCommand.class,
       OrderShutdownCommand.class,
       ZooKeeperCommand.class,
       TargetCommand.class,

@@ -24,6 +24,7 @@ public final class HelpTopics implements Iterable<String> {
           "events",
           "exit-codes",
           "fencing",
+          "full-pool",
           "lease",
           "mounting",
           "path-loss",

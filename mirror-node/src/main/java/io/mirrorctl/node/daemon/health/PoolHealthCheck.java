@@ -22,6 +22,9 @@ import java.util.Set;
  * check also replaces their findings with one for the pool. It never replaces a critical finding.
  */
 final class PoolHealthCheck {
+  /** A file system refuses a large write while it still has some free space. */
+  private static final long MAX_FREE_BYTES_WHEN_FULL = 64 << 20;
+
   private final PoolOverview overview;
   private final Set<String> rebootingNodes;
   private final Map<String, Pool> poolsByName = new HashMap<>();
@@ -75,7 +78,7 @@ final class PoolHealthCheck {
       }
       pool.space()
           .filter(space -> space.usedShare() >= PoolSpace.WARNING_SHARE)
-          .ifPresent(space -> result.add(spaceLow(pool, space)));
+          .ifPresent(space -> result.add(adviseIfFull(spaceLow(pool, space), space)));
     }
     for (Volume volume : overview.volumes()) {
       boolean isCovered = covered.contains(volume.name());
@@ -202,6 +205,17 @@ final class PoolHealthCheck {
         .advice(
             "Restore the pool, and its copies are updated automatically. Otherwise, they are rebuilt in other pools after the time in replace-after. To begin that now, run:")
         .command("mirrorctl replace --pool %s", pool.name());
+  }
+
+  /** Replaces the advice to trim, because a trim waits behind the writes that wait for space. */
+  private static HealthFinding adviseIfFull(HealthFinding finding, PoolOverview.Space space) {
+    long freeBytes = space.capacityBytes() - space.usedBytes();
+    return freeBytes > Math.min(MAX_FREE_BYTES_WHEN_FULL, space.capacityBytes() / 25)
+        ? finding
+        : finding
+            .advice(
+                "Delete any snapshots or foreign files that you do not need, or enlarge the pool. Trimming alone cannot free a full pool. For the steps, and for the use of the pool's reserve, run:")
+            .command("mirrorctl help full-pool");
   }
 
   private static HealthFinding spaceLow(Pool pool, PoolOverview.Space space) {

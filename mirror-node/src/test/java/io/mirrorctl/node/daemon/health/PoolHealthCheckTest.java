@@ -118,6 +118,14 @@ class PoolHealthCheckTest {
   }
 
   @Test
+  void onlyAFullPoolNeedsMoreThanATrim() {
+    usedPercent = 90;
+    assertThat(commands()).isEmpty();
+    usedPercent = 99;
+    assertThat(commands()).containsExactly("mirrorctl help full-pool");
+  }
+
+  @Test
   void filesThatNeedADecisionAreReportedWithACommand() {
     files =
         List.of(

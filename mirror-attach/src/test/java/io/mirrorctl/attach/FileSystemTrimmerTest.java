@@ -1,0 +1,100 @@
+package io.mirrorctl.attach;
+
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatIOException;
+import static org.awaitility.Awaitility.await;
+
+import io.mirrorctl.attach.FileSystemTrimmer.Outcome;
+import io.mirrorctl.core.TestTimeout;
+import io.mirrorctl.core.block.MountPoint;
+import io.mirrorctl.core.block.OpenDirectory;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.pool.MountedImage;
+import io.mirrorctl.node.host.ExternalProgramRunner;
+import java.io.IOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.util.List;
+import java.util.concurrent.FutureTask;
+import java.util.concurrent.atomic.AtomicInteger;
+import org.junit.jupiter.api.Tag;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.ValueSource;
+
+/** Trims real file systems on loop devices. */
+@Tag("slow")
+class FileSystemTrimmerTest {
+  private static final Env ENV = Env.system();
+
+  @TempDir Path root;
+
+  private static MountPoint mountOf(MountedImage disk) throws IOException {
+    return BlockDeviceBackend.mounts(disk.device()).getFirst();
+  }
+
+  private long allocatedBytes() throws IOException {
+    try (var directory = OpenDirectory.open(root)) {
+      return directory.sizeOf("image").orElseThrow().allocatedBytes();
+    }
+  }
+
+  @ParameterizedTest
+  @ValueSource(strings = {"ext4", "xfs"})
+  void blocksThatHaveJustBeenFreedAreDiscarded(String type) throws Exception {
+    try (var disk = MountedImage.create(root, type, 512)) {
+      Path file = Files.write(disk.directory().resolve("file"), new byte[16 << 20]);
+      ExternalProgramRunner.run("sync", "-f", file.toString());
+      long before = allocatedBytes();
+      Files.write(file, new byte[0]);
+
+      assertThat(FileSystemTrimmer.trim(mountOf(disk), () -> false, ENV))
+          .isEqualTo(Outcome.TRIMMED);
+      assertThat(allocatedBytes()).isLessThan(before - (8 << 20));
+    }
+  }
+
+  @Test
+  void theFileSystemBeneathAFormerMountIsNotTrimmed() throws Exception {
+    try (var outer = MountedImage.create(root, "xfs", 512);
+        var disk = MountedImage.create(outer.directory(), "ext4", 512)) {
+      MountPoint mount = mountOf(disk);
+      disk.unmount();
+      assertThatIOException().isThrownBy(() -> FileSystemTrimmer.trim(mount, () -> false, ENV));
+    }
+  }
+
+  @Test
+  void aBlockedTrimIsCancelledByADetachAndAbandonedAfterAStall() throws Exception {
+    try (var outer = MountedImage.create(root, "xfs", 512);
+        var disk = MountedImage.create(outer.directory(), "ext4", 512)) {
+      MountPoint mount = mountOf(disk);
+      var trim = new FutureTask<>(() -> FileSystemTrimmer.trim(mount, () -> false, ENV));
+      var detach =
+          new FutureTask<>(() -> {
+            new DeviceUnmounter("v", disk.device(), _ -> {}).checkUnused(ENV);
+            return true;
+          });
+      Files.writeString(disk.directory().resolve("file"), "unsynced");
+      ExternalProgramRunner.run("fsfreeze", "--freeze", outer.directory().toString());
+      try {
+        var checks = new AtomicInteger();
+        ENV.io().execute(trim);
+        await()
+            .atMost(TestTimeout.AFTER)
+            .until(
+                () -> OpenFileProcessFinder.describeFirstUser(List.of(mount.path())).isPresent());
+        assertThatIOException()
+            .isThrownBy(
+                () -> FileSystemTrimmer.trim(mount, () -> checks.incrementAndGet() > 2, ENV));
+
+        ENV.io().execute(detach);
+        assertThat(trim).succeedsWithin(TestTimeout.AFTER).isEqualTo(Outcome.CANCELLED);
+      } finally {
+        ExternalProgramRunner.run("fsfreeze", "--unfreeze", outer.directory().toString());
+      }
+      assertThat(detach).succeedsWithin(TestTimeout.AFTER);
+    }
+  }
+}
