@@ -338,7 +338,8 @@ public final class MirrorNode implements Closeable {
     System.Logger log = System.getLogger(MirrorNode.class.getName());
     try (ImportFile image =
         ImportFile.open(file, force, note -> log.log(System.Logger.Level.INFO, note))) {
-      return node.execute(image.request(volume), EmbeddedCopyClient.importing(image));
+      VolumeCopy.Import request = image.measure(image.request(volume), node::execute, sink -> sink);
+      return node.execute(request, EmbeddedCopyClient.importing(image));
     }
   }
 

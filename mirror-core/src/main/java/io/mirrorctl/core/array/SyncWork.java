@@ -67,6 +67,11 @@ public final class SyncWork {
     this.cluster = cluster;
   }
 
+  /** Limits the storage that passes allocate, including a pass that is running. */
+  public void setSpace(SyncSpace space) {
+    copier.setSpace(space);
+  }
+
   /** Registers a callback that runs whenever there might be new work. */
   public void onWork(Runnable wake) {
     resyncCoordinator.onWork(wake);

@@ -30,6 +30,17 @@ public final class DataFinder {
     this.end = end;
   }
 
+  /** Returns the number of bytes of a device that are not known to be zeroes. */
+  public static long countData(BlockDevice device) throws IOException {
+    var finder = new DataFinder(device, device.sizeBytes() / BLOCK_BYTES * BLOCK_BYTES);
+    long bytes = device.sizeBytes() - finder.end;
+    while (finder.knownEnd < finder.end) {
+      finder.query(finder.knownEnd);
+      bytes += finder.runs.stream().mapToLong(run -> run.end() - run.start()).sum();
+    }
+    return Math.min(bytes, device.sizeBytes());
+  }
+
   /**
    * Returns the end of a hole that begins at an offset, or the offset itself if its block may hold
    * data. A long hole takes several calls.

@@ -93,6 +93,17 @@ public final class SnapshotCopy {
     }
   }
 
+  Optional<Long> dataBytes() {
+    try {
+      return image.isEmpty() || lost
+          ? Optional.empty()
+          : Optional.of(DataFinder.countData(image.get()));
+    } catch (IOException e) {
+      report(e);
+      return Optional.empty();
+    }
+  }
+
   /** Reads unverified data, and returns whether that succeeded. */
   boolean read(long offset, ByteBuffer into) {
     try {

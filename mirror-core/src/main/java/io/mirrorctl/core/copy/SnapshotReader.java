@@ -84,6 +84,14 @@ public final class SnapshotReader implements ImageSource, AutoCloseable {
     return description;
   }
 
+  /** Returns the size of the image without its holes, or 0 if no copy reports it. */
+  public long dataBytes() {
+    return inOrderOfTrust().stream()
+        .flatMap(copy -> copy.dataBytes().stream())
+        .findFirst()
+        .orElse(0L);
+  }
+
   /** Returns the faults that have been found so far. A copy that was not needed shows none. */
   public List<CopyFault> faults() {
     return copies.stream().flatMap(copy -> copy.fault().stream()).toList();

@@ -2,6 +2,8 @@ package io.mirrorctl.core.pool;
 
 import static com.google.common.base.Preconditions.checkArgument;
 
+import java.util.List;
+
 /**
  * The space of a pool, and the rules that decide whether it accepts a new or larger file. Member
  * files are sparse, so a pool counts each at its full size, which it has <em>promised</em>. The
@@ -60,5 +62,48 @@ public record PoolSpace(
   /** Returns whether the pool accepts that its files become larger by the given total. */
   public boolean canPromise(long additionalBytes) {
     return additionalBytes <= unpromisedBytes();
+  }
+
+  /**
+   * Returns whether the file system can store everything that is promised. A copy then takes only
+   * its own space, and none of the following limits applies to it.
+   *
+   * @param files the member files, whose holes must fit even if shared blocks hide foreign files
+   * @param additionalBytes the size of the files that are about to be created
+   */
+  public boolean backsPromises(List<PoolFile> files, long additionalBytes) {
+    long holes =
+        files.stream()
+            .mapToLong(file -> Math.max(0, file.sizeBytes() - file.allocatedBytes()))
+            .sum();
+    return promisedBytes <= capacityBytes - foreignBytes() - additionalBytes
+        && holes <= capacityBytes - usedBytes - additionalBytes;
+  }
+
+  /** Returns the amount of data for which rebuilds, imports and copying clones may start. */
+  public long roomForNewCopiesBytes() {
+    return Math.max(0, (long) (capacityBytes * LIMIT_SHARE) - usedBytes);
+  }
+
+  /** Returns the use at which a running copy ends, and leaves the last 5% to the volumes. */
+  public long copyLimitBytes() {
+    return capacityBytes - capacityBytes / 20;
+  }
+
+  /**
+   * Returns the use at which a returning member that starts now stops catching up. It may always
+   * take an eighth of the free space, so that a reboot does not cost a full pool its copies.
+   */
+  public long catchUpLimitBytes() {
+    return Math.max(copyLimitBytes(), usedBytes + (capacityBytes - usedBytes) / 8);
+  }
+
+  /**
+   * Returns whether a member that lacks the given storage may return. After it has run out of
+   * space, it needs a margin of 1%, so that it does not fail again immediately.
+   */
+  public boolean admitsCatchUp(long missingBytes, boolean ranOutOfSpace) {
+    return usedBytes + missingBytes
+        <= (ranOutOfSpace ? copyLimitBytes() - capacityBytes / 100 : catchUpLimitBytes());
   }
 }

@@ -132,6 +132,10 @@ final class ResyncOrRebuildPass implements SyncThread.Action {
   }
 
   private boolean copy(List<SectorRange> ranges) throws IOException {
+    if (!pass.claimSpace(
+        ranges.getFirst().start(), ranges.stream().mapToLong(HoleFinder::costBytes).sum())) {
+      return false;
+    }
     List<SectorRange> batch = windows.enter(ranges);
     batchBytes = SyncThread.totalSectors(batch) * SectorRange.SECTOR_BYTES;
     batchCostBytes = batch.stream().mapToLong(HoleFinder::costBytes).sum();

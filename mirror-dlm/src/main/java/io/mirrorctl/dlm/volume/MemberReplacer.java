@@ -49,6 +49,7 @@ final class MemberReplacer {
   private final VolumeContext context;
   private final VolumeRecords records;
   private final TrashCollector collector;
+  private final CopyAdmission admission;
   private final Supplier<Optional<Duration>> replaceAfter;
   private final ReentrantLock startLock = new ReentrantLock();
   private final Map<UUID, Long> startingSince = new ConcurrentHashMap<>();
@@ -61,10 +62,14 @@ final class MemberReplacer {
   private long movesYieldUntil = Long.MIN_VALUE;
 
   MemberReplacer(
-      VolumeContext context, TrashCollector collector, Supplier<Optional<Duration>> replaceAfter) {
+      VolumeContext context,
+      TrashCollector collector,
+      CopyAdmission admission,
+      Supplier<Optional<Duration>> replaceAfter) {
     this.context = context;
     this.records = context.records();
     this.collector = collector;
+    this.admission = admission;
     this.replaceAfter = replaceAfter;
   }
 
@@ -83,6 +88,15 @@ final class MemberReplacer {
         .keySet()
         .removeIf(file ->
             current.find(file.fileName().array()).flatMap(record -> record.copy(file)).isEmpty());
+  }
+
+  /** Learns how much space the next copy of a running volume needs. This method does not block. */
+  void observe(VolumeRecord record, MemberSnapshot members, PoolListings pools) {
+    if (rules(members).isSettled(record)) {
+      admission.forget(record.uuid());
+    } else {
+      admission.observe(record, members, pools);
+    }
   }
 
   private FailedAttempts attemptsFor(VolumeFile old) {
@@ -113,7 +127,7 @@ final class MemberReplacer {
             record,
             old,
             isSpent(old, array),
-            needOf(array),
+            needOf(record, array, pools, current),
             attemptsFor(old).pools(),
             collector::mayBeFailedAttempt);
   }
@@ -127,8 +141,15 @@ final class MemberReplacer {
     return new Placement(pools, current, context.host().cluster().isPresent());
   }
 
-  private static Placement.Need needOf(MirrorArray array) throws ArrayException {
-    return new Placement.Need(fileSizeOf(array).bytes(), array.sectorBytes());
+  private Placement.Need needOf(
+      VolumeRecord record, MirrorArray array, PoolListings pools, VolumeRecords.Snapshot current)
+      throws ArrayException {
+    long fileBytes = fileSizeOf(array).bytes();
+    long dataBytes = Math.min(fileBytes, admission.expectedBytes(record, pools));
+    return new Placement.Need(
+        fileBytes,
+        array.sectorBytes(),
+        pool -> admission.lackOfRoom(pool, fileBytes, dataBytes, pools, current));
   }
 
   private static MemberFileSize fileSizeOf(MirrorArray array) throws ArrayException {
@@ -167,6 +188,12 @@ final class MemberReplacer {
     }
     ReplacementRules rules = rules(MemberSnapshot.read(running.array()));
     recordDepartures(ownership.record(), running, rules.members());
+    for (Copy copy : ownership.record().files()) {
+      if (copy.replaces().isPresent() && rules.members().ranOutOfSpace(copy.file())) {
+        admission.observe(
+            ownership.record(), rules.members(), context.pools().refresh(copy.file().pool()));
+      }
+    }
     VolumeRecord record = change(ownership, rules::updated);
     removeDiscarded(record, running, rules.members());
     if (!mayStart) {
@@ -187,6 +214,7 @@ final class MemberReplacer {
                 if (!hasTurn(record, step.get(), current)) {
                   return Optional.empty();
                 }
+                records.readFills(current);
                 PoolState pool = choosePool(record, old, running.array(), pools, current);
                 return Optional.of(recordNew(ownership, Optional.of(old), pool, current));
               });
@@ -375,7 +403,8 @@ final class MemberReplacer {
     VolumeRecord record = ownership.record();
     VolumeFile file = context.newFile(record.name(), record.uuid(), pool.pool().uuid());
     Copy copy = Copy.of(file).withReplaces(old);
-    var _ = ownership.change(current, now -> now.plus(copy));
+    Optional<Copy> vacancy = old.filter(VolumeFile::isVacancy).map(Copy::of);
+    var _ = ownership.change(current, now -> vacancy.map(now::plus).orElse(now).plus(copy));
     return copy;
   }
 
@@ -466,19 +495,24 @@ final class MemberReplacer {
       VolumeRecord record = ownership.record();
       Optional<VolumeFile> old = replacedByCommand(record, oldDisk, running);
       recordDepartures(record, running, MemberSnapshot.of(running.array()));
+      // As a replacement, the file is discarded and tried again if it runs out of space.
+      Optional<VolumeFile> vacancy =
+          old.isEmpty() && MemberSnapshot.of(running.array()).hasVacantRole()
+              ? Optional.of(context.newFile(name, record.uuid(), VolumeFile.NO_POOL))
+              : Optional.empty();
       Copy copy =
-          records.locked(current ->
-              recordNew(
-                  ownership,
-                  old,
-                  poolByCommand(record, old, label, running, pools, current),
-                  current));
+          records.locked(current -> {
+            records.readFills(current);
+            PoolState pool = poolByCommand(record, old, label, running, pools, current);
+            return recordNew(ownership, old.or(() -> vacancy), pool, current);
+          });
       try {
         createFile(ownership, copy.file(), running);
         join(ownership, copy, running);
       } catch (IOException e) {
         try {
-          ownership.change(now -> now.withTrash(copy.file(), Reason.REPLACED));
+          ownership.change(
+              now -> vacancy.map(now::without).orElse(now).withTrash(copy.file(), Reason.REPLACED));
         } catch (IOException discardFailure) {
           e.addSuppressed(discardFailure);
         }
@@ -536,10 +570,13 @@ final class MemberReplacer {
         return choosePool(record, old.orElseThrow(), running.array(), pools, current);
       } catch (ArrayException e) {
         throw ArrayException.failed(
-            e.getMessage() + "; add a pool with mirrorctl setup --pool DISK", e);
+            e.getMessage() + "; add a pool with mirrorctl setup --pool DISK, or free space in one",
+            e);
       }
     }
-    PoolState pool = placement(pools, current).named(label.get(), needOf(running.array()));
+    PoolState pool =
+        placement(pools, current)
+            .named(label.get(), needOf(record, running.array(), pools, current));
     MemberSnapshot members = MemberSnapshot.of(running.array());
     for (VolumeFile file : record.memberFiles()) {
       if (file.pool().equals(pool.pool().uuid())

@@ -85,6 +85,10 @@ record MemberSnapshot(
         .reduce(DiskFailureCause::combinedWith);
   }
 
+  boolean ranOutOfSpace(VolumeFile file) {
+    return !isInUse(file) && cause(file).equals(Optional.of(DiskFailureCause.NO_SPACE));
+  }
+
   /** Returns the name by which the array knows a file that it has not removed. */
   Optional<String> knownDisk(VolumeFile file) {
     return member(file)

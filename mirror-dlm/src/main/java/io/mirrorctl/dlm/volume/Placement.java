@@ -15,6 +15,7 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
 import java.util.UUID;
+import java.util.function.Function;
 import java.util.function.Predicate;
 import java.util.stream.Stream;
 
@@ -36,8 +37,9 @@ record Placement(PoolListings pools, VolumeRecords.Snapshot records, boolean clu
    * What a pool must accept.
    *
    * @param sectorBytes the volume's sector size, or 0 if it adapts to the pools
+   * @param lackOfRoom returns why an available pool has no room for the data, as a clause
    */
-  record Need(long fileBytes, int sectorBytes) {}
+  record Need(long fileBytes, int sectorBytes, Function<PoolState, Optional<String>> lackOfRoom) {}
 
   /**
    * Chooses the pools of a new volume.
@@ -79,7 +81,7 @@ record Placement(PoolListings pools, VolumeRecords.Snapshot records, boolean clu
               .formatted(name));
     }
     return ArrayException.failed(
-        "%s needs %s, but %s%s; add a pool with mirrorctl setup --pool DISK, or choose a smaller --size or fewer --members"
+        "%s needs %s, but %s%s; add a pool with mirrorctl setup --pool DISK, free space in one, or choose a smaller --size or fewer --members"
             .formatted(
                 name,
                 needed == 1
@@ -194,7 +196,7 @@ record Placement(PoolListings pools, VolumeRecords.Snapshot records, boolean clu
           "%s has sectors of %d bytes, and the volume has sectors of %d"
               .formatted(label, status.sectorBytes(), need.sectorBytes()));
     }
-    return lackOfSpace(pool, need.fileBytes());
+    return lackOfSpace(pool, need.fileBytes()).or(() -> need.lackOfRoom().apply(pool));
   }
 
   /** Returns why an available pool cannot promise further space, as a clause. */

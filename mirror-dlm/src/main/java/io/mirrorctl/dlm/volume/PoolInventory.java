@@ -38,6 +38,7 @@ final class PoolInventory {
   /** How long a command waits for a pool that was unavailable, in case it has returned. */
   private static final Duration RETURN_TIMEOUT = Duration.ofMillis(300);
 
+  private static final Duration COPY_TIMEOUT = Duration.ofSeconds(1);
   private static final Duration CALL_TIMEOUT = Duration.ofSeconds(60);
 
   /** An operation on one pool. */
@@ -177,6 +178,21 @@ final class PoolInventory {
     }
     boolean _ = Waits.completes(allOf(unlikely), RETURN_TIMEOUT, env);
     boolean _ = Waits.completes(allOf(expected), LISTING_TIMEOUT, env);
+    return cached();
+  }
+
+  /** Lists one pool again for a copy, which can delay clients and therefore waits only briefly. */
+  PoolListings refresh(UUID pool) throws IOException {
+    List<KnownPool> known = host.pools();
+    List<CompletableFuture<Void>> expected = new ArrayList<>();
+    synchronized (this) {
+      for (Listing listing : track(known)) {
+        if (listing.pool.uuid().equals(pool) && !isOverdue(listing)) {
+          expected.add(request(listing));
+        }
+      }
+    }
+    boolean _ = Waits.completes(allOf(expected), COPY_TIMEOUT, env);
     return cached();
   }
 

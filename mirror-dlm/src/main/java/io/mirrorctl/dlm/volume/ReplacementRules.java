@@ -124,6 +124,7 @@ record ReplacementRules(
             : members.hasVacantRole()
                 && !old.get().excluded()
                 && !isDue(fresh)
+                && !members.ranOutOfSpace(file)
                 && !isStranded(file);
     return isNeeded ? record : withoutAttempt(record, file);
   }

@@ -1,6 +1,7 @@
 package io.mirrorctl.dlm.volume;
 
 import io.mirrorctl.core.format.ChecksumKind;
+import io.mirrorctl.core.pool.MemberFileSize;
 import java.io.IOException;
 import java.util.Set;
 import java.util.UUID;
@@ -9,8 +10,18 @@ import java.util.UUID;
  * The data with which a clone or an import starts.
  *
  * @param preferredPools the pools that can share their blocks with the new volume
+ * @param dataBytes the most that is written to a file in any other pool, or 0 if that is unknown
  */
-record VolumeContent(Set<UUID> preferredPools, Filler filler) {
+record VolumeContent(Set<UUID> preferredPools, long dataBytes, Filler filler) {
+
+  /**
+   * Returns the storage that a file is expected to take from a pool, which is 0 if it shares its
+   * blocks.
+   */
+  long expectedBytes(UUID pool, MemberFileSize file) {
+    return preferredPools.contains(pool) ? 0 : dataBytes + file.headBytes() + file.tailBytes();
+  }
+
   /** Writes the data and its checksums to the temporary files of a volume, and closes them. */
   @FunctionalInterface
   interface Filler {

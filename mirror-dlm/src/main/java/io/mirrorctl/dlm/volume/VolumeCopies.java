@@ -110,7 +110,9 @@ public final class VolumeCopies {
       }
       var content =
           new VolumeContent(
-              snapshot.copies().keySet(), ownership -> fillClone(ownership, snapshot, progress));
+              snapshot.copies().keySet(),
+              dataBytesOf(snapshot),
+              ownership -> fillClone(ownership, snapshot, progress));
       Volumes.Created volume =
           creator.create(
               fitted(request, original.sizeBytes(), original.sectorBytes()), content, dryRun);
@@ -118,17 +120,27 @@ public final class VolumeCopies {
     }
   }
 
+  /** Returns what a pool without the snapshot has to store, or 0 if there is no such pool. */
+  private long dataBytesOf(Opened snapshot) {
+    return context.pools().cached().all().stream()
+            .allMatch(pool -> snapshot.copies().containsKey(pool.pool().uuid()))
+        ? 0
+        : snapshot.reader().dataBytes();
+  }
+
   /**
    * Creates a volume from a raw image, with sectors of 512 bytes unless the request has a size.
    *
+   * @param dataBytes the most that the image has apart from zeroes, or 0 if that is unknown
    * @param image is read only after all checks have passed, and not in a dry run
    */
   public Volumes.Created importImage(
-      VolumeRequest request, long imageBytes, ImageSource image, boolean dryRun)
+      VolumeRequest request, long imageBytes, long dataBytes, ImageSource image, boolean dryRun)
       throws IOException {
     int sectorBytes = request.sectorBytes() == 0 ? 512 : request.sectorBytes();
     var content =
-        new VolumeContent(Set.of(), ownership -> fill(ownership, image, Map.of(), Set.of()));
+        new VolumeContent(
+            Set.of(), dataBytes, ownership -> fill(ownership, image, Map.of(), Set.of()));
     return creator.create(fitted(request, imageBytes, sectorBytes), content, dryRun);
   }
 
@@ -255,10 +267,31 @@ public final class VolumeCopies {
           layout,
           record.uuid(),
           kind,
-          sink -> image.transferTo(whileWanted(ownership, sink)),
+          sink ->
+              image.transferTo(whileWanted(ownership, whileFitting(record, shared.keySet(), sink))),
           context.env());
       return kind;
     }
+  }
+
+  /** Ends a copy before it fills the pool of a file that shares no blocks. */
+  private ImageSink whileFitting(VolumeRecord record, Set<VolumeFile> shared, ImageSink sink) {
+    List<CopyMeter> meters =
+        record.memberFiles().stream()
+            .filter(file -> !shared.contains(file))
+            .map(file -> new CopyMeter(context, file.pool(), false, _ -> 0))
+            .toList();
+    return (offset, data) -> {
+      for (CopyMeter meter : meters) {
+        Optional<String> refusal = meter.refusal(data.remaining(), record.sizeBytes());
+        if (refusal.isPresent()) {
+          throw ArrayException.failed(
+              "%s was not created, because %s; free space in that pool, or choose other pools"
+                  .formatted(record.name(), refusal.get()));
+        }
+      }
+      sink.accept(offset, data);
+    };
   }
 
   private ImageSink whileWanted(VolumeRecords.Ownership ownership, ImageSink sink) {

@@ -47,12 +47,14 @@ final class VolumeCreator {
   private final VolumeRecords records;
   private final PoolInventory pools;
   private final VolumeDeleter deleter;
+  private final CopyAdmission admission;
 
-  VolumeCreator(VolumeContext context, VolumeDeleter deleter) {
+  VolumeCreator(VolumeContext context, VolumeDeleter deleter, CopyAdmission admission) {
     this.context = context;
     this.records = context.records();
     this.pools = context.pools();
     this.deleter = deleter;
+    this.admission = admission;
   }
 
   /** Implements {@link Volumes#create}. */
@@ -164,8 +166,12 @@ final class VolumeCreator {
             if (current.named(request.name()).isPresent()) {
               return Optional.empty();
             }
+            records.readFills(current);
             VolumeRecord record = plan(request, uuid, size, content, survey, current);
             if (!dryRun) {
+              if (content.isPresent()) {
+                records.addFills(current, fillsOf(record, content.get()));
+              }
               ownership.insert(current, record);
             }
             return Optional.of(record);
@@ -181,7 +187,20 @@ final class VolumeCreator {
         e.addSuppressed(cleanupFailure);
       }
       throw e;
+    } finally {
+      if (content.isPresent() && !dryRun) {
+        records.dropFills(uuid);
+      }
     }
+  }
+
+  private List<Fills.Fill> fillsOf(VolumeRecord record, VolumeContent content)
+      throws ArrayException {
+    MemberFileSize size = VolumeSizes.ofFile(record.sizeBytes(), context.slots());
+    return record.memberFiles().stream()
+        .map(file -> new Fills.Fill(file, content.expectedBytes(file.pool(), size)))
+        .filter(fill -> fill.bytes() > 0)
+        .toList();
   }
 
   private VolumeRecord plan(
@@ -195,9 +214,16 @@ final class VolumeCreator {
     String name = request.name();
     checkLimit(name, current);
     NamesakeRule.checkCreate(name, uuid, survey.unclaimed(current), survey.pools());
+    MemberFileSize file = VolumeSizes.ofFile(size, context.slots());
     var need =
         new Placement.Need(
-            VolumeSizes.ofFile(size, context.slots()).bytes(), request.sectorBytes());
+            file.bytes(),
+            request.sectorBytes(),
+            pool ->
+                content
+                    .map(data -> data.expectedBytes(pool.pool().uuid(), file))
+                    .flatMap(bytes ->
+                        admission.lackOfRoom(pool, file.bytes(), bytes, survey.pools(), current)));
     List<PoolState> chosen =
         new Placement(survey.pools(), current, context.host().cluster().isPresent())
             .forNewVolume(

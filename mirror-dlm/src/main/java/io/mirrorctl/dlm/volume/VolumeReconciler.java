@@ -144,6 +144,7 @@ final class VolumeReconciler {
       Optional<MemberSnapshot> members = running.map(volume -> MemberSnapshot.of(volume.array()));
       members.ifPresent(snapshot ->
           record.memberFiles().stream().filter(file -> !snapshot.isInUse(file)).forEach(lost::add));
+      members.ifPresent(snapshot -> replacer.observe(record, snapshot, pools));
       if (records.isBusy(record)) {
         steps.keep(record.uuid().toString());
       } else if (members.isPresent() && record.owner() == VolumeRecord.NO_OWNER) {
@@ -187,6 +188,7 @@ final class VolumeReconciler {
       VolumeRecords.Snapshot current = records.current();
       if (isDue && (hasChanged || !context.host().pools().isEmpty())) {
         records.readDrainedPools();
+        records.readFills(current);
       }
       return current;
     } finally {

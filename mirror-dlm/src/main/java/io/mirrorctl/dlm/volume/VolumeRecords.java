@@ -12,6 +12,7 @@ import java.time.Duration;
 import java.util.Collection;
 import java.util.Collections;
 import java.util.Comparator;
+import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
@@ -21,6 +22,7 @@ import java.util.UUID;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.concurrent.locks.ReentrantLock;
+import java.util.function.Predicate;
 import java.util.function.UnaryOperator;
 import java.util.stream.Collectors;
 
@@ -116,6 +118,7 @@ final class VolumeRecords {
 
   private volatile Snapshot cached = new Snapshot(Map.of());
   private volatile Set<UUID> drainedPools = Set.of();
+  private volatile Fills fills = Fills.NONE;
   private volatile long loadedChanges = -1;
   private long loadedIncarnation;
 
@@ -285,6 +288,34 @@ final class VolumeRecords {
     Set<UUID> pools = Collections.unmodifiableSet(new TreeSet<>(store.readDrainedPools()));
     drainedPools = pools;
     return pools;
+  }
+
+  /** Returns the fills as they were last read. */
+  Fills fills() {
+    return fills;
+  }
+
+  /** Reads the fills, unless no volume is being created. */
+  void readFills(Snapshot current) throws IOException {
+    if (current.all().stream().anyMatch(record -> record.state() == State.CREATING)) {
+      fills = store.readFills();
+    }
+  }
+
+  /** Records fills, and drops those that have ended. The caller holds the lock. */
+  void addFills(Snapshot current, List<Fills.Fill> added) throws IOException {
+    Predicate<UUID> isCreating =
+        array -> current.find(array).filter(one -> one.state() == State.CREATING).isPresent();
+    store.updateFills(known -> known.retaining(isCreating).plus(added));
+  }
+
+  /** Drops the fills of a volume. After a failure, {@link #addFills} does so later. */
+  void dropFills(UUID array) {
+    try {
+      store.updateFills(known -> known.retaining(other -> !other.equals(array)));
+    } catch (IOException e) {
+      LOG.log(Level.DEBUG, "cannot drop the fills of a volume", e);
+    }
   }
 
   Departures readDepartures(UUID array) throws IOException {

@@ -54,6 +54,12 @@ public interface VolumeStore {
   /** Changes the departures of a volume's files by compare-and-set, which needs no lock. */
   void updateDepartures(UUID array, UnaryOperator<Departures> change) throws IOException;
 
+  /** Returns what imports and clones expect to write. An unreadable record lists nothing. */
+  Fills readFills() throws IOException;
+
+  /** Changes the {@linkplain #readFills fills} by compare-and-set. */
+  void updateFills(UnaryOperator<Fills> change) throws IOException;
+
   /** Returns the pools that an operator is emptying. */
   Set<UUID> readDrainedPools() throws IOException;
 

@@ -1,6 +1,7 @@
 package io.mirrorctl.dlm.volume;
 
 import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.array.MirrorArray;
 import io.mirrorctl.core.env.Env;
 import java.io.IOException;
 import java.time.Duration;
@@ -38,6 +39,8 @@ public final class Volumes implements AutoCloseable {
 
   private final VolumeRecords records;
   private final PoolInventory pools;
+  private final VolumeContext context;
+  private final CopyAdmission admission;
   private final Snapshots snapshots;
   private final VolumeCopies copies;
   private final VolumeCreator creator;
@@ -59,15 +62,16 @@ public final class Volumes implements AutoCloseable {
     records = new VolumeRecords(store, host, env);
     var snapshotRecords = new SnapshotRecords(store.snapshots(), records, host);
     pools = new PoolInventory(host, records, snapshotRecords, env);
-    var context = new VolumeContext(records, pools, host, env);
+    context = new VolumeContext(records, pools, host, env);
     snapshots = new Snapshots(context, snapshotRecords);
     var collector = new TrashCollector(context);
     deleter = new VolumeDeleter(context);
-    creator = new VolumeCreator(context, deleter);
+    admission = new CopyAdmission(context);
+    creator = new VolumeCreator(context, deleter, admission);
     copies = new VolumeCopies(context, creator, snapshots);
     grower = new VolumeGrower(context, snapshots);
     adopter = new FileAdopter(context);
-    replacer = new MemberReplacer(context, collector, replaceAfter);
+    replacer = new MemberReplacer(context, collector, admission, replaceAfter);
     reconciler =
         new VolumeReconciler(
             context,
@@ -90,6 +94,13 @@ public final class Volumes implements AutoCloseable {
   @Override
   public void close() {
     reconciler.close();
+  }
+
+  /** Must be called when a volume has started, so that its repairs do not fill the pools. */
+  public void onStarted(UUID uuid, MirrorArray array) {
+    var space = new VolumeSyncSpace(context, admission, uuid);
+    array.sync().setSpace(space);
+    array.reAdd().setSpace(space);
   }
 
   /** Must be called whenever the store or the set of pools may have changed. */

@@ -4,6 +4,7 @@ import static com.google.common.base.Preconditions.checkArgument;
 import static java.util.Objects.requireNonNull;
 
 import com.fasterxml.jackson.annotation.JsonIgnoreProperties;
+import com.fasterxml.jackson.annotation.JsonInclude;
 import com.fasterxml.jackson.annotation.JsonTypeName;
 import java.util.List;
 import java.util.UUID;
@@ -85,12 +86,25 @@ public sealed interface VolumeCopy<A> extends NodeRequest.OfVolumes<A> {
   /**
    * Creates a volume from a raw image, and starts it on this node. The client sends the image after
    * the node's first progress report.
+   *
+   * @param dataBytes the most that the image has apart from blocks of zeroes, or 0 if that is
+   *     unknown. Only pools with room for it are chosen
    */
   @JsonTypeName("import-image")
-  record Import(Target volume, long imageBytes) implements VolumeCopy<Filled> {
+  record Import(
+      Target volume, long imageBytes, @JsonInclude(JsonInclude.Include.NON_DEFAULT) long dataBytes)
+      implements VolumeCopy<Filled> {
     public Import {
       requireNonNull(volume, "no volume given");
       checkArgument(imageBytes > 0, "the image is empty");
+      checkArgument(
+          dataBytes >= 0 && dataBytes <= imageBytes,
+          "the amount of data must be between 0 and the size of the image");
+    }
+
+    /** Creates the request for an image with an unknown amount of data. */
+    public Import(Target volume, long imageBytes) {
+      this(volume, imageBytes, 0);
     }
   }
 

@@ -5,19 +5,24 @@ import static io.mirrorctl.core.format.ChecksumArea.BLOCK_BYTES;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.copy.DataFinder;
+import io.mirrorctl.core.copy.DataRuns;
 import io.mirrorctl.core.copy.ImageSink;
 import io.mirrorctl.core.copy.ImageSource;
 import io.mirrorctl.core.format.BlankDiskScanner;
 import io.mirrorctl.core.pool.ImageFileName;
 import io.mirrorctl.core.pool.MemberFileName;
+import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.VolumeCopy;
 import java.io.Closeable;
 import java.io.IOException;
+import java.io.InterruptedIOException;
 import java.nio.ByteBuffer;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.Optional;
 import java.util.OptionalInt;
+import java.util.concurrent.atomic.AtomicLong;
+import java.util.function.UnaryOperator;
 
 /**
  * The source of an import: a block device, or a file with a raw, compressed or virtual machine
@@ -34,10 +39,11 @@ public final class ImportFile implements ImageSource, Closeable {
    * A disk in a file.
    *
    * @param view has the size of the disk, and at least the data at both of its ends
+   * @param isWhole whether the view has all the data
    */
-  private record Disk(BlockDevice view, ImageSource data) {
+  private record Disk(BlockDevice view, boolean isWhole, ImageSource data) {
     static Disk of(BlockDevice device) {
-      return new Disk(device, sink -> copy(device, sink));
+      return new Disk(device, true, sink -> copy(device, sink));
     }
   }
 
@@ -122,7 +128,7 @@ public final class ImportFile implements ImageSource, Closeable {
       return Disk.of(QemuDisk.open(content, files));
     }
     RawFile raw = fixedVhd(content).orElse(content);
-    return new Disk(raw, sink -> image.transferTo(sink, raw.sizeBytes()));
+    return new Disk(raw, false, sink -> image.transferTo(sink, raw.sizeBytes()));
   }
 
   private Optional<RawFile> fixedVhd(RawFile file) throws IOException {
@@ -181,6 +187,56 @@ public final class ImportFile implements ImageSource, Closeable {
    */
   public VolumeCopy.Import request(VolumeCopy.Target volume) {
     return new VolumeCopy.Import(check.fit(volume, listener), disk.view().sizeBytes());
+  }
+
+  /** Returns a node's plan for a request. */
+  @FunctionalInterface
+  public interface Planner {
+    Object plan(NodeRequest.DryRun request) throws IOException;
+  }
+
+  /**
+   * Adds the amount of data to a {@link #request}, so that the node chooses pools with room for it.
+   * Stored zeroes take no space in a volume, but only a scan finds them. The image is therefore
+   * scanned if its apparent amount would change the plan.
+   *
+   * @param observer wraps the sink of that scan
+   */
+  public VolumeCopy.Import measure(
+      VolumeCopy.Import request, Planner node, UnaryOperator<ImageSink> observer)
+      throws IOException {
+    Optional<Object> unhindered = plan(withData(request, 1), node);
+    if (unhindered.isEmpty()) {
+      // The node runs an earlier release, or the request itself will report the error.
+      return request;
+    }
+    VolumeCopy.Import apparent =
+        withData(
+            request, disk.isWhole() ? DataFinder.countData(disk.view()) : request.imageBytes());
+    if (plan(apparent, node).equals(unhindered)) {
+      return apparent;
+    }
+    var bytes = new AtomicLong();
+    transferTo(
+        observer.apply((offset, piece) ->
+            DataRuns.forEach(offset, piece, (_, run) -> bytes.addAndGet(run.remaining()))));
+    return withData(request, bytes.get());
+  }
+
+  private static VolumeCopy.Import withData(VolumeCopy.Import request, long bytes) {
+    return new VolumeCopy.Import(
+        request.volume(), request.imageBytes(), Math.min(bytes, request.imageBytes()));
+  }
+
+  private static Optional<Object> plan(VolumeCopy.Import request, Planner node)
+      throws InterruptedIOException {
+    try {
+      return Optional.of(node.plan(new NodeRequest.DryRun(request)));
+    } catch (InterruptedIOException e) {
+      throw e;
+    } catch (IOException _) {
+      return Optional.empty();
+    }
   }
 
   /**

@@ -313,4 +313,26 @@ class ImportFileTest {
       assertRefused(loop.path().toString());
     }
   }
+
+  /** A node of an earlier release, which accepts no amount, acts like one without room. */
+  @ParameterizedTest
+  @CsvSource({"1048576, 1048576", "100000, 8192", "0, 0"})
+  void storedZeroesAreCountedOnlyIfTheyFit(long room, long expected) throws IOException {
+    byte[] data = new byte[1 << 20];
+    data[5000] = 1;
+    data[900_000] = 1;
+    Files.write(directory.resolve("f"), data);
+    ImportFile.Planner node =
+        dryRun -> {
+          if (((VolumeCopy.Import) dryRun.change()).dataBytes() > room) {
+            throw new IOException("refused");
+          }
+          return "accepted";
+        };
+
+    try (ImportFile image = open("f", true)) {
+      VolumeCopy.Import request = image.request(VolumeCopy.Target.of("v"));
+      assertThat(image.measure(request, node, sink -> sink).dataBytes()).isEqualTo(expected);
+    }
+  }
 }

@@ -58,6 +58,8 @@ public final class SimulatedPool {
   private boolean issuesTickets = true;
   private int sectorBytes = 512;
   private boolean full;
+  private long foreignBytes;
+  private double overcommit = 1;
   private boolean reflinks = true;
   private long lastAvailableNanos;
   private CompletableFuture<Void> responding = CompletableFuture.completedFuture(null);
@@ -140,7 +142,19 @@ public final class SimulatedPool {
   }
 
   boolean isFull() {
-    return full;
+    return full || usedBytes() >= capacity;
+  }
+
+  void setForeignBytes(long bytes) {
+    foreignBytes = bytes;
+  }
+
+  void setOvercommit(double factor) {
+    overcommit = factor;
+  }
+
+  long usedBytes() {
+    return space().usedBytes();
   }
 
   /** Makes every request wait until {@link #heal}. */
@@ -192,7 +206,12 @@ public final class SimulatedPool {
     long promised = disk.files().values().stream().mapToLong(SimulatedPoolFile::size).sum();
     promised +=
         images.list().stream().mapToLong(one -> PoolImages.promisedBytes(one.sizeBytes())).sum();
-    return new PoolSpace(capacity, full ? capacity : used, used, promised, 1);
+    return new PoolSpace(
+        capacity,
+        full ? capacity : Math.min(capacity, used + foreignBytes),
+        used,
+        promised,
+        overcommit);
   }
 
   private PoolException failure(PoolException.Reason reason) {

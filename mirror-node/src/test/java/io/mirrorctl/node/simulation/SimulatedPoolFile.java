@@ -26,6 +26,8 @@ final class SimulatedPoolFile {
   private final List<Handle> handles = new ArrayList<>();
   private long size;
   private boolean defective;
+  private boolean hidesHoles;
+  private long writtenBytes;
 
   long size() {
     return size;
@@ -33,6 +35,15 @@ final class SimulatedPoolFile {
 
   long allocated() {
     return (long) pages.size() * PAGE;
+  }
+
+  long writtenBytes() {
+    return writtenBytes;
+  }
+
+  /** Makes the file report its holes as data. */
+  void hideHoles() {
+    hidesHoles = true;
   }
 
   void extend(long bytes) {
@@ -136,6 +147,7 @@ final class SimulatedPoolFile {
       byte[] data = new byte[from.remaining()];
       from.get(data);
       poke(offset, data);
+      writtenBytes += data.length;
     }
 
     @Override
@@ -286,9 +298,9 @@ final class SimulatedPoolFile {
     }
 
     private void store(long offset, byte[] data, Set<WriteOption> options) throws IOException {
-      if (pool.isFull()
-          && SimulatedVolumes.isData(offset, size)
-          && !pages.containsKey(offset / PAGE)) {
+      if (SimulatedVolumes.isData(offset, size)
+          && !pages.containsKey(offset / PAGE)
+          && pool.isFull()) {
         throw new DeviceException(IoFailure.NO_SPACE, name + ": no space left");
       }
       pool.images()
@@ -319,7 +331,14 @@ final class SimulatedPoolFile {
     @Override
     public List<Extent> extents(long offset, long length) throws IOException {
       begin(offset, length);
-      return local().extents(offset, length);
+      if (hidesHoles) {
+        return List.of(new Extent(length, false, false));
+      }
+      List<Extent> extents = new ArrayList<>();
+      for (long done = 0; done < length; done += extents.getLast().length()) {
+        extents.add(local().extents(offset + done, length - done).getFirst());
+      }
+      return extents;
     }
 
     @Override

@@ -65,7 +65,11 @@ class VolumeCopySimulationTest {
         node.volumes()
             .copies()
             .importImage(
-                request(name, pools), SIZE, sink -> sink.accept(0, ByteBuffer.wrap(IMAGE)), false);
+                request(name, pools),
+                SIZE,
+                SIZE,
+                sink -> sink.accept(0, ByteBuffer.wrap(IMAGE)),
+                false);
   }
 
   private static SimulatedVolumes.Command<VolumeCopies.Cloned> cloning(String... pools) {

@@ -30,6 +30,7 @@ record VolumeLivenessChecker(SimulatedVolumes world, List<Exemption> caused) {
         "no node runs it for writing, or `replace-after` is `off`", WaitKind.OPERATOR_NEEDED),
     EXCLUDED_MEMBER("you failed or removed the member", WaitKind.OPERATOR_NEEDED),
     UNRELIABLE_SOURCE("the remaining copy has had read errors", WaitKind.OPERATOR_NEEDED),
+    NO_ROOM("its data does not fit", WaitKind.NO_ELIGIBLE_POOL),
     NO_SUITABLE_POOL("no pool is", WaitKind.NO_ELIGIBLE_POOL),
     NOT_REPLACED("is unclaimed, or has left its volume", StrayKind.UNCLAIMED, StrayKind.KEPT),
     UNKNOWN_CONTENTS("was used without the volume", StrayKind.KEPT),

@@ -65,7 +65,7 @@ record VolumeCreation(NodeClient node, String name, boolean dryRun, Console cons
     VolumeCopy.Filled volume;
     try (ImportFile image = open(target, file, force);
         var progress = new CopyProgress(console, "import")) {
-      VolumeCopy.Import request = image.request(target);
+      VolumeCopy.Import request = measure(image, image.request(target));
       if (dryRun) {
         preview(request);
         return;
@@ -74,6 +74,19 @@ record VolumeCreation(NodeClient node, String name, boolean dryRun, Console cons
       volume = call(() -> node.upload(request, sink -> image.transferTo(progress.following(sink))));
     }
     print(volume, file.toString());
+  }
+
+  private VolumeCopy.Import measure(ImportFile image, VolumeCopy.Import request)
+      throws IOException {
+    try (var progress = new CopyProgress(console, "measure")) {
+      return image.measure(
+          request,
+          this::plan,
+          sink -> {
+            progress.update(new VolumeCopy.Progress(0, request.imageBytes()));
+            return progress.following(sink);
+          });
+    }
   }
 
   private ImportFile open(VolumeCopy.Target target, Path file, boolean force) throws IOException {
@@ -101,9 +114,13 @@ record VolumeCreation(NodeClient node, String name, boolean dryRun, Console cons
 
   /** Reports a missing node or an existing name before the user waits for a decompressor. */
   private void checkTarget(VolumeCopy.Target target) throws IOException {
+    // The geometry is not known yet, and every pool can provide this one.
+    var _ = plan(new NodeRequest.DryRun(new VolumeCopy.Import(target.withSectorSize(4096), 1)));
+  }
+
+  private String plan(NodeRequest.DryRun request) throws IOException {
     try {
-      // The geometry is not known yet, and every pool can provide this one.
-      var _ = send(new NodeRequest.DryRun(new VolumeCopy.Import(target.withSectorSize(4096), 1)));
+      return send(request).text();
     } catch (InterruptedException _) {
       Thread.currentThread().interrupt();
       throw new InterruptedIOException("the import was interrupted");

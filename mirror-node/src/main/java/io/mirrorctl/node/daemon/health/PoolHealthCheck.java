@@ -155,6 +155,16 @@ final class PoolHealthCheck {
         .anyMatch(obstacle -> obstacle.kind() == kind);
   }
 
+  /** Explains the wait of the first volume whose copy no pool can take. */
+  private Optional<String> lackOfPool(List<String> volumes) {
+    return volumes.stream()
+        .flatMap(name ->
+            overview.volume(name).flatMap(Volume::obstacle).stream()
+                .filter(obstacle -> obstacle.kind() == Obstacle.Kind.NO_POOL)
+                .map(obstacle -> "Volume %s waits, because %s".formatted(name, obstacle.reason())))
+        .findFirst();
+  }
+
   private HealthFinding degraded(Pool pool, List<HealthFinding> symptoms) {
     List<String> volumes =
         volumesOf(
@@ -177,10 +187,12 @@ final class PoolHealthCheck {
                     ? rebooting
                     : symptoms.stream().allMatch(HealthFinding::isPlanned));
     List<String> stranded = overview.snapshotsDependingOn(List.of(pool.name()));
-    if (anyWaits(volumes, Obstacle.Kind.NO_POOL)) {
+    Optional<String> lackOfPool = lackOfPool(volumes);
+    if (lackOfPool.isPresent()) {
       return finding
           .advice(
-              "No other pool can take the lost copies. Restore this pool, or add one on a host or disk that holds no other copy:")
+              "%s. Restore this pool, free space in a pool that lacks it, or add one on a host or disk that holds no other copy:"
+                  .formatted(lackOfPool.get()))
           .command("mirrorctl setup --pool NEW");
     } else if (pool.fault().isEmpty()) {
       return finding.advice(

@@ -3,6 +3,7 @@ package io.mirrorctl.node.daemon.inventory;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.dlm.cluster.ClusterNode;
 import io.mirrorctl.dlm.volume.Departures;
+import io.mirrorctl.dlm.volume.Fills;
 import io.mirrorctl.dlm.volume.SnapshotStore;
 import io.mirrorctl.dlm.volume.VolumeRecord;
 import io.mirrorctl.dlm.volume.VolumeStore;
@@ -37,6 +38,7 @@ public final class VolumeRecordStore implements VolumeStore {
   private static final String SETTINGS = "volumes";
   private static final String DRAINED = "drained";
   private static final String DEPARTURES = "departures-";
+  private static final String FILLS = "fills";
   private static final String SNAPSHOTS = "snapshots";
   private static final Duration LOCK_TIMEOUT = Duration.ofSeconds(60);
 
@@ -285,6 +287,33 @@ public final class VolumeRecordStore implements VolumeStore {
             e.getMessage());
       }
       return Departures.NONE;
+    }
+  }
+
+  @Override
+  public Fills readFills() throws IOException {
+    return fillsIn(Optional.ofNullable(bound(settings).readAll().get(FILLS)));
+  }
+
+  @Override
+  public void updateFills(UnaryOperator<Fills> change) throws IOException {
+    bound(settings)
+        .change(
+            FILLS,
+            text -> {
+              Fills next = change.apply(fillsIn(text));
+              return next.files().isEmpty()
+                  ? Optional.empty()
+                  : Optional.of(VersionedJsonCodec.encode(next));
+            });
+  }
+
+  private static Fills fillsIn(Optional<String> text) {
+    try {
+      return text.isEmpty() ? Fills.NONE : VersionedJsonCodec.decode(text.get(), Fills.class);
+    } catch (IOException e) {
+      LOG.log(Level.DEBUG, "cannot read what imports and clones expect to write", e);
+      return Fills.NONE;
     }
   }
 

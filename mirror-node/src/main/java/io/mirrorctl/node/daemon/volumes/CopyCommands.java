@@ -97,7 +97,8 @@ public final class CopyCommands {
           client.progress(new VolumeCopy.Progress(0, request.imageBytes()));
           client.receiveImage(sink);
         };
-    return copies.importImage(requestOf(request.volume()), request.imageBytes(), image, dryRun);
+    return copies.importImage(
+        requestOf(request.volume()), request.imageBytes(), request.dataBytes(), image, dryRun);
   }
 
   private VolumeCopy.Filled start(

@@ -96,6 +96,7 @@ public final class NodeVolumes implements Closeable {
     arrays.setVolumes(new Disks());
     arrays.addStartListener(array -> {
       if (array.isVolume()) {
+        volumes.onStarted(array.uuid(), array.mirror());
         eraser.track(array.uuid());
       }
     });

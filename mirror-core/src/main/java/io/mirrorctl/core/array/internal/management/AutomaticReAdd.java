@@ -9,6 +9,7 @@ import com.google.common.collect.Sets;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.SearchTime;
+import io.mirrorctl.core.array.SyncSpace;
 import io.mirrorctl.core.array.internal.member.AbandonableDevice;
 import io.mirrorctl.core.array.internal.member.Member;
 import io.mirrorctl.core.array.internal.member.MirrorLeg;
@@ -87,6 +88,7 @@ public final class AutomaticReAdd {
   private final Map<FailureKey, FailedDiskMonitor> monitors = new HashMap<>();
   private volatile PassResult lastPass = new PassResult(ImmutableList.of(), ImmutableSet.of());
   private volatile boolean enabled;
+  private volatile SyncSpace space = SyncSpace.UNLIMITED;
   private long reconciledEvents = -1;
   private boolean lackedData;
   private String lastProblem = "";
@@ -137,6 +139,11 @@ public final class AutomaticReAdd {
   public void start(DiskFailureRecordStore store, DiskLocator locator, boolean enabled) {
     recorder.open(store);
     start(locator, enabled);
+  }
+
+  /** Makes a disk wait until it has space for the writes that it has missed. */
+  public void setSpace(SyncSpace next) {
+    space = next;
   }
 
   /**
@@ -471,6 +478,7 @@ public final class AutomaticReAdd {
     var guard = new ReAddAttempt(history, members, cluster, this::isAllowed);
     Optional<MirrorLeg> leg = members.current().find(disk.uuid());
     try {
+      space.checkReAdd(disk.name(), history.cause() == DiskFailureCause.NO_SPACE);
       if (leg.isPresent() && !needsReopening(leg.get())) {
         commands.reAdd(leg.get().member().disk(), guard);
       } else {

@@ -2,6 +2,7 @@ package io.mirrorctl.core.array.internal.sync;
 
 import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.LateWriteImpact;
+import io.mirrorctl.core.array.SyncSpace;
 import io.mirrorctl.core.array.internal.integrity.ArrayChecksumManager;
 import io.mirrorctl.core.array.internal.integrity.ChecksumBlockSectorConverter;
 import io.mirrorctl.core.array.internal.integrity.ChecksumSubsystem;
@@ -29,7 +30,6 @@ import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.checksum.BlockChecksums;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BadBlockLog;
-import io.mirrorctl.core.format.BlankDiskScanner;
 import io.mirrorctl.core.format.ChecksumKind;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.core.format.SuperblockFeature;
@@ -64,12 +64,6 @@ public final class ResyncRangeCopier {
    */
   private static final int MAX_ATTEMPTS = 3;
 
-  /**
-   * The unit in which holes between data are preserved. Smaller holes are filled with zeroes,
-   * because each hole costs two requests.
-   */
-  private static final long HOLE_UNIT_SECTORS = (64 << 10) / SectorRange.SECTOR_BYTES;
-
   private final MaxMemberSectorSize maxSectorSize;
   private final RangeLock rangeLock;
   private final MemberWriteDispatcher writes;
@@ -84,6 +78,7 @@ public final class ResyncRangeCopier {
   private final LateWriteRanges lateWrites;
   private final CommonHoles holes;
   private final Executor io;
+  private volatile SyncSpace space = SyncSpace.UNLIMITED;
 
   public ResyncRangeCopier(
       ReadBalancingStrategy policy,
@@ -110,6 +105,14 @@ public final class ResyncRangeCopier {
     this.lateWrites = new LateWriteRanges(cluster.late());
     this.holes = new CommonHoles(members, gate, checksums);
     this.io = env.io();
+  }
+
+  public void setSpace(SyncSpace next) {
+    space = next;
+  }
+
+  SyncSpace space() {
+    return space;
   }
 
   private enum Result {
@@ -367,7 +370,10 @@ public final class ResyncRangeCopier {
           if (expected.contradicts(range.startBytes(), buffer.flip())) {
             return Result.NEEDS_RECONCILING;
           }
-          failures = writeAroundHoles(targets, range, buffer, sourceHoles);
+          var writer = new SparseRangeWriter(range, buffer, sourceHoles);
+          failures =
+              ParallelMemberIo.run(
+                  targets, leg -> writer.writeTo(leg, space.economy(leg.member().disk())), io);
         }
       }
       overwritten = overwrittenBadBlocks(targets, BadBlockLog.of(range));
@@ -527,32 +533,6 @@ public final class ResyncRangeCopier {
 
   private static void zero(MirrorLeg leg, SectorRange range) throws IOException {
     leg.member().writeZeroes(range.startBytes(), range.lengthBytes(), WriteOption.NONE);
-  }
-
-  /** Writes a range that has been read, and zeroes the parts in which the source has holes. */
-  private List<ParallelMemberIo.Failure> writeAroundHoles(
-      List<MirrorLeg> targets, SectorRange range, ByteBuffer data, List<SectorRange> sourceHoles) {
-    BadBlockLog all = BadBlockLog.of(range);
-    BadBlockLog allocated = all.without(BadBlockLog.of(sourceHoles)).alignedTo(HOLE_UNIT_SECTORS);
-    List<SectorRange> zeroes =
-        all.without(allocated).ranges().stream()
-            .filter(hole -> BlankDiskScanner.isZero(partOf(data, range, hole)))
-            .toList();
-    return ParallelMemberIo.run(
-        targets,
-        leg -> {
-          for (SectorRange hole : zeroes) {
-            zero(leg, hole);
-          }
-          for (SectorRange part : all.without(BadBlockLog.of(zeroes)).ranges()) {
-            leg.member().write(part.startBytes(), partOf(data, range, part), WriteOption.NONE);
-          }
-        },
-        io);
-  }
-
-  private static ByteBuffer partOf(ByteBuffer data, SectorRange range, SectorRange part) {
-    return data.slice((int) (part.startBytes() - range.startBytes()), (int) part.lengthBytes());
   }
 
   private List<ParallelMemberIo.Failure> writeToTargets(

@@ -3,6 +3,7 @@ package io.mirrorctl.core.array.internal.sync;
 import com.google.common.collect.ImmutableList;
 import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.MemberState;
+import io.mirrorctl.core.array.SyncSpace;
 import io.mirrorctl.core.array.SyncWork;
 import io.mirrorctl.core.array.internal.integrity.ArrayChecksumManager;
 import io.mirrorctl.core.array.internal.integrity.ChecksumSubsystem;
@@ -22,9 +23,12 @@ import io.mirrorctl.core.format.BitmapGeometry;
 import io.mirrorctl.core.readd.DiskFailureCause;
 import java.io.IOException;
 import java.util.ArrayList;
+import java.util.HashMap;
 import java.util.List;
+import java.util.Map;
 import java.util.Optional;
 import java.util.OptionalLong;
+import java.util.function.Predicate;
 
 /**
  * One pass over an array from start to end. The pass copies the ranges that need a resync or
@@ -48,6 +52,7 @@ public final class SyncCopyPass {
   private final long rebuildFrom;
   private final long sizeSectors;
   private final BitmapGeometry geometry;
+  private final Map<Member, SyncSpace.Meter> meters = new HashMap<>();
   private long currentChunk = -1;
   private boolean chunkNeedsCopy;
 
@@ -243,6 +248,33 @@ public final class SyncCopyPass {
   }
 
   /**
+   * Checks that the members that are being rebuilt have space for the next step, and fails one that
+   * does not. A resync is never refused, because the in-sync members must become identical.
+   *
+   * @param from the first sector of the step
+   * @param bytes the most that the step writes
+   * @return false if the pass has to restart
+   */
+  public boolean claimSpace(long from, long bytes) throws IOException {
+    for (MirrorLeg leg : initialSet.recovering()) {
+      SyncSpace.Meter meter =
+          meters.computeIfAbsent(
+              leg.member(),
+              member ->
+                  copier.space().meter(member.disk(), recoveryOf(leg).byBitmap()).orElse(null));
+      Optional<String> refusal =
+          meter == null
+              ? Optional.empty()
+              : meter.refusal(bytes, remainingSectors(from) * SectorRange.SECTOR_BYTES);
+      if (refusal.isPresent()) {
+        stopRecovery(leg.member()::equals, DiskFailureCause.NO_SPACE, refusal.get());
+        return false;
+      }
+    }
+    return true;
+  }
+
+  /**
    * Copies one range that {@link #next} returned.
    *
    * @return false if the set of members has changed and the pass has to restart
@@ -426,13 +458,20 @@ public final class SyncCopyPass {
    * other member has the data.
    */
   public void failRebuild(IOException cause) throws IOException {
+    stopRecovery(_ -> true, DiskFailureCause.SOURCE_ERRORS, String.valueOf(cause.getMessage()));
+  }
+
+  private void stopRecovery(Predicate<Member> isAffected, DiskFailureCause cause, String reason)
+      throws IOException {
     endChunk(false);
     members.change(current -> {
-      var stopped = new MemberState.Faulty("recovery stopped: " + cause.getMessage());
+      var stopped = new MemberState.Faulty("recovery stopped: " + reason);
       MemberSet next = current;
       for (MirrorLeg leg : current.recovering()) {
-        leg.member().recordFailureCause(DiskFailureCause.SOURCE_ERRORS);
-        next = next.with(leg.member(), l -> l.with(stopped));
+        if (isAffected.test(leg.member())) {
+          leg.member().recordFailureCause(cause);
+          next = next.with(leg.member(), l -> l.with(stopped));
+        }
       }
       return next;
     });
