@@ -282,3 +282,27 @@ tests:
             exp_annotations:
               summary: The nodes report volume-waiting
               description: mirrorctl status lists the volumes or files, and the remedy.
+
+  - name: a file system raises one alert, which follows it to another host
+    interval: 1m
+    input_series:
+      - {series: 'mirrorctl_problem{instance="a", array="v1", subject="/v1", code="file-system-space-low", severity="warning"}', values: 1x9 stale}
+      - {series: 'mirrorctl_problem{instance="b", array="v1", subject="/v1", code="file-system-space-low", severity="warning"}', values: _x10 1x10}
+      - {series: 'mirrorctl_problem{instance="a", array="v2", subject="/v2", code="file-system-full", severity="critical"}', values: 1x20}
+    alert_rule_test:
+      - {eval_time: 5m, alertname: MirrorProblemWarning}
+      - {eval_time: 5m, alertname: MirrorProblemCritical}
+      - eval_time: 10m
+        alertname: MirrorFileSystemFilling
+        exp_alerts:
+          - exp_labels: {severity: warning, array: v1, subject: /v1}
+            exp_annotations:
+              summary: The file system of v1 at /v1 is nearly out of space or inodes
+              description: Delete files, or enlarge it with the command that mirrorctl status shows.
+      - eval_time: 10m
+        alertname: MirrorFileSystemFull
+        exp_alerts:
+          - exp_labels: {severity: critical, array: v2, subject: /v2}
+            exp_annotations:
+              summary: The file system of v2 at /v2 is out of space or inodes
+              description: Delete files, or enlarge it with the command that mirrorctl status shows.

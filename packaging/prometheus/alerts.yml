@@ -119,6 +119,22 @@ groups:
           summary: "The nodes report {{ $labels.code }}"
           description: "mirrorctl status lists the volumes or files, and the remedy."
 
+      # The instances are merged, so that the alert continues when failover moves the file system.
+      - alert: MirrorFileSystemFilling
+        expr: max without (instance, code, severity) (mirrorctl_problem{code="file-system-space-low"})
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The file system of {{ $labels.array }} at {{ $labels.subject }} is nearly out of space or inodes"
+          description: "Delete files, or enlarge it with the command that mirrorctl status shows."
+
+      - alert: MirrorFileSystemFull
+        expr: max without (instance, code, severity) (mirrorctl_problem{code="file-system-full"})
+        labels: {severity: critical}
+        annotations:
+          summary: "The file system of {{ $labels.array }} at {{ $labels.subject }} is out of space or inodes"
+          description: "Delete files, or enlarge it with the command that mirrorctl status shows."
+
       - alert: MirrorDiskReadErrors
         expr: increase(mirrorctl_disk_read_errors_total[1h]) > 0
         labels: {severity: warning}
@@ -153,7 +169,7 @@ groups:
       # This rule covers the problems that have no rule of their own, including those of later releases.
       - alert: MirrorProblemCritical
         expr: |
-          mirrorctl_problem{severity="critical",
+          mirrorctl_problem{severity="critical", code!="file-system-full",
             code!~"array-failed|array-overruled|member-at-risk|array-waiting|path-lost|io-stalled|node-halted|lease-expired|data-damaged"}
         for: 15s
         labels: {severity: critical}
@@ -165,7 +181,7 @@ groups:
       - alert: MirrorProblemWarning
         expr: |
           mirrorctl_problem{severity="warning",
-            code!~"array-degraded|node-down|iscsi-path-hidden|sync-paused|node-halted|lease-expired",
+            code!~"array-degraded|node-down|iscsi-path-hidden|sync-paused|node-halted|lease-expired|file-system-space-low",
             code!~"pool-degraded|pool-space-low|volume-waiting|files-unclaimed|files-kept|snapshot-space"}
         for: 1m
         labels: {severity: warning}

@@ -111,9 +111,23 @@ class AttachIT {
         array.node().kill();
         array.node().restart();
         grow("v", disks, 352 << 20, array.node());
-        Tool.of("xfs_growfs", mountPoint).run();
+        mirrorctl("grow", "v", "--resize-fs", "--socket", array.node().ready().socket()).run();
       });
       assertThat(mountPoint.toFile().getTotalSpace()).isGreaterThan(before);
+      assertMeasured("v");
+
+      Tool.of("mount", "-o", "remount,ro", mountPoint).run();
+      Tool.Output readOnly =
+          mirrorctl(
+                  "grow",
+                  "v",
+                  "--resize-fs",
+                  "--dry-run",
+                  "--socket",
+                  array.node().ready().socket())
+              .runUnchecked();
+      assertThat(readOnly.status()).isEqualTo(1);
+      assertThat(readOnly.err()).contains("remount,rw");
 
       mirrorctl("detach", "v").run();
       mirrorctl("attach", "v", "--nbd", nbd(array.node()), "--at", mountPoint).run();
@@ -216,6 +230,16 @@ class AttachIT {
     Awaitility.await("the size").atMost(TestTimeout.AFTER).until(() -> size(array) > before);
     long last = size(array) - 4096;
     Tool.of("dd", "if=" + device(array), "of=/dev/null", "bs=4096", "skip=" + last / 4096).run();
+  }
+
+  /** Checks that the supervisor stores the size of the file system for the node. */
+  private void assertMeasured(String array) throws IOException {
+    Path usage = device(array).resolveSibling("usage");
+    Files.deleteIfExists(usage);
+    String expected = "0.bytes.total=" + mountPoint.toFile().getTotalSpace();
+    Awaitility.await("a measurement")
+        .atMost(TestTimeout.AFTER)
+        .until(() -> Files.exists(usage) && Files.readAllLines(usage).contains(expected));
   }
 
   private long size(String array) {

@@ -11,6 +11,7 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.Future;
+import java.util.concurrent.atomic.AtomicLong;
 import java.util.function.Consumer;
 
 /**
@@ -25,12 +26,19 @@ final class AttachmentHost {
 
   private static final Duration CHECK_INTERVAL = Duration.ofSeconds(2);
 
+  /** Each measurement starts a process, so the arrays of a larger host take turns. */
+  private static final int MEASUREMENTS_PER_CHECK = 4;
+
+  private static final int MIN_CHECKS_PER_ROUND = 2;
+  private static final int MAX_CHECKS_PER_ROUND = 15;
+
   private final boolean isService;
   private final SharedWorker worker;
   private final SystemdDescriptorStore store;
   private final Consumer<BlockDeviceAttachment> onDeviceLost;
   private final Env env;
   private final Map<String, BlockDeviceAttachment> attachments = new ConcurrentHashMap<>();
+  private final AtomicLong checks = new AtomicLong();
 
   /**
    * Prepares this process to supervise attachments.
@@ -77,6 +85,17 @@ final class AttachmentHost {
   private void checkDevices() {
     List<String> swapTable = ActiveSwapDetector.table();
     attachments.values().forEach(attachment -> attachment.checkDevice(swapTable));
+    measureFileSystems();
+  }
+
+  private void measureFileSystems() {
+    List<BlockDeviceAttachment> all = all();
+    int round =
+        Math.clamp(all.size() / MEASUREMENTS_PER_CHECK, MIN_CHECKS_PER_ROUND, MAX_CHECKS_PER_ROUND);
+    for (int i = Math.floorMod(checks.getAndIncrement(), round); i < all.size(); i += round) {
+      BlockDeviceAttachment attachment = all.get(i);
+      env.ioWhenPossible(() -> FileSystemProbe.refresh(attachment.record(), env));
+    }
   }
 
   boolean isService() {

@@ -2,6 +2,7 @@ package io.mirrorctl.attach;
 
 import com.google.common.base.Ascii;
 import io.mirrorctl.core.env.Await;
+import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.daemon.ArraySummary;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.Problem;
@@ -20,15 +21,16 @@ import java.util.Optional;
 public final class AttachmentProblemFinder {
   private AttachmentProblemFinder() {}
 
-  /** Makes a node report the problems of this host's attachments. */
+  /** Makes a node report the problems and the file systems of this host's attachments. */
   public static void reportThrough(NodeDaemon node) {
-    node.watchAttachments(() ->
-        find(
-            AttachmentStatus.ofThisHost(),
-            node.name(),
-            node.socket(),
-            () ->
-                node.execute(new NodeRequest.Status()).stream().map(ArraySummary::name).toList()));
+    Await.Task<List<String>> arrays =
+        () -> node.execute(new NodeRequest.Status()).stream().map(ArraySummary::name).toList();
+    node.watchAttachments(
+        () -> find(AttachmentStatus.ofThisHost(), node.name(), node.socket(), arrays));
+    node.watchFileSystems(() ->
+        AttachmentStateRecord.allReadable().stream()
+            .flatMap(one -> FileSystemProbe.latest(one, Env.system()).stream())
+            .toList());
   }
 
   /**

@@ -11,6 +11,7 @@ import io.mirrorctl.node.answer.ExitCode;
 import java.io.IOException;
 import java.io.Reader;
 import java.io.StringWriter;
+import java.nio.file.AccessDeniedException;
 import java.nio.file.Files;
 import java.nio.file.NoSuchFileException;
 import java.nio.file.Path;
@@ -133,6 +134,23 @@ public record AttachmentStateRecord(
     List<AttachmentStateRecord> all = new ArrayList<>();
     for (String name : names()) {
       find(name).ifPresent(all::add);
+    }
+    return all;
+  }
+
+  /** Returns the same as {@link #all}, or an empty list for users other than root. */
+  static List<AttachmentStateRecord> allReadable() throws IOException {
+    List<AttachmentStateRecord> all = new ArrayList<>();
+    try {
+      for (String name : names()) {
+        try {
+          find(name).ifPresent(all::add);
+        } catch (NoSuchFileException e) {
+          // The array has been detached.
+        }
+      }
+    } catch (AccessDeniedException e) {
+      return List.of();
     }
     return all;
   }
@@ -319,6 +337,11 @@ public record AttachmentStateRecord(
         : supervisorProcess().isPresent();
   }
 
+  /** Returns whether requests are served, either now or after a wait. */
+  boolean isAlive() {
+    return isServed() && reported != AttachmentStatus.State.FAILED;
+  }
+
   private boolean isSupervisorRestarting() {
     return service.filter(entry -> running(entry.process()).isEmpty()).isPresent();
   }
@@ -396,7 +419,7 @@ public record AttachmentStateRecord(
     via.disconnect(directory(name), withoutLostDevice().device, force, env);
   }
 
-  /** Deletes all files of the attachment except the lock and the log. */
+  /** Deletes all files of the attachment except the locks and the log. */
   void deleteFiles() throws IOException {
     for (String file :
         List.of(
@@ -408,6 +431,7 @@ public record AttachmentStateRecord(
             BlockDeviceBackend.CLIENT_PID_FILE,
             WritebackRequestSocket.NAME,
             WorkerProcess.SOCKET,
+            FileSystemProbe.FILE,
             STATE_FILE, // A record without its configuration would be taken for a failed device.
             CONFIG_FILE)) {
       Files.deleteIfExists(directory(name).resolve(file));

@@ -1,10 +1,7 @@
 package io.mirrorctl.attach;
 
 import java.io.IOException;
-import java.nio.file.AccessDeniedException;
-import java.nio.file.NoSuchFileException;
 import java.time.Instant;
-import java.util.ArrayList;
 import java.util.List;
 
 /**
@@ -48,20 +45,7 @@ public record AttachmentStatus(String array, State state, Instant since, String 
    * list is empty.
    */
   public static List<AttachmentStatus> ofThisHost() throws IOException {
-    List<AttachmentStatus> all = new ArrayList<>();
-    try {
-      for (String name : AttachmentStateRecord.names()) {
-        try {
-
-          AttachmentStateRecord.find(name).ifPresent(found -> all.add(found.status()));
-        } catch (NoSuchFileException e) {
-          // The array has been detached.
-        }
-      }
-    } catch (AccessDeniedException e) {
-      return List.of();
-    }
-    return all;
+    return AttachmentStateRecord.allReadable().stream().map(AttachmentStateRecord::status).toList();
   }
 
   /** Returns what an operator should do, or an empty string if no action is needed. */

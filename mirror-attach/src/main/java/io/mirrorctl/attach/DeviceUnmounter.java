@@ -65,6 +65,12 @@ record DeviceUnmounter(String array, Path disk, Consumer<String> notes) {
    *     itself
    */
   void unmount(Env env) throws IOException {
+    try (var _ = FileSystemProbe.suspend(array, env)) {
+      unmountAll(env);
+    }
+  }
+
+  private void unmountAll(Env env) throws IOException {
     List<MountPoint> mounts = BlockDeviceBackend.mounts(disk);
     boolean hasFuseMount = mounts.stream().anyMatch(MountPoint::isFuseMount);
     if (!hasFuseMount) {

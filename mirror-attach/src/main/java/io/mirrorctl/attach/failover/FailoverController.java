@@ -12,6 +12,7 @@ import io.mirrorctl.nbd.failover.FailoverHost;
 import io.mirrorctl.nbd.failover.FailoverLease;
 import io.mirrorctl.nbd.failover.FailoverLease.Checkpoint;
 import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.daemon.FileSystemUsage;
 import io.mirrorctl.node.host.Systemd;
 import io.mirrorctl.node.host.SystemdUnit;
 import java.io.IOException;
@@ -261,7 +262,8 @@ final class FailoverController implements FailoverHost {
   }
 
   /** Reports a failure, and returns if an operator repairs it while this host keeps the array. */
-  private void fail(String reason, ActionSequence.Action action) throws IOException {
+  private void fail(String failure, ActionSequence.Action action) throws IOException {
+    String reason = failure + describeLackOfSpace();
     awaitUnlessStopping(action);
     var _ = checkDevice(); // A service also fails if its host has been displaced.
     log(Level.ERROR, reason);
@@ -269,6 +271,19 @@ final class FailoverController implements FailoverHost {
     action.report(() -> lease.failed(reason));
     stopServices(action);
     awaitServices(action);
+  }
+
+  /**
+   * The file system may move on before a node has reported it, and a holder need not have a node.
+   */
+  private String describeLackOfSpace() {
+    return device.fileSystems().stream()
+        .filter(usage -> usage.reaches(FileSystemUsage.WARNING_PERCENT))
+        .findFirst()
+        .map(usage ->
+            "; %s %s, which may be the cause: delete files in it, or enlarge it"
+                .formatted(usage.directory(), usage.describeShortage()))
+        .orElse("");
   }
 
   private void awaitRepair(ActionSequence.Action action) throws IOException {

@@ -3,8 +3,10 @@ package io.mirrorctl.attach.failover;
 import io.mirrorctl.attach.AttachmentStatus;
 import io.mirrorctl.nbd.ExclusiveClientAttachLock.Client;
 import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.daemon.FileSystemUsage;
 import java.io.IOException;
 import java.nio.file.Path;
+import java.util.List;
 import java.util.Optional;
 
 /**
@@ -24,6 +26,9 @@ interface HeldDevice {
   void attach(Client client) throws IOException;
 
   boolean isMountedAt(Path directory) throws IOException;
+
+  /** Measures the mounted file systems. This method waits for a few seconds at most. */
+  List<FileSystemUsage> fileSystems();
 
   /** Ends a freeze of the file system, which would block the services as they stop. */
   void thaw() throws IOException;

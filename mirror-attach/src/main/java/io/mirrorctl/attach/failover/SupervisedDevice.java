@@ -7,12 +7,15 @@ import io.mirrorctl.attach.AttachmentStatus;
 import io.mirrorctl.attach.BlockDeviceAttachment;
 import io.mirrorctl.attach.BlockDeviceBackendSelector;
 import io.mirrorctl.attach.DeviceRelease;
+import io.mirrorctl.attach.FileSystemProbe;
 import io.mirrorctl.attach.failover.FailoverConfig.Nodes;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.nbd.ExclusiveClientAttachLock.Client;
+import io.mirrorctl.node.daemon.FileSystemUsage;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.nio.file.Path;
+import java.util.List;
 import java.util.Optional;
 import java.util.function.Supplier;
 
@@ -24,6 +27,7 @@ final class SupervisedDevice implements HeldDevice {
   private final Supplier<Nodes> nodes;
   private final AttachmentService attachments;
   private final DeviceRelease release;
+  private final Env env;
 
   SupervisedDevice(
       FailoverConfig config, Supplier<Nodes> nodes, AttachmentService attachments, Env env) {
@@ -31,6 +35,7 @@ final class SupervisedDevice implements HeldDevice {
     this.nodes = nodes;
     this.attachments = attachments;
     this.release = new DeviceRelease(config.array(), this::note, env);
+    this.env = env;
   }
 
   private void note(String text) {
@@ -88,6 +93,13 @@ final class SupervisedDevice implements HeldDevice {
   public boolean isMountedAt(Path directory) throws IOException {
     Optional<BlockDeviceAttachment> attachment = find();
     return attachment.isPresent() && attachment.get().record().mounts().contains(directory);
+  }
+
+  @Override
+  public List<FileSystemUsage> fileSystems() {
+    return find()
+        .map(attachment -> FileSystemProbe.fresh(attachment.record(), env))
+        .orElse(List.of());
   }
 
   @Override

@@ -17,6 +17,8 @@ import io.mirrorctl.nbd.ExclusiveClientAttachLock.Client;
 import io.mirrorctl.nbd.NbdClientTls;
 import io.mirrorctl.nbd.failover.FailoverLease.Checkpoint;
 import io.mirrorctl.nbd.failover.FailoverLease.Phase;
+import io.mirrorctl.node.daemon.FileSystemUsage;
+import io.mirrorctl.node.daemon.FileSystemUsage.Amount;
 import io.mirrorctl.node.host.Systemd;
 import java.io.IOException;
 import java.nio.file.Files;
@@ -201,6 +203,26 @@ class FailoverControllerTest {
 
     host.set("running", GUARD, DB, WEB);
     assertThat(nextReport()).isEqualTo("started");
+  }
+
+  @Test
+  void aFailureNamesAFullFileSystem() throws Exception {
+    var _ = start();
+    host.fileSystems =
+        List.of(
+            new FileSystemUsage(
+                "vol",
+                "h1",
+                "/data",
+                "ext4",
+                false,
+                true,
+                new Amount(100, 5, 95),
+                new Amount(100, 100, 0),
+                false));
+    host.set("failed", DB);
+
+    assertThat(nextReport()).startsWith("failed " + DB).contains("/data", "100%", "inodes");
   }
 
   @Test

@@ -4,6 +4,7 @@ import io.mirrorctl.attach.AttachmentStatus;
 import io.mirrorctl.nbd.ExclusiveClientAttachLock.Client;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.daemon.FileSystemUsage;
 import io.mirrorctl.node.host.ExternalProgramRunner.ExitResult;
 import io.mirrorctl.node.host.HostPrograms;
 import java.io.IOException;
@@ -38,6 +39,7 @@ final class ModelHost implements HostPrograms, HeldDevice {
   volatile AttachmentStatus.State deviceState = AttachmentStatus.State.SERVING;
   volatile boolean stopping;
   volatile int blockedProcesses;
+  volatile List<FileSystemUsage> fileSystems = List.of();
   volatile boolean busy;
   volatile boolean usersCanBeKilled = true;
 
@@ -148,6 +150,11 @@ final class ModelHost implements HostPrograms, HeldDevice {
   @Override
   public boolean isMountedAt(Path directory) {
     return runs(MOUNT);
+  }
+
+  @Override
+  public List<FileSystemUsage> fileSystems() {
+    return fileSystems;
   }
 
   @Override

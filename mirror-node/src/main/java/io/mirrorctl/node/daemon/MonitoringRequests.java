@@ -90,6 +90,13 @@ interface MonitoringRequests {
   @JsonTypeName("disk-io")
   record DiskIo() implements Query<DiskIoMethodStatus> {}
 
+  /**
+   * Reports how full the file systems on attached arrays are. Nodes of earlier releases reject this
+   * request.
+   */
+  @JsonTypeName("file-systems")
+  record MountedFileSystems() implements Query<List<FileSystemUsage>> {}
+
   /** Reports the builds that the services run. Nodes of earlier releases reject this request. */
   @JsonTypeName("versions")
   record Versions() implements Query<ClusterVersions> {}

@@ -93,6 +93,7 @@ public sealed interface NodeRequest<A>
           MonitoringRequests.Alerts,
           MonitoringRequests.Risks,
           MonitoringRequests.DiskIo,
+          MonitoringRequests.MountedFileSystems,
           MonitoringRequests.Versions {}
 
   /** A change that supports a {@link DryRun}. */

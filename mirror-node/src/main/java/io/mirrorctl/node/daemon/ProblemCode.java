@@ -124,6 +124,12 @@ public enum ProblemCode {
       null,
       "An attached device is not being served. A node that runs as root on the same host reports this.",
       "Make sure that a node serves the array and is reachable from this host. If the nodes refuse the attachment, follow the advice in the message."),
+  FILE_SYSTEM_FULL(
+      Severity.CRITICAL,
+      Scope.NODE,
+      null,
+      "A file system on an attached array has almost no free space or inodes, so programs cannot write to it.",
+      "Delete files in it, or run `grow ARRAY --size SIZE --resize-fs` on the host that has mounted it."),
   FAILOVER_NO_HOLDER(
       Severity.CRITICAL,
       Scope.ARRAY,
@@ -232,6 +238,12 @@ public enum ProblemCode {
       EventKind.INTERLINK_DOWN,
       "The interlink to another node is down.",
       "Check the network and the interlink certificates of both nodes."),
+  FILE_SYSTEM_SPACE_LOW(
+      Severity.WARNING,
+      Scope.NODE,
+      null,
+      "A file system on an attached array uses at least 90% of its space or inodes.",
+      "Delete files in it, or run `grow ARRAY --size SIZE --resize-fs` on the host that has mounted it."),
   MEMBER_SPACE_LOW(
       Severity.WARNING,
       Scope.NODE,

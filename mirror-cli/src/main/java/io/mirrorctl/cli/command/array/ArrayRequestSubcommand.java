@@ -3,6 +3,7 @@ package io.mirrorctl.cli.command.array;
 import io.mirrorctl.cli.command.base.NodeSubcommand;
 import io.mirrorctl.cli.command.base.SyncProgressDisplay;
 import io.mirrorctl.cli.host.MdadmAutoAssemblyExclusion;
+import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.core.block.ShellQuoter;
 import io.mirrorctl.core.env.Env;
@@ -183,7 +184,19 @@ abstract class ArrayRequestSubcommand extends NodeSubcommand {
       throws IOException, InterruptedException {
     ShortDiskNames current = earlier.members().isEmpty() ? earlier : memberNames();
     return ArrayStatusFormatter.printOutcome(
-        console, array, describeChange, text -> earlier.shorten(current.shorten(text)));
+        console,
+        array,
+        describeChange,
+        text -> earlier.shorten(current.shorten(text)),
+        finishChange(console, array));
+  }
+
+  /**
+   * Runs after the node has changed the array, and returns what to print with the array's state.
+   */
+  CommandOutputReport finishChange(Console console, ArrayDetail array)
+      throws IOException, InterruptedException {
+    return CommandOutputReport.builder().build();
   }
 
   @Override

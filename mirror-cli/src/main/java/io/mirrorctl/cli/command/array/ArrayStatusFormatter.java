@@ -208,27 +208,34 @@ final class ArrayStatusFormatter {
    */
   static ExitCode printOutcome(
       Console console, ArrayDetail array, @Nullable Function<ArrayDetail, String> describeChange) {
-    return printOutcome(console, array, describeChange, UnaryOperator.identity());
+    return printOutcome(
+        console,
+        array,
+        describeChange,
+        UnaryOperator.identity(),
+        CommandOutputReport.builder().build());
   }
 
   /**
    * Prints the outcome of a change.
    *
    * @param shorten replaces the paths in text for people with short names
+   * @param extra what the command reports besides the state of the array
    */
   static ExitCode printOutcome(
       Console console,
       ArrayDetail array,
       @Nullable Function<ArrayDetail, String> describeChange,
-      UnaryOperator<String> shorten) {
+      UnaryOperator<String> shorten,
+      CommandOutputReport extra) {
     if (describeChange != null && console.isHumanReadable()) {
       console.print(
           CommandOutputReport.builder().line(shorten.apply(describeChange.apply(array))).build());
     }
     console.print(
         console.isHumanReadable()
-            ? summary(array, shorten)
-            : detail(array, CommandOutputReport.builder().build()));
+            ? CommandOutputReport.builder().addAll(summary(array, shorten)).addAll(extra).build()
+            : detail(array, extra));
     return ExitCode.DONE;
   }
 

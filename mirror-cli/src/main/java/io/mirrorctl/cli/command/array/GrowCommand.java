@@ -1,14 +1,20 @@
 package io.mirrorctl.cli.command.array;
 
+import io.mirrorctl.attach.FileSystemResizer;
 import io.mirrorctl.cli.command.base.SizeConverters;
+import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.node.answer.ByteSize;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.ArrayDetail;
+import io.mirrorctl.node.daemon.ArrayHolder;
 import io.mirrorctl.node.daemon.NodeRequest;
 import java.io.IOException;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Map;
 import java.util.Objects;
 import java.util.Optional;
 import java.util.OptionalInt;
@@ -32,6 +38,7 @@ import picocli.CommandLine.Spec;
     })
 public final class GrowCommand extends ArraySubcommand {
   private static final int MIN_ARRAY_BYTES = 4096;
+  private static final int VOLUME_SIZE_STEP = 4096;
 
   /**
    * The maximum factor by which the array can be shrunk if {@code --size} has no unit. Shrinking by
@@ -54,6 +61,14 @@ public final class GrowCommand extends ArraySubcommand {
               + " space on the members. A number without a suffix"
               + " (K, M, G or T) means bytes, not KiB as in mdadm.")
   private ByteSize size;
+
+  @Option(
+      names = "--resize-fs",
+      description =
+          "Also enlarge the array's mounted ext3, ext4 or XFS file system. This works as root"
+              + " on the host that has mounted it; elsewhere, the command prints that host and what"
+              + " to run there. Without --size, only the file system is enlarged.")
+  private boolean resizeFs;
 
   @Option(
       names = "--force",
@@ -153,6 +168,9 @@ public final class GrowCommand extends ArraySubcommand {
 
   @Spec private CommandSpec command;
 
+  private Optional<FileSystemResizer> resizer = Optional.empty();
+  private boolean shrinks;
+
   /** The values of {@code --checksums}, spelled as on the command line. */
   enum Switch {
     on,
@@ -169,6 +187,13 @@ public final class GrowCommand extends ArraySubcommand {
 
   @Override
   protected ExitCode run(Console console) throws IOException, InterruptedException {
+    if (resizeFs
+        && (force
+            || Stream.of(members, bitmap, logicalBlock, sectorSize, checksums, verifyReads)
+                .anyMatch(Objects::nonNull))) {
+      throw usage(
+          "--resize-fs only enlarges a file system, so it cannot be combined with --force or with changes other than --size");
+    }
     if (sectorSize != null) {
       return changeSectorSize(console, sectorSize);
     }
@@ -181,9 +206,9 @@ public final class GrowCommand extends ArraySubcommand {
     if (bitmap != null) {
       return changeBitmap(console);
     }
-    if (members == null && size == null) {
+    if (members == null && size == null && !resizeFs) {
       throw usage(
-          "nothing to grow: give --members, --size, --bitmap, --sector-size, --logical-block-size or --checksums");
+          "nothing to grow: give --members, --size, --resize-fs, --bitmap, --sector-size, --logical-block-size or --checksums");
     }
     if (bitmapChunk != null || nodes != null) {
       throw usage("--bitmap-chunk and --nodes require --bitmap");
@@ -193,6 +218,9 @@ public final class GrowCommand extends ArraySubcommand {
     }
     if (assumeClean && size == null) {
       throw usage("--assume-clean requires --size, because it applies only to the added space");
+    }
+    if (resizeFs && size == null) {
+      return growWithFileSystem(console, Optional.empty());
     }
     boolean adds = size != null && typedSize().startsWith("+");
     NodeRequest.Grow grow =
@@ -205,7 +233,70 @@ public final class GrowCommand extends ArraySubcommand {
             // An increment must not shrink an array that another command has just enlarged.
             force && !adds,
             assumeClean);
-    return change(console, grow);
+    shrinks =
+        grow.force()
+            && size != null
+            && size.bytes() < send(console, new NodeRequest.Detail(array())).sizeBytes();
+    return resizeFs ? growWithFileSystem(console, Optional.of(grow)) : change(console, grow);
+  }
+
+  private ExitCode growWithFileSystem(Console console, Optional<NodeRequest.Grow> grow)
+      throws IOException, InterruptedException {
+    var detail = new NodeRequest.Detail(array());
+    long current = send(console, detail).sizeBytes();
+    // The size of a volume is rounded up, and the command that has set it must be repeatable.
+    if (grow.isPresent()
+        && !typedSize().startsWith("+")
+        && current - size.bytes() >= VOLUME_SIZE_STEP) {
+      throw new CommandException(
+          ExitCode.PROTECTED,
+          "%s already has %s, and --resize-fs never shrinks; give a larger size, or omit --size to enlarge only the file system"
+              .formatted(array(), ByteSize.format(current)));
+    }
+    // A volume cannot shrink again, so the obstacles must be found before it grows.
+    resizer = FileSystemResizer.prepare(array());
+    if (resizer.isEmpty() && grow.isEmpty()) {
+      throw new CommandException(
+          ExitCode.FAILED,
+          "the file system cannot be enlarged from here; " + remainingGrowth().text());
+    }
+    if (!dryRun.isGiven()) {
+      return change(console, grow.isPresent() ? grow.get() : detail);
+    }
+    List<String> effects = new ArrayList<>();
+    if (grow.isPresent()) {
+      effects.add(send(console, new NodeRequest.DryRun(grow.get())).text());
+    }
+    effects.add(
+        resizer.isPresent()
+            ? "the file system at %s would be enlarged to fill %s"
+                .formatted(resizer.get().directory(), array())
+            : remainingGrowth().text());
+    return printDryRun(console, effects);
+  }
+
+  @Override
+  CommandOutputReport finishChange(Console console, ArrayDetail array)
+      throws IOException, InterruptedException {
+    if (resizer.isPresent()) {
+      return FileSystemGrowth.resize(resizer.get(), array, console).report(console);
+    }
+    if (size != null && !shrinks) {
+      FileSystemGrowth remaining = remainingGrowth();
+      if (resizeFs || remaining.host().isPresent()) {
+        return remaining.report(console);
+      }
+    }
+    return super.finishChange(console, array);
+  }
+
+  private FileSystemGrowth remainingGrowth() throws IOException, InterruptedException {
+    return FileSystemGrowth.remaining(
+        array(),
+        sendIfSupported(new NodeRequest.Holders())
+            .orElse(Map.of())
+            .getOrDefault(array(), ArrayHolder.NONE),
+        sendIfSupported(new NodeRequest.MountedFileSystems()).orElse(List.of()));
   }
 
   private String typedSize() {

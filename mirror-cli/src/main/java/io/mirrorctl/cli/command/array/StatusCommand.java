@@ -1,5 +1,7 @@
 package io.mirrorctl.cli.command.array;
 
+import com.google.common.collect.ListMultimap;
+import com.google.common.collect.Multimaps;
 import io.mirrorctl.cli.command.base.HealthReportFormatter;
 import io.mirrorctl.cli.command.base.NodeSubcommand;
 import io.mirrorctl.cli.command.base.TestExitStatusOption;
@@ -19,6 +21,7 @@ import io.mirrorctl.node.daemon.ArrayHolder;
 import io.mirrorctl.node.daemon.ArraySummary;
 import io.mirrorctl.node.daemon.ClusterVersions;
 import io.mirrorctl.node.daemon.DiskIoMethodStatus;
+import io.mirrorctl.node.daemon.FileSystemUsage;
 import io.mirrorctl.node.daemon.Health;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.PoolOverview;
@@ -106,6 +109,9 @@ public final class StatusCommand extends NodeSubcommand {
                     health,
                     targets(),
                     sendIfSupported(new NodeRequest.Holders()).orElse(Map.of()),
+                    Multimaps.index(
+                        sendIfSupported(new NodeRequest.MountedFileSystems()).orElse(List.of()),
+                        FileSystemUsage::array),
                     pools,
                     sendIfSupported(new NodeRequest.DiskIo()).orElse(null)))
             .addAll(PoolStatusFormatter.tables(pools, console))
@@ -195,6 +201,7 @@ public final class StatusCommand extends NodeSubcommand {
       Optional<Health> health,
       List<TargetStatus> targets,
       Map<String, ArrayHolder> holders,
+      ListMultimap<String, FileSystemUsage> fileSystems,
       PoolOverview pools,
       @Nullable DiskIoMethodStatus diskIo) {
     CommandOutputReport.Builder report = CommandOutputReport.builder();
@@ -208,7 +215,8 @@ public final class StatusCommand extends NodeSubcommand {
                       risks,
                       targets,
                       pools,
-                      holders.getOrDefault(array.name(), ArrayHolder.NONE)))
+                      holders.getOrDefault(array.name(), ArrayHolder.NONE),
+                      fileSystems.get(array.name())))
               .toList());
       return diskIo == null
           ? report.data("diskIo", null).build()
@@ -254,6 +262,7 @@ public final class StatusCommand extends NodeSubcommand {
           critical.isPresent() || array.inSync() == 0
               ? OutputSeverity.BAD
               : array.hasAllMembers() ? OutputSeverity.PLAIN : OutputSeverity.WARNING);
+      fileSystems.get(array.name()).forEach(usage -> report.line(FileSystemFormatter.line(usage)));
       ArrayHolderFormatter.lines(holder).forEach(report::line);
       if (health.isEmpty()) {
         risks
@@ -298,7 +307,8 @@ public final class StatusCommand extends NodeSubcommand {
       Map<String, List<String>> risks,
       List<TargetStatus> targets,
       PoolOverview pools,
-      ArrayHolder holder) {
+      ArrayHolder holder,
+      List<FileSystemUsage> fileSystems) {
     CommandOutputReport.Builder report =
         CommandOutputReport.builder()
             .data("name", array.name())
@@ -319,6 +329,7 @@ public final class StatusCommand extends NodeSubcommand {
     return report
         .addAll(TargetStatusFormatter.lun(array.name(), targets))
         .addAll(ArrayHolderFormatter.data(holder))
+        .items("fileSystems", fileSystems.stream().map(FileSystemFormatter::data).toList())
         .build();
   }
 }

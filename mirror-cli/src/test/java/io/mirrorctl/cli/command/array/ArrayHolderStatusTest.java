@@ -20,6 +20,8 @@ import io.mirrorctl.nbd.failover.FailoverCommands;
 import io.mirrorctl.nbd.failover.FailoverRecord;
 import io.mirrorctl.nbd.failover.FailoverRequest;
 import io.mirrorctl.nbd.failover.FailoverRequest.Intent;
+import io.mirrorctl.node.daemon.FileSystemUsage;
+import io.mirrorctl.node.daemon.FileSystemUsage.Amount;
 import io.mirrorctl.node.daemon.NodeRequest;
 import java.net.URI;
 import java.net.http.HttpClient;
@@ -218,5 +220,35 @@ class ArrayHolderStatusTest {
     eventually(
         () -> FailoverCommands.run(List.of(failover), new FailoverRequest.Pause(array, true)));
     eventually(() -> assertThat(problems()).contains("failover-paused info"));
+  }
+
+  @Tag("slow")
+  @Test
+  void aFullFileSystemOnAnotherHostIsShownWithItsRemedy() throws Exception {
+    var usage =
+        new FileSystemUsage(
+            "vol",
+            "h7",
+            "/data",
+            "ext4",
+            false,
+            true,
+            new Amount(1000, 950, 0),
+            new Amount(100, 7, 93),
+            false);
+    used.node().watchFileSystems(() -> List.of(usage));
+
+    eventually(() -> {
+      assertThat(problems()).contains("file-system-full critical");
+      assertThat(status("/arrays/0/fileSystems/0/usedPercent").asInt()).isEqualTo(100);
+    });
+    assertThat(get("/metrics"))
+        .contains(
+            "mirrorctl_filesystem_used_inodes{array=\"vol\",directory=\"/data\",host=\"h7\"} 7");
+    JsonNode remaining =
+        observer.succeed("grow", "vol", "--size", "max", "--json").json().get("fileSystem");
+    assertThat(remaining.get("resized").asBoolean()).isFalse();
+    assertThat(remaining.get("host").asString()).isEqualTo("h7");
+    assertThat(remaining.get("command").asString()).isEqualTo("mirrorctl grow vol --resize-fs");
   }
 }

@@ -14,6 +14,7 @@ import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
+import tools.jackson.databind.JsonNode;
 
 class GrowCommandTest {
   @TempDir Path directory;
@@ -145,5 +146,21 @@ class GrowCommandTest {
     assertThat(detail("logicalBlockBytes")).isEqualTo(4096);
     assertThat(run(0, "grow", "m", "--bitmap", "none", "--assume-clean").err())
         .contains("--assume-clean has no effect with --bitmap");
+  }
+
+  @Test
+  void resizingTheFileSystemNeverShrinksAndNeedsAMount() {
+    run(0, "grow", "m", "--size", "2M", "--force");
+    run(2, "grow", "m", "--size", "1M", "--resize-fs", "--force");
+    run(2, "grow", "m", "--checksums", "on", "--resize-fs");
+    assertThat(run(4, "grow", "m", "--size", "1M", "--resize-fs").err()).doesNotContain("--force");
+    run(1, "grow", "m", "--resize-fs");
+    run(0, "grow", "m", "--size", "3M", "--resize-fs", "--dry-run");
+    assertThat(detail("sizeBytes")).isEqualTo(2 << 20);
+
+    JsonNode grown = run(0, "grow", "m", "--size", "3M", "--resize-fs", "--json").json();
+    assertThat(grown.get("sizeBytes").asLong()).isEqualTo(3 << 20);
+    assertThat(grown.get("fileSystem").get("resized").asBoolean()).isFalse();
+    run(0, "grow", "m", "--size", "3M", "--resize-fs");
   }
 }

@@ -98,6 +98,12 @@ public abstract class NodeSubcommand extends Subcommand {
     for (NodeRequest<?> request : requests) {
       effects.add(send(console, new NodeRequest.DryRun(request)).text());
     }
+    return printDryRun(console, effects);
+  }
+
+  /** Prints the result of a dry run, with one clause for each effect. */
+  protected final ExitCode printDryRun(Console console, List<String> effects)
+      throws IOException, InterruptedException {
     String summary = withShortNames(String.join("; ", effects));
     console.print(
         CommandOutputReport.builder()

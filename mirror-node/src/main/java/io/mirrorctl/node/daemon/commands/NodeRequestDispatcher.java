@@ -215,6 +215,7 @@ public final class NodeRequestDispatcher {
       case NodeRequest.Alerts r -> health.alertView(() -> incidents.exchange(r));
       case NodeRequest.Risks _ -> AtRiskMemberMonitor.notices(arrays.all());
       case NodeRequest.DiskIo _ -> DiskIoMethodStatus.ofProcess();
+      case NodeRequest.MountedFileSystems _ -> health.fileSystems();
       case NodeRequest.Versions _ -> health.versions();
       case NodeRequest.Config _ -> config.toMap();
       case NodeRequest.Members _ -> membership().members();

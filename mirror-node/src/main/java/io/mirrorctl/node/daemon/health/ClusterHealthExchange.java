@@ -16,6 +16,7 @@ import io.mirrorctl.dlm.store.WatchDepth;
 import io.mirrorctl.dlm.upgrade.TurnState;
 import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.cluster.OfflineNode;
+import io.mirrorctl.node.daemon.FileSystemUsage;
 import io.mirrorctl.node.daemon.Problem;
 import io.mirrorctl.node.daemon.ProblemCode;
 import io.mirrorctl.node.daemon.RunningVersion;
@@ -34,7 +35,7 @@ import tools.jackson.databind.json.JsonMapper;
 /**
  * Exchanges health reports between the nodes of a cluster. Each node keeps its own problems in an
  * ephemeral ZooKeeper entry (docs/reference/formats.md). Entries are written and read only after a
- * change, so this class sends no ZooKeeper requests while the problems and the cluster membership
+ * change, so this class sends no ZooKeeper requests while the reports and the cluster membership
  * stay the same. The entries are informational: only displays and alerts depend on them.
  *
  * <p>Threading: one thread at a time. {@link #exchange} blocks while ZooKeeper does not respond.
@@ -56,6 +57,8 @@ final class ClusterHealthExchange {
    *     of earlier releases omit this key
    * @param services the builds of the node and of the other services on its host; nodes of earlier
    *     releases omit this key
+   * @param fileSystems the file systems on the arrays that the node's host has attached; nodes of
+   *     earlier releases omit this key
    */
   record NodeReport(
       List<String> shared,
@@ -63,14 +66,15 @@ final class ClusterHealthExchange {
       List<String> starting,
       List<Problem> problems,
       @JsonInclude(JsonInclude.Include.NON_EMPTY) Map<String, Integer> missingCopies,
-      @JsonInclude(JsonInclude.Include.NON_EMPTY) List<RunningVersion> services) {
+      @JsonInclude(JsonInclude.Include.NON_EMPTY) List<RunningVersion> services,
+      @JsonInclude(JsonInclude.Include.NON_EMPTY) List<FileSystemUsage> fileSystems) {
     NodeReport(
         List<String> shared,
         List<String> configured,
         List<String> starting,
         List<Problem> problems,
         Map<String, Integer> missingCopies) {
-      this(shared, configured, starting, problems, missingCopies, List.of());
+      this(shared, configured, starting, problems, missingCopies, List.of(), List.of());
     }
 
     NodeReport(
@@ -87,7 +91,9 @@ final class ClusterHealthExchange {
         @Nullable List<String> starting,
         List<Problem> problems,
         @Nullable Map<String, Integer> missingCopies,
-        @Nullable List<RunningVersion> services) {
+        @Nullable List<RunningVersion> services,
+        @Nullable List<FileSystemUsage> fileSystems) {
+      this.fileSystems = fileSystems == null ? List.of() : List.copyOf(fileSystems);
       this.services = services == null ? List.of() : List.copyOf(services);
       this.missingCopies = missingCopies == null ? Map.of() : ImmutableMap.copyOf(missingCopies);
       this.shared = List.copyOf(shared);
@@ -110,12 +116,14 @@ final class ClusterHealthExchange {
                   starting,
                   problems.subList(0, problems.size() / 2),
                   missingCopies,
-                  services)
+                  services,
+                  fileSystems)
               .encode();
     }
 
-    NodeReport withServices(List<RunningVersion> running) {
-      return new NodeReport(shared, configured, starting, problems, missingCopies, running);
+    NodeReport withHost(List<RunningVersion> running, List<FileSystemUsage> mounted) {
+      return new NodeReport(
+          shared, configured, starting, problems, missingCopies, running, mounted);
     }
 
     /** Decodes a report. An entry that this release cannot read is treated as missing. */
@@ -135,6 +143,26 @@ final class ClusterHealthExchange {
    */
   record PeerReports(Map<Long, NodeReport> reports, List<OfflineNode> away) {
     static final PeerReports NONE = new PeerReports(Map.of(), List.of());
+
+    /**
+     * Adds the file systems that other nodes report to those of this host, omitting unrelated
+     * arrays of the same name.
+     *
+     * @param shared the names of this node's shared arrays
+     */
+    List<FileSystemUsage> fileSystemsWith(List<FileSystemUsage> own, List<String> shared) {
+      Stream<FileSystemUsage> remote =
+          reports.values().stream()
+              .flatMap(report ->
+                  report.fileSystems().stream()
+                      .filter(one ->
+                          shared.contains(one.array()) && report.shared().contains(one.array())));
+      // Several nodes may run on one host.
+      Map<List<String>, FileSystemUsage> all = new LinkedHashMap<>();
+      Stream.concat(own.stream(), remote)
+          .forEach(one -> all.putIfAbsent(List.of(one.array(), one.host(), one.directory()), one));
+      return List.copyOf(all.values());
+    }
 
     /**
      * Merges the problems of the other nodes with this node's problems. A problem that several

@@ -2,6 +2,7 @@ package io.mirrorctl.node.daemon.health;
 
 import io.mirrorctl.core.array.ArrayStatus;
 import io.mirrorctl.core.array.MemberState;
+import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.reconcile.ArrayReconciler;
@@ -14,6 +15,7 @@ import io.mirrorctl.node.cluster.ClusterSnapshot;
 import io.mirrorctl.node.cluster.OfflineNode;
 import io.mirrorctl.node.daemon.AlertView;
 import io.mirrorctl.node.daemon.ClusterVersions;
+import io.mirrorctl.node.daemon.FileSystemUsage;
 import io.mirrorctl.node.daemon.Health;
 import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.NodeRequest;
@@ -96,8 +98,10 @@ public final class NodeHealthMonitor implements AutoCloseable {
   private final AsyncProbeResultCache<ShortDiskNames> diskNames;
   private final AsyncProbeResultCache<PoolOverview> pools;
   private final VersionMonitor versions;
+  private final FileSystemMonitor fileSystems;
   private volatile Await.Task<NodeVolumes.Report> poolQuery = () -> NodeVolumes.Report.EMPTY;
   private volatile Await.Task<List<Problem>> attachmentQuery = List::of;
+  private volatile Await.Task<List<FileSystemUsage>> fileSystemQuery = List::of;
   private volatile BooleanSupplier knowsItsArrays = () -> true;
   private volatile long startedMillis;
   private volatile Future<?> timer = CompletableFuture.completedFuture(null);
@@ -123,6 +127,7 @@ public final class NodeHealthMonitor implements AutoCloseable {
     this.arrays = arrays;
     this.holders = holders;
     this.env = env;
+    this.fileSystems = new FileSystemMonitor(env::millis);
     this.configuredArrays =
         Stream.concat(
                 config.arrays().stream().map(NodeRequest.Assemble::array),
@@ -158,7 +163,7 @@ public final class NodeHealthMonitor implements AutoCloseable {
             env);
     this.attachments =
         new AsyncProbeResultCache<>(
-            "the attachments", List.of(), Duration.ZERO, this::findAttachmentProblems, env);
+            "the attachments", List.of(), Duration.ZERO, this::checkAttachments, env);
     this.pools =
         new AsyncProbeResultCache<>(
             "the pools",
@@ -205,7 +210,10 @@ public final class NodeHealthMonitor implements AutoCloseable {
             Duration.ZERO,
             () ->
                 exchange.isPresent() && !hasLeftCluster()
-                    ? exchange.get().exchange(ownReport().withServices(versions.ownServices()))
+                    ? exchange
+                        .get()
+                        .exchange(
+                            ownReport().withHost(versions.ownServices(), fileSystems.published()))
                     : ClusterHealthExchange.PeerReports.NONE,
             env);
     arrays.addStartListener(array -> array.mirror().listen(checkerFor(array)::onEvent));
@@ -237,6 +245,16 @@ public final class NodeHealthMonitor implements AutoCloseable {
     attachmentQuery = query;
   }
 
+  /** Sets the query for the file systems on this host's attached devices. It runs once a second. */
+  public void watchFileSystems(Await.Task<List<FileSystemUsage>> query) {
+    fileSystemQuery = query;
+  }
+
+  /** Returns the most recently known usage of the file systems, including those on other hosts. */
+  public List<FileSystemUsage> fileSystems() {
+    return peerReports.latest().fileSystemsWith(fileSystems.current(), sharedArrays());
+  }
+
   /**
    * Sets the query that describes the pools and volumes. It runs for every health query, so it must
    * not wait for a disk or for ZooKeeper.
@@ -255,7 +273,15 @@ public final class NodeHealthMonitor implements AutoCloseable {
     return pools.freshOrLatest();
   }
 
-  private List<HealthFinding> findAttachmentProblems() throws IOException {
+  private List<HealthFinding> checkAttachments() throws IOException {
+    // The host may also attach the arrays of unrelated nodes.
+    List<String> known =
+        Stream.concat(
+                arrays.all().stream().map(RunningArray::name),
+                arrays.notRunningArrays().stream().map(NotRunningArray::array))
+            .toList();
+    fileSystems.update(
+        fileSystemQuery.run().stream().filter(one -> known.contains(one.array())).toList());
     return attachmentQuery.run().stream()
         .map(problem ->
             new HealthFinding(
@@ -457,6 +483,7 @@ public final class NodeHealthMonitor implements AutoCloseable {
   private List<HealthFinding> collectFindings() {
     List<HealthFinding> found = new ArrayList<>(ensemble.latest());
     found.addAll(attachments.latest());
+    found.addAll(fileSystems.findProblems(this::volumeBytes));
     if (!knowsItsArrays.getAsBoolean()) {
       found.add(
           notReadyFinding("has not been able to read which arrays it must start")
@@ -500,6 +527,13 @@ public final class NodeHealthMonitor implements AutoCloseable {
             .collect(Collectors.toSet());
     return new PoolHealthCheck(halted ? PoolOverview.NONE : pools.latest(), rebooting)
         .apply(found).stream().map(finding -> finding.withShortNames(names)).toList();
+  }
+
+  private Optional<Long> volumeBytes(String volume) {
+    return arrays.all().stream()
+        .filter(array -> array.name().equals(volume) && array.isVolume())
+        .map(array -> array.status().sizeSectors() * SectorRange.SECTOR_BYTES)
+        .findFirst();
   }
 
   private HealthFinding notRunningFinding(NotRunningArray array) {

@@ -16,6 +16,7 @@ import io.mirrorctl.net.TlsKeys;
 import io.mirrorctl.node.answer.CommandFailure;
 import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.daemon.ArrayNameValidator;
+import io.mirrorctl.node.daemon.FileSystemUsage;
 import io.mirrorctl.node.daemon.HttpAddress;
 import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.NodeEvent;
@@ -307,6 +308,14 @@ public final class NodeDaemon implements Closeable {
    */
   public void watchAttachments(Await.Task<List<Problem>> query) {
     health.watchAttachments(query);
+  }
+
+  /**
+   * Registers a query for the usage of the file systems on this host's attached devices. The query
+   * must not access those file systems.
+   */
+  public void watchFileSystems(Await.Task<List<FileSystemUsage>> query) {
+    health.watchFileSystems(query);
   }
 
   /**

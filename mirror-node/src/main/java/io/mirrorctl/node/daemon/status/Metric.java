@@ -195,6 +195,45 @@ public final class Metric {
           "cluster",
           "node");
 
+  static final Metric FILESYSTEM_SIZE =
+      gauge(
+          "filesystem_size_bytes",
+          "Size of a mounted file system on an attached array.",
+          "array",
+          "host",
+          "directory");
+  static final Metric FILESYSTEM_USED =
+      gauge(
+          "filesystem_used_bytes", "Used space of the file system.", "array", "host", "directory");
+  static final Metric FILESYSTEM_AVAILABLE =
+      gauge(
+          "filesystem_available_bytes",
+          "Free space of the file system, without the reserve for root.",
+          "array",
+          "host",
+          "directory");
+  static final Metric FILESYSTEM_INODES =
+      gauge(
+          "filesystem_inodes",
+          "Inodes of the file system, or 0 if it has no limit.",
+          "array",
+          "host",
+          "directory");
+  static final Metric FILESYSTEM_USED_INODES =
+      gauge(
+          "filesystem_used_inodes",
+          "Used inodes of the file system.",
+          "array",
+          "host",
+          "directory");
+  static final Metric FILESYSTEM_STALE =
+      gauge(
+          "filesystem_stale",
+          "1 if the file system cannot be measured now, so that its other metrics are old, else 0.",
+          "array",
+          "host",
+          "directory");
+
   static final Metric POOL_AVAILABLE =
       gauge("pool_available", "1 if this node can use the pool, else 0.", "pool");
   static final Metric POOL_VOLUMES =

@@ -11,6 +11,7 @@ import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.cluster.ClusterSnapshot;
 import io.mirrorctl.node.cluster.OfflineNode;
 import io.mirrorctl.node.daemon.ArrayHolder;
+import io.mirrorctl.node.daemon.FileSystemUsage;
 import io.mirrorctl.node.daemon.Health;
 import io.mirrorctl.node.daemon.PoolOverview;
 import io.mirrorctl.node.daemon.PoolOverview.UnusedFile;
@@ -92,6 +93,7 @@ final class NodeMetrics {
         .notRunningArrays()
         .forEach(notRunning -> addState(notRunning.array(), notRunning.cause().state(), families));
     health.holders().current().forEach((array, holder) -> addHolder(array, holder, families));
+    health.fileSystems().forEach(usage -> addFileSystem(usage, families));
     slots.membership().ifPresent(membership -> addCluster(membership, families));
     PoolOverview storage = health.pools();
     addPools(storage, families);
@@ -166,6 +168,16 @@ final class NodeMetrics {
           .max()
           .ifPresent(time -> samples.add(Metric.SNAPSHOT_NEWEST, time, volume));
     }
+  }
+
+  private static void addFileSystem(FileSystemUsage usage, MetricSampleCollector samples) {
+    String[] labels = {usage.array(), usage.host(), usage.directory()};
+    samples.add(Metric.FILESYSTEM_SIZE, usage.bytes().total(), labels);
+    samples.add(Metric.FILESYSTEM_USED, usage.bytes().used(), labels);
+    samples.add(Metric.FILESYSTEM_AVAILABLE, usage.bytes().available(), labels);
+    samples.add(Metric.FILESYSTEM_INODES, usage.inodes().total(), labels);
+    samples.add(Metric.FILESYSTEM_USED_INODES, usage.inodes().used(), labels);
+    samples.add(Metric.FILESYSTEM_STALE, usage.stale() ? 1 : 0, labels);
   }
 
   private static void addHolder(String array, ArrayHolder holder, MetricSampleCollector samples) {
