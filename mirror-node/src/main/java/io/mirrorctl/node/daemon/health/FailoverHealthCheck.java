@@ -86,6 +86,11 @@ final class FailoverHealthCheck {
                 array,
                 "No host could take over %s from %s".formatted(array, holder))
             .planned(!hasLostNode && others.stream().anyMatch(host -> !host.abstains()));
+    if (!others.isEmpty() && others.stream().allMatch(Candidate::abstains)) {
+      return finding
+          .advice("The services have failed on every other host. Fix the cause, and then run:")
+          .command("mirrorctl failover %s --resume", array);
+    }
     return others.isEmpty()
         ? finding
         : finding.advice(
