@@ -50,6 +50,12 @@ final class PreallocatedAtomicFile {
     }
   }
 
+  /** Frees the space for the next version. */
+  void release() throws IOException {
+    Files.deleteIfExists(spare);
+    Files.deleteIfExists(previous);
+  }
+
   /** Replaces the content, with the guarantees of {@link SizeLimitedFileIo#replace}. */
   void replace(byte[] content) throws IOException {
     if (overwriteSpare(content)) {

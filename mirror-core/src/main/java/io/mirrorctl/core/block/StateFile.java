@@ -147,4 +147,10 @@ public final class StateFile {
   public void delete() throws IOException {
     SizeLimitedFileIo.delete(path);
   }
+
+  /** Deletes a file that is never written again, together with the space that it has reserved. */
+  public void erase() throws IOException {
+    new PreallocatedAtomicFile(path).release();
+    delete();
+  }
 }

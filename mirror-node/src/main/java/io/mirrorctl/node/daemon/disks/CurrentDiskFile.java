@@ -117,7 +117,7 @@ final class CurrentDiskFile {
 
   /** Deletes the file and its stamp. */
   void erase() throws IOException {
-    Files.deleteIfExists(path());
+    file.erase();
     Files.deleteIfExists(stamp);
   }
 
