@@ -245,6 +245,7 @@ class ArrayHolderStatusTest {
     assertThat(get("/metrics"))
         .contains(
             "mirrorctl_filesystem_used_inodes{array=\"vol\",directory=\"/data\",host=\"h7\"} 7");
+    assertThat(Http.names(get("/metrics"))).containsAll(Http.documented("mirrorctl_filesystem_"));
     JsonNode remaining =
         observer.succeed("grow", "vol", "--size", "max", "--json").json().get("fileSystem");
     assertThat(remaining.get("resized").asBoolean()).isFalse();

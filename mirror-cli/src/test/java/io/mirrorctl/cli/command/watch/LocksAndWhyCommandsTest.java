@@ -151,6 +151,7 @@ class LocksAndWhyCommandsTest {
     documented.removeAll(Http.documented("mirrorctl_iscsi_"));
     // These metrics need an attached host, which ArrayHolderStatusTest has.
     documented.removeAll(Http.documented("mirrorctl_failover_"));
+    documented.removeAll(Http.documented("mirrorctl_filesystem_"));
     documented.remove("mirrorctl_array_attached");
     // These metrics need a pool, which PoolStatusTest has.
     documented.removeAll(Http.documented("mirrorctl_pool_"));
