@@ -47,7 +47,7 @@ public final class PoolProtocol {
     text.line("pool", request.pool());
     request.node().ifPresent(n -> text.line("node", n.cluster(), n.node(), n.incarnation()));
     switch (request.operation()) {
-      case PoolRequest.Status _ -> text.line("operation", "status");
+      case PoolRequest.Status(boolean withCosts) -> text.line("operation", withCosts ? "status-with-costs" : "status");
       case PoolRequest.CombinedChecksums _ -> text.line("operation", "combined-checksums");
       case PoolRequest.Create(var file, var size) -> writeSized(text, "create", file, size);
       case PoolRequest.Extend(var file, var size) -> writeSized(text, "extend", file, size);
@@ -133,7 +133,8 @@ public final class PoolProtocol {
 
   private static PoolRequest.Operation readOperation(TextRecordReader lines) {
     return switch (lines.value("operation")) {
-      case "status" -> new PoolRequest.Status();
+      case "status" -> new PoolRequest.Status(false);
+ case "status-with-costs" -> new PoolRequest.Status(true);
       case "combined-checksums" -> new PoolRequest.CombinedChecksums();
       case "create" -> new PoolRequest.Create(file(lines, "file"), size(lines));
       case "extend" -> new PoolRequest.Extend(file(lines, "file"), size(lines));
@@ -142,9 +143,7 @@ public final class PoolProtocol {
       case "remove" ->
           new PoolRequest.Remove(
               file(lines, "file"),
-              lines.nextKeyIs("ticket")
-                  ? OptionalLong.of(amount(lines, lines.value("ticket")))
-                  : OptionalLong.empty());
+              optionalAmount(lines, "ticket"));
       case "fence" -> {
         Map<Integer, Long> departed = new TreeMap<>();
         while (lines.nextKeyIs("departed")) {
@@ -204,6 +203,10 @@ public final class PoolProtocol {
     return lines.parseNumber(word, 0, Long.MAX_VALUE);
   }
 
+  private static OptionalLong optionalAmount(TextRecordReader lines, String key) {
+    return lines.nextKeyIs(key) ? OptionalLong.of(amount(lines, lines.value(key))) : OptionalLong.empty();
+  }
+
   /** Encodes the reply to a successful operation. */
   public static String encodeSuccess(PoolReply reply) {
     var text = new TextRecordReader.Writer(REPLY, 1);
@@ -232,7 +235,10 @@ public final class PoolProtocol {
         space.memberBytes(),
         space.promisedBytes(),
         space.overcommit());
-    status.files().forEach(f -> text.line("file", f.name(), f.sizeBytes(), f.allocatedBytes()));
+    for (PoolFile file : status.files()) {
+      text.line("file", file.name(), file.sizeBytes(), file.allocatedBytes());
+      file.snapshotBytes().ifPresent(bytes -> text.line("next", bytes));
+    }
     if (status.reflinks()) {
       text.line("reflinks", "yes");
     }
@@ -240,6 +246,7 @@ public final class PoolProtocol {
       writeSnapshot(text, image.id());
       text.line("image", image.temporary() ? "temporary" : "finished", image.sizeBytes());
       text.line("path", printable(image.path()));
+ image.addedBytes().ifPresent(bytes -> text.line("added", bytes));
     }
   }
 
@@ -321,7 +328,7 @@ public final class PoolProtocol {
                 new PoolFile(
                     MemberFileName.parse(words.get(0)),
                     amount(lines, words.get(1)),
-                    amount(lines, words.get(2)))),
+                    amount(lines, words.get(2)), optionalAmount(lines, "next"))),
         lines.nextKeyIs("reflinks") && lines.parseFlag(lines.value("reflinks"), "yes", "no"),
         lines.all("snapshot", 3, words -> readImage(lines, snapshot(words))));
   }
@@ -332,7 +339,7 @@ public final class PoolProtocol {
         id,
         lines.parseFlag(words.get(0), "temporary", "finished"),
         amount(lines, words.get(1)),
-        printable(lines.value("path")));
+        printable(lines.value("path")), optionalAmount(lines, "added"));
   }
 
   private static String printable(String text) {

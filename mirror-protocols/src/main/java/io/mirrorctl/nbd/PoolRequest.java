@@ -22,8 +22,12 @@ public record PoolRequest(UUID pool, Optional<NodeIdentity> node, Operation oper
   /** What the server is asked to do. */
   public sealed interface Operation {}
 
-  /** The operation {@link Pool#status}. */
-  public record Status() implements Operation {}
+  /**
+   * The operation {@link Pool#status}.
+   *
+   * @param withCosts whether to include the costs of snapshots. Earlier releases reject this as invalid
+   */
+  public record Status(boolean withCosts) implements Operation {}
 
   /** Asks whether the server supports combined checksums. Earlier releases reject it as invalid. */
   public record CombinedChecksums() implements Operation {}

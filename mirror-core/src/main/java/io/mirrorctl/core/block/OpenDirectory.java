@@ -145,6 +145,19 @@ public final class OpenDirectory implements Closeable {
     return DirectoryFile.open(resolve(entry), name.resolve(entry).toString());
   }
 
+  /** Returns the next extents of a regular file from an offset on, or an empty list at its end. */
+  public List<MappedExtent> map(String entry, long offset) throws DeviceException {
+    int fd = Libc.open(resolve(entry), Libc.O_RDONLY);
+    if (fd < 0) {
+      throw Errno.exception(fd, "opening " + name.resolve(entry));
+    }
+    try {
+      return MappedExtent.read(fd, name.resolve(entry).toString(), offset);
+    } finally {
+      Libc.close(fd);
+    }
+  }
+
   /** Measures the space of the directory's file system. */
   public Usage usage() throws IOException {
     File directory = handle.toFile();

@@ -40,43 +40,13 @@ final class DirectoryImages implements PoolImages {
   private final DirectoryPool pool;
   private final Env env;
 
-  /** The images of a directory, and the storage that all files of snapshots occupy. */
-  record Listing(List<PoolImage> images, long allocatedBytes) {
-    long promisedBytes() {
-      return images.stream()
-          .mapToLong(i -> PoolImages.promisedBytes(Math.min(i.sizeBytes(), VolumeLayout.MAX_BYTES)))
-          .sum();
-    }
-  }
-
   DirectoryImages(DirectoryPool pool, Env env) {
     this.pool = pool;
     this.env = env;
   }
 
-  Listing list(OpenDirectory directory) throws IOException {
-    List<PoolImage> images = new ArrayList<>();
-    long allocated = 0;
-    for (ImageFileName name : names(directory)) {
-      Optional<OpenDirectory.FileSize> size = directory.sizeOf(name.toString());
-      if (size.isPresent()) {
-        allocated += size.get().allocatedBytes();
-        if (name.kind() == Kind.IMAGE) {
-          String path = pool.path().resolve(name.toString()).toString();
-          images.add(new PoolImage(name.snapshot(), name.temporary(), size.get().bytes(), path));
-        }
-      }
-    }
-    images.sort(Comparator.comparing(PoolImage::path));
-    return new Listing(images, allocated);
-  }
-
   private static List<ImageFileName> names(OpenDirectory directory) throws IOException {
     return directory.entries().stream().flatMap(e -> ImageFileName.tryParse(e).stream()).toList();
-  }
-
-  private static OpenMembers members(OpenDirectory directory) throws IOException {
-    return OpenMembers.of(directory.resolve("."));
   }
 
   /** Removes the temporary files that a stopped process has left. A failure is only logged. */
@@ -91,7 +61,7 @@ final class DirectoryImages implements PoolImages {
   }
 
   private static List<ImageFileName> leftovers(OpenDirectory directory) throws IOException {
-    ImageBuilder running = members(directory).slot().running();
+    ImageBuilder running = OpenMembers.of(directory).slot().running();
     return names(directory).stream()
         .filter(
             name -> name.temporary() && (running == null || !running.id().equals(name.snapshot())))
@@ -124,14 +94,14 @@ final class DirectoryImages implements PoolImages {
   @Override
   public void prepare(SnapshotId id, MemberFileName member, long sizeBytes, int sectorBytes)
       throws PoolException {
-    pool.change((directory, marker) -> {
+    pool.change((directory, _) -> {
       checkReflinks(directory);
       if (exists(directory, ImageFileName.image(id))) {
         throw new PoolException(
             Reason.EXISTS, "pool %s already has %s".formatted(pool.path(), id.imageFileName()));
       }
       removeLeftovers(directory);
-      OpenMembers open = members(directory);
+      OpenMembers open = OpenMembers.of(directory);
       PreservingDevice device =
           open.find(member)
               .orElseThrow(() ->
@@ -141,7 +111,7 @@ final class DirectoryImages implements PoolImages {
                           .formatted(pool.location(member))));
       ImageStorage.Factory files =
           () -> {
-            pool.checkSpace(directory, marker, PoolImages.promisedBytes(sizeBytes));
+            SpaceLedger.checkNotFull(pool.storage());
             return new FileImageStorage(
                 pool, directory.reopen(), id, (FileDevice) device.file(), sizeBytes);
           };
@@ -161,7 +131,7 @@ final class DirectoryImages implements PoolImages {
   }
 
   private ImageSlot slot() throws PoolException {
-    return pool.run(Reason.UNAVAILABLE, (directory, _) -> members(directory).slot());
+    return pool.run(Reason.UNAVAILABLE, (directory, _) -> OpenMembers.of(directory).slot());
   }
 
   @Override
@@ -171,7 +141,17 @@ final class DirectoryImages implements PoolImages {
 
   @Override
   public ImageProgress progress(SnapshotId id) throws PoolException {
-    return slot().progress(id);
+    return pool.run(
+        Reason.UNAVAILABLE,
+        (directory, _) -> {
+          ImageSlot slot = OpenMembers.of(directory).slot();
+          ImageProgress progress = slot.progress(id);
+          if (!progress.isComplete()) {
+            return progress;
+          }
+          directory.lock();
+          return pool.ledger(directory).admitImage(pool.storage(), slot, id, env);
+        });
   }
 
   @Override
@@ -180,7 +160,7 @@ final class DirectoryImages implements PoolImages {
       if (exists(directory, ImageFileName.image(id))) {
         return;
       }
-      members(directory).slot().keep(id);
+      OpenMembers.of(directory).slot().keep(id);
       for (ImageFileName name : finishedFiles(id)) {
         if (!exists(directory, name)) {
           ImageFileName temporary = ImageFileName.temporary(id, name.kind());
@@ -201,7 +181,7 @@ final class DirectoryImages implements PoolImages {
   @Override
   public void abandon(SnapshotId id) throws PoolException {
     pool.change((directory, _) -> {
-      members(directory).slot().abandon(id);
+      OpenMembers.of(directory).slot().abandon(id);
       removeLeftovers(directory);
     });
   }
@@ -223,6 +203,7 @@ final class DirectoryImages implements PoolImages {
    */
   private List<ImageFileName> excludeReaders(OpenDirectory directory, SnapshotId id, Closer open)
       throws IOException {
+    open.register(OpenMembers.of(directory).lockMapping());
     List<ImageFileName> found = new ArrayList<>();
     for (ImageFileName name : finishedFiles(id)) {
       if (exists(directory, name)) {

@@ -1,5 +1,7 @@
 package io.mirrorctl.core.pool;
 
+import java.io.Closeable;
+
 import static java.nio.file.attribute.PosixFilePermissions.asFileAttribute;
 
 import com.google.common.math.LongMath;
@@ -132,59 +134,27 @@ public final class DirectoryPool implements Pool {
         Reason.UNAVAILABLE,
         (directory, marker) -> {
           images.discardLeftovers(directory);
-          List<PoolFile> files = files(directory);
-          DirectoryImages.Listing snapshots = images.list(directory);
           BackingDisks disks = directory.disks();
-          return new PoolStatus(
-              disks.sectorBytes(),
-              disks.names(),
-              space(directory, marker, files, snapshots),
-              files,
-              directory.supportsReflinks(),
-              snapshots.images());
+          return ledger(directory).status(storage(), disks.sectorBytes(), disks.names(), env);
         });
   }
 
-  private static List<PoolFile> files(OpenDirectory directory) throws IOException {
-    List<PoolFile> files = new ArrayList<>();
-    for (String entry : directory.entries()) {
-      Optional<MemberFileName> name = MemberFileName.tryParse(entry);
-      if (name.isPresent()) {
-        directory
-            .sizeOf(entry)
-            .ifPresent(
-                size -> files.add(new PoolFile(name.get(), size.bytes(), size.allocatedBytes())));
-      }
-    }
-    files.sort(Comparator.comparing(PoolFile::name));
-    return files;
+  SpaceLedger ledger(OpenDirectory directory) throws IOException {
+    return OpenMembers.of(directory).ledger(uuid);
   }
 
-  private static PoolSpace space(
-      OpenDirectory directory,
-      PoolMarker marker,
-      List<PoolFile> files,
-      DirectoryImages.Listing snapshots)
-      throws IOException {
-    OpenDirectory.Usage usage = directory.usage();
-    return new PoolSpace(
-        usage.usedBytes() + usage.usableBytes(),
-        usage.usedBytes(),
-        files.stream().mapToLong(PoolFile::allocatedBytes).sum() + snapshots.allocatedBytes(),
-        files.stream()
-            .mapToLong(PoolFile::sizeBytes)
-            .reduce(snapshots.promisedBytes(), LongMath::saturatedAdd),
-        marker.overcommit());
+  PoolStorage storage() {
+    return new DirectoryStorage(this);
   }
 
   @Override
   public void create(MemberFileName file, MemberFileSize size) throws PoolException {
-    change((directory, marker) -> {
+    change((directory, _) -> {
       if (exists(directory, file)) {
-        enlarge(directory, marker, file, size);
+        enlarge(directory, file, size);
         return;
       }
-      checkSpace(directory, marker, size.bytes());
+      ledger(directory).admitMember(storage(), size.bytes(), env);
       Path created = createFile(directory, file.toString());
       try {
         allocate(directory, file, 0, size);
@@ -203,15 +173,15 @@ public final class DirectoryPool implements Pool {
 
   @Override
   public void extend(MemberFileName file, MemberFileSize size) throws PoolException {
-    change((directory, marker) -> enlarge(directory, marker, file, size));
+    change((directory, _) -> enlarge(directory, file, size));
   }
 
   private void enlarge(
-      OpenDirectory directory, PoolMarker marker, MemberFileName file, MemberFileSize size)
+      OpenDirectory directory, MemberFileName file, MemberFileSize size)
       throws IOException {
     long current = directory.sizeOf(file.toString()).orElseThrow(() -> noSuchFile(file)).bytes();
     if (current < size.bytes()) {
-      checkSpace(directory, marker, size.bytes() - current);
+      ledger(directory).admitMember(storage(), size.bytes() - current, env);
     }
     allocate(directory, file, current, size);
   }
@@ -232,23 +202,6 @@ public final class DirectoryPool implements Pool {
         }
       }
       file.flush();
-    }
-  }
-
-  void checkSpace(OpenDirectory directory, PoolMarker marker, long additionalBytes)
-      throws IOException {
-    PoolSpace space = space(directory, marker, files(directory), images.list(directory));
-    if (!space.canPromise(additionalBytes)) {
-      throw new PoolException(
-          Reason.NO_SPACE,
-          space.isFull()
-              ? ("pool %s accepts no new or larger files, because at least 90%% of its space is in"
-                      + " use; delete snapshots or volumes, trim volumes, or remove other files from its file system")
-                  .formatted(path)
-              : ("pool %s cannot promise %d MiB more, but only %d MiB; choose a smaller size,"
-                      + " delete snapshots or volumes, or raise the limit with mirrorctl setup --overcommit N")
-                  .formatted(
-                      path, Math.ceilDiv(additionalBytes, 1 << 20), space.unpromisedBytes() >> 20));
     }
   }
 
@@ -281,7 +234,7 @@ public final class DirectoryPool implements Pool {
   public void remove(MemberFileName name, OptionalLong ticket) throws PoolException {
     change((directory, _) -> {
       if (exists(directory, name)) {
-        try (DirectoryFile file = directory.openFile(name.toString())) {
+        try (Closeable _ = OpenMembers.of(directory).lockMapping(); DirectoryFile file = directory.openFile(name.toString())) {
           file.excludeAll(env);
           if (ticket.isPresent()) {
             removalTimer.check(ticket.getAsLong(), name);

@@ -102,6 +102,11 @@ public final class ImageSlot {
     }
   }
 
+  /** Abandons a snapshot that does not fit. This method does not block. */
+  void refuse(SnapshotId id, String why) throws PoolException {
+    find(id).abandon(Reason.NO_SPACE, why);
+  }
+
   /** Abandons the snapshot of a member, whose file other programs can change from now on. */
   void onClosed(PreservingDevice member) {
     ImageBuilder builder = running;

@@ -1,5 +1,10 @@
 package io.mirrorctl.core.pool;
 
+import java.util.UUID;
+import java.util.concurrent.locks.ReentrantLock;
+import io.mirrorctl.core.block.OpenDirectory;
+import java.io.Closeable;
+
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceAccess;
 import io.mirrorctl.core.block.FileDevice;
@@ -25,7 +30,14 @@ public final class OpenMembers {
   private final ImageSlot slot = new ImageSlot();
   private final Map<MemberFileName, PreservingDevice> members = new ConcurrentHashMap<>();
 
+  private final Map<UUID, SpaceLedger> ledgers = new ConcurrentHashMap<>();
+  private final ReentrantLock mappingLock = new ReentrantLock(true);
+
   private OpenMembers() {}
+
+  static OpenMembers of(OpenDirectory directory) throws IOException {
+    return of(directory.resolve("."));
+  }
 
   static OpenMembers of(Path directory) throws IOException {
     Object key = Files.readAttributes(directory, BasicFileAttributes.class).fileKey();
@@ -40,6 +52,7 @@ public final class OpenMembers {
       return file;
     }
     try {
+      CopyOnWriteHint.apply(file);
       return of(path.toAbsolutePath().resolveSibling(".")).add(name.get(), file);
     } catch (IOException e) {
       file.close();
@@ -56,6 +69,17 @@ public final class OpenMembers {
 
   Optional<PreservingDevice> find(MemberFileName name) {
     return Optional.ofNullable(members.get(name)).filter(member -> !member.isClosed());
+  }
+
+  /** Returns the ledger of a pool. A directory can hold different pools over time. */
+  SpaceLedger ledger(UUID pool) {
+    return ledgers.computeIfAbsent(pool, _ -> new SpaceLedger());
+  }
+
+  /** Takes the lock under which a file is open for mapping, so that no removal finds it in use. */
+  Closeable lockMapping() {
+    mappingLock.lock();
+    return mappingLock::unlock;
   }
 
   ImageSlot slot() {

@@ -45,7 +45,7 @@ public interface Pool {
    * Creates a file that reads as zeroes. If the file exists, this method acts like {@link #extend}.
    *
    * @throws PoolException with {@link Reason#NO_SPACE} if {@link PoolSpace#canPromise} refuses the
-   *     size, in which case no new file remains
+   *     size, or with {@link Reason#MEASURING}; no new file remains in either case
    */
   void create(MemberFileName file, MemberFileSize size) throws PoolException;
 
@@ -53,7 +53,7 @@ public interface Pool {
    * Enlarges a file, which may be open. Its data is preserved, and the added range reads as zeroes.
    * A file that is already large enough keeps its size, and is accepted even by a full pool.
    *
-   * @throws PoolException with {@link Reason#NO_SUCH_FILE} or {@link Reason#NO_SPACE}
+   * @throws PoolException with {@link Reason#NO_SUCH_FILE}, or like {@link #create}
    */
   void extend(MemberFileName file, MemberFileSize size) throws PoolException;
 

@@ -26,6 +26,9 @@ public final class PoolException extends DeviceException {
     IN_USE(IoFailure.BUSY),
     /** The pool cannot promise the space, or its file system cannot hold a file of that size. */
     NO_SPACE(IoFailure.NO_SPACE),
+    /** The pool does not know yet whether it has the space, so the caller repeats its request. */
+    MEASURING(IoFailure.BUSY),
+
     /** The caller is an incarnation of a node that has been fenced. */
     FENCED(IoFailure.READ_ONLY),
     /** The caller is not a node of the cluster that owns the pool. */

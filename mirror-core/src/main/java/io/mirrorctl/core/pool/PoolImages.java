@@ -15,13 +15,8 @@ import java.time.Instant;
  * closed, and when it has received no request about them for five minutes.
  */
 public interface PoolImages {
-  /** Returns the space that a pool promises to an image of the given size and its manifest. */
-  static long promisedBytes(long sizeBytes) {
-    return sizeBytes + Manifest.fileBytes(sizeBytes);
-  }
-
   /**
-   * Promises the space for a snapshot of a member, and creates the temporary files.
+   * Creates the temporary files for a snapshot of a member.
    *
    * @param sizeBytes the size of the volume
    * @param sectorBytes the sector size that the volume's clients see
@@ -45,7 +40,7 @@ public interface PoolImages {
 
   /**
    * Returns the progress of a temporary image. The snapshot may be finished only if all pools
-   * report the same {@link ImageProgress#digest}; otherwise the members differ.
+   * report the same {@link ImageProgress#digest}; otherwise the members differ. A pool reports the digest only after its {@link SpaceLedger} has admitted the image.
    *
    * @throws PoolException with the cause if the image has been abandoned, or with {@link
    *     Reason#NO_SUCH_FILE} if the pool does not know it

@@ -1,19 +1,20 @@
 package io.mirrorctl.core.pool;
 
+import com.google.common.math.LongMath;
+import java.util.Optional;
+
 import static com.google.common.base.Preconditions.checkArgument;
 
 import java.util.List;
 
 /**
  * The space of a pool, and the rules that decide whether it accepts a new or larger file. Member
- * files are sparse, so a pool counts each at its full size, which it has <em>promised</em>. The
- * files of snapshots count as member files.
+ * files are sparse, so a pool counts each at its full size, which it has <em>promised</em>. A snapshot counts with what it can retain.
  *
  * @param capacityBytes the size of the file system, without what it reserves for other users
  * @param usedBytes the storage that member files and all other files occupy
- * @param memberBytes the part of {@code usedBytes} that member files occupy; a shared block counts
- *     for each of its files
- * @param promisedBytes the sum of the sizes of all member files
+ * @param memberBytes the part of {@code usedBytes} that members and snapshots occupy
+ * @param promisedBytes the sum of the sizes of all member files, and of what snapshots can retain
  * @param overcommit the factor by which the operator has raised the limit for promises, at least 1
  */
 public record PoolSpace(
@@ -23,6 +24,9 @@ public record PoolSpace(
 
   /** The share of the capacity that limits both the promises and the use of a growing pool. */
   public static final double LIMIT_SHARE = 0.90;
+
+  /** What the extent maps and other metadata can occupy if every block is an extent of its own. */
+  private static final double METADATA_SHARE = 0.03;
 
   public PoolSpace {
     checkArgument(
@@ -47,6 +51,36 @@ public record PoolSpace(
   /** Returns the size of the largest file that the pool accepts, which is 0 if it is full. */
   public long unpromisedBytes() {
     return isFull() ? 0 : Math.max(0, promiseLimitBytes() - promisedBytes);
+  }
+
+  /** Returns whether the pool would accept its present files. */
+  boolean isWithinLimits() {
+    return !isFull() && promisedBytes <= promiseLimitBytes();
+  }
+
+  /**
+   * Returns why the pool refuses a snapshot that adds the given amount, and what helps. The text continues a sentence that begins with the pool.
+   */
+  public Optional<String> refusalOfSnapshot(long addedBytes) {
+    if (isFull()) {
+      return Optional.of("is at least 90% full; delete snapshots, trim volumes, or enlarge the pool");
+    }
+    long lack = LongMath.saturatedAdd(promisedBytes, addedBytes) - promiseLimitBytes();
+    return lack <= 0
+        ? Optional.empty()
+        : Optional.of(
+            ("lacks %d MiB to keep the snapshot while its volumes are overwritten; delete snapshots, trim"
+                    + " the volume, enlarge the pool, or raise the limit with mirrorctl setup --overcommit N")
+                .formatted(Math.ceilDiv(lack, 1 << 20)));
+  }
+
+  /**
+   * Returns the space that is missing to overwrite all members. It is 0 for an overcommitted pool, which
+   * gives no such guarantee.
+   */
+  public long shortfallBytes() {
+    long usable = (long) (Math.max(0, capacityBytes - foreignBytes()) * (1 - METADATA_SHARE));
+    return overcommit > 1 ? 0 : Math.max(0, promisedBytes - usable);
   }
 
   /** Returns whether the actual use calls for a warning. */

@@ -1,5 +1,7 @@
 package io.mirrorctl.core.pool;
 
+import java.util.OptionalLong;
+
 import java.util.List;
 import java.util.Optional;
 
@@ -29,6 +31,14 @@ public record PoolStatus(
   /** Creates the status of a pool that cannot hold snapshots. */
   public PoolStatus(int sectorBytes, List<String> disks, PoolSpace space, List<PoolFile> files) {
     this(sectorBytes, disks, space, files, false, List.of());
+  }
+
+  /** Returns this status without the costs of snapshots, which earlier releases cannot read. */
+  public PoolStatus withoutCosts() {
+    return new PoolStatus(sectorBytes, disks, space,
+        files.stream().map(file -> file.withSnapshotBytes(OptionalLong.empty())).toList(),
+        reflinks,
+        images.stream().map(image -> image.withAddedBytes(OptionalLong.empty())).toList());
   }
 
   /** Returns the finished image of a snapshot, if the pool has it. */

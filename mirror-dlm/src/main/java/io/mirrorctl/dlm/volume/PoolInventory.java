@@ -41,6 +41,9 @@ final class PoolInventory {
   private static final Duration COPY_TIMEOUT = Duration.ofSeconds(1);
   private static final Duration CALL_TIMEOUT = Duration.ofSeconds(60);
 
+  private static final Duration MEASURING_TIMEOUT = Duration.ofMinutes(10);
+  private static final Duration MEASURING_POLL_INTERVAL = Duration.ofMillis(200);
+
   /** An operation on one pool. */
   @FunctionalInterface
   interface Call<T> {
@@ -277,8 +280,24 @@ final class PoolInventory {
     return state.pool();
   }
 
-  /** Fences the departed nodes at a pool, and then runs an operation on it. */
+  /**
+   * Fences the departed nodes at a pool, and then runs an operation on it. The operation is repeated while the pool measures its space.
+   */
   <T> T call(UUID uuid, Call<T> call) throws IOException {
+    long deadline = env.millis() + MEASURING_TIMEOUT.toMillis();
+    while (true) {
+      try {
+        return callOnce(uuid, call);
+      } catch (PoolException e) {
+        if (e.reason() != PoolException.Reason.MEASURING || env.millis() >= deadline) {
+          throw e;
+        }
+      }
+      Waits.sleep(MEASURING_POLL_INTERVAL, env);
+    }
+  }
+
+  private <T> T callOnce(UUID uuid, Call<T> call) throws IOException {
     KnownPool known = usable(uuid);
     Map<Integer, Long> departed = host.departedNodes();
     return limited(

@@ -1,5 +1,7 @@
 package io.mirrorctl.dlm.volume;
 
+import java.util.OptionalLong;
+
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.pool.PoolImage;
 import io.mirrorctl.core.pool.SnapshotDescription;
@@ -115,7 +117,7 @@ final class SnapshotCatalog {
               pools.label(pool),
               image.isPresent() ? CopyState.PRESENT : absence(record, pool, listings),
               record.id().imageFileName(),
-              image.map(PoolImage::path)));
+              image.map(PoolImage::path), image.map(PoolImage::addedBytes).orElse(OptionalLong.empty())));
     }
     copies.sort(Comparator.comparing(Copy::label));
     return copies;

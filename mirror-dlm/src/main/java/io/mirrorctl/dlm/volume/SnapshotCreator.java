@@ -162,8 +162,8 @@ record SnapshotCreator(
       return new Blocked("another operation on the volume is in progress; try again later");
     }
     PoolListings pools = context.pools().cached();
-    var placement = new Placement(pools, volumes, context.host().cluster().isPresent());
-    for (UUID holder : holders) {
+    for (VolumeFile source : sources) {
+      UUID holder = source.pool();
       Optional<PoolState> pool = pools.find(holder);
       Optional<String> unusable =
           pool.isEmpty()
@@ -173,7 +173,10 @@ record SnapshotCreator(
         return new Blocked(
             unusable.get() + "; try again when the pool is back or its member has failed");
       }
-      SnapshotRules.checkPool(id, pool.orElseThrow(), members.sizeBytes(), placement);
+      SnapshotRules.checkPool(id, pool.orElseThrow());
+      if (dryRun) {
+        SnapshotRules.checkSpace(id, pool.orElseThrow(), source);
+      }
     }
     var record =
         new SnapshotRecord(

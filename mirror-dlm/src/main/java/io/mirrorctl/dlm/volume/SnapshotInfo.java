@@ -1,5 +1,7 @@
 package io.mirrorctl.dlm.volume;
 
+import java.util.OptionalLong;
+
 import java.util.List;
 import java.util.Optional;
 import java.util.UUID;
@@ -22,9 +24,10 @@ public record SnapshotInfo(SnapshotRecord record, boolean recorded, List<Copy> c
    * @param label {@code HOST:POOL}, or the pool's UUID if no host has the pool
    * @param file the final name of the image in the pool's directory
    * @param path the path of the image on the pool's host, if the pool has reported it
+   * @param addedBytes what the copy adds to the promises of its pool, if the pool has reported it
    */
   public record Copy(
-      UUID pool, String label, CopyState state, String file, Optional<String> path) {}
+      UUID pool, String label, CopyState state, String file, Optional<String> path, OptionalLong addedBytes) {}
 
   /** The state of a copy. */
   public enum CopyState {

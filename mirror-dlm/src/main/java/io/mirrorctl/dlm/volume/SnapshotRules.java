@@ -1,5 +1,7 @@
 package io.mirrorctl.dlm.volume;
 
+import io.mirrorctl.core.pool.PoolStatus;
+
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.MirrorArray;
 import io.mirrorctl.core.array.SnapshotHold.Obstacle;
@@ -68,7 +70,7 @@ final class SnapshotRules {
   }
 
   /** Refuses an available pool that cannot store a copy. */
-  static void checkPool(SnapshotId id, PoolState pool, long sizeBytes, Placement placement)
+  static void checkPool(SnapshotId id, PoolState pool)
       throws ArrayException {
     if (!pool.status().orElseThrow().reflinks()) {
       throw refusal(
@@ -76,12 +78,15 @@ final class SnapshotRules {
           "%s has no reflinks, which need XFS; move the volume to a pool that mirrorctl setup --pool DISK has formatted, or %s"
               .formatted(pool.pool().label(), ALTERNATIVE));
     }
-    Optional<String> lack = placement.lackOfSpace(pool, PoolImages.promisedBytes(sizeBytes));
+  }
+
+  /** Predicts whether an available pool admits a copy, which it decides when the copy is complete. */
+  static void checkSpace(SnapshotId id, PoolState pool, VolumeFile source) throws ArrayException {
+    PoolStatus status = pool.status().orElseThrow();
+    long added = status.file(source.fileName()).map(file -> file.snapshotBytes().orElse(0)).orElse(0L);
+    Optional<String> lack = status.space().refusalOfSnapshot(added);
     if (lack.isPresent()) {
-      throw refusal(
-          id,
-          "%s, and a snapshot counts at its full size; delete a snapshot or a volume in that pool, or %s"
-              .formatted(lack.get(), ALTERNATIVE));
+      throw refusal(id, pool.pool().label() + " " + lack.get());
     }
   }
 

@@ -1,5 +1,7 @@
 package io.mirrorctl.node.daemon;
 
+import java.util.OptionalLong;
+
 import com.fasterxml.jackson.annotation.JsonIgnoreProperties;
 import java.util.List;
 import java.util.Optional;
@@ -61,12 +63,19 @@ public record PoolOverview(
    * The space of a pool.
    *
    * @param usedBytes the storage that member files and all other files occupy
-   * @param promisedBytes the total size of the member files, which are sparse
+   * @param promisedBytes the total size of the member files, which are sparse, and what snapshots can retain
    * @param promiseLimitBytes the largest total size of member files that the pool accepts
+   * @param shortfallBytes the space that is missing to overwrite all volumes, if a pool without overcommitment lacks any
    */
   @JsonIgnoreProperties(ignoreUnknown = true)
   public record Space(
-      long capacityBytes, long usedBytes, long promisedBytes, long promiseLimitBytes) {
+      long capacityBytes, long usedBytes, long promisedBytes, long promiseLimitBytes, OptionalLong shortfallBytes) {
+
+    /** Creates the space of a pool that can keep its promises. */
+    public Space(long capacityBytes, long usedBytes, long promisedBytes, long promiseLimitBytes) {
+      this(capacityBytes, usedBytes, promisedBytes, promiseLimitBytes, OptionalLong.empty());
+    }
+
     /** Returns the share of the capacity that is in use, from 0 to 1. */
     public double usedShare() {
       return capacityBytes == 0 ? 1 : (double) usedBytes / capacityBytes;
@@ -94,9 +103,16 @@ public record PoolOverview(
    * A member file of a volume.
    *
    * @param disk the path or URL under which the array knows the file
+   * @param snapshotBytes about what a snapshot would add to the promises of the pool now, if the pool has measured it
    */
   @JsonIgnoreProperties(ignoreUnknown = true)
-  public record Member(String pool, String disk) {}
+  public record Member(String pool, String disk, OptionalLong snapshotBytes) {
+
+    /** Creates a member that has not been measured. */
+    public Member(String pool, String disk) {
+      this(pool, disk, OptionalLong.empty());
+    }
+  }
 
   /**
    * Something that a volume waits for.

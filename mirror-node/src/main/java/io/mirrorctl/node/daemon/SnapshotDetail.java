@@ -1,5 +1,7 @@
 package io.mirrorctl.node.daemon;
 
+import java.util.OptionalLong;
+
 import com.fasterxml.jackson.annotation.JsonIgnoreProperties;
 import java.time.Instant;
 import java.util.Collection;
@@ -56,9 +58,10 @@ public record SnapshotDetail(
    * @param host the pool's host, unless the pool has been removed
    * @param path the path of the raw image on that host, if the pool is available
    * @param state {@link #PRESENT}, {@link #PENDING}, {@link #UNAVAILABLE} or {@link #MISSING}
+   * @param addedBytes the space that the image can retain beyond the previous snapshot of its volume in that pool, if the pool has measured it. Its deletion can free less
    */
   @JsonIgnoreProperties(ignoreUnknown = true)
-  public record Copy(String pool, Optional<String> host, Optional<String> path, String state) {
+  public record Copy(String pool, Optional<String> host, Optional<String> path, String state, OptionalLong addedBytes) {
     /** The pool is available, and has the image. */
     public static final String PRESENT = "present";
 
@@ -70,6 +73,11 @@ public record SnapshotDetail(
 
     /** The pool lacks the image, or has been removed. */
     public static final String MISSING = "missing";
+
+    /** Creates a copy whose space is unknown. */
+    public Copy(String pool, Optional<String> host, Optional<String> path, String state) {
+      this(pool, host, path, state, OptionalLong.empty());
+    }
 
     /** Returns whether the copy can be read now. */
     public boolean present() {

@@ -53,7 +53,24 @@ public record RemotePool(
 
   @Override
   public PoolStatus status() throws PoolException {
-    return require(call(new PoolRequest.Status()), PoolReply.Status.class).status();
+    return status(this::call);
+  }
+
+  private interface Exchange {
+    PoolReply call(PoolRequest.Operation operation) throws PoolException;
+  }
+
+  private PoolStatus status(Exchange exchange) throws PoolException {
+    PoolReply reply;
+    try {
+      reply = exchange.call(new PoolRequest.Status(true));
+    } catch (PoolException e) {
+      if (e.reason() != Reason.INVALID) {
+        throw e;
+      }
+      reply = exchange.call(new PoolRequest.Status(false));
+    }
+    return require(reply, PoolReply.Status.class).status();
   }
 
   @Override
@@ -201,10 +218,10 @@ public record RemotePool(
 
     /** Acts like {@link RemotePool#status}. */
     public PoolStatus status(RemotePool pool) throws PoolException {
-      return pool.require(pool.decode(exchange(pool)), PoolReply.Status.class).status();
+      return pool.status(operation -> pool.decode(exchange(pool, operation)));
     }
 
-    private String exchange(RemotePool pool) throws PoolException {
+    private String exchange(RemotePool pool, PoolRequest.Operation operation) throws PoolException {
       boolean reused = connection != null;
       try {
         if (connection == null) {
@@ -213,11 +230,11 @@ public record RemotePool(
               isUnknownOperation(
                   pool, connection.exchange(pool.encode(new PoolRequest.CombinedChecksums())));
         }
-        return connection.exchange(pool.encode(new PoolRequest.Status()));
+        return connection.exchange(pool.encode(operation));
       } catch (IOException e) {
         close();
         if (reused && DeviceException.kindOf(e) != IoFailure.TIMEOUT) {
-          return exchange(pool); // The server may have restarted.
+          return exchange(pool, operation); // The server may have restarted.
         }
         throw pool.unavailable(e);
       }

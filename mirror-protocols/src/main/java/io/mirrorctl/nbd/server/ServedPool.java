@@ -1,5 +1,7 @@
 package io.mirrorctl.nbd.server;
 
+import io.mirrorctl.core.pool.PoolStatus;
+
 import static java.nio.charset.StandardCharsets.UTF_8;
 
 import io.mirrorctl.core.block.BlockDevice;
@@ -254,11 +256,12 @@ public final class ServedPool implements Closeable {
     if (request.operation() instanceof PoolRequest.CombinedChecksums) {
       return new PoolReply.Done();
     }
-    if (request.operation() instanceof PoolRequest.Status) {
+    if (request.operation() instanceof PoolRequest.Status(boolean withCosts)) {
       if (request.node().isPresent()) {
         checkNode(check(), request.node().get());
       }
-      return new PoolReply.Status(holding(mountLock, pool::status));
+      PoolStatus status = holding(mountLock, pool::status);
+ return new PoolReply.Status(withCosts ? status : status.withoutCosts());
     }
     NodeIdentity node =
         request

@@ -31,7 +31,7 @@ import picocli.CommandLine.Parameters;
           + " volume. It holds what a power failure could have left, including every flushed write."
           + " If the volume is attached on this host, its cached data is written back first, for up"
           + " to 30 seconds.",
-      "The pools must be on XFS with reflinks, and the snapshot counts at the volume's full size."
+      "The pools must be on XFS with reflinks, and must have space for the data that has changed since the previous snapshot."
           + " An existing name is refused. The snapshot remains until you delete it, even if its"
           + " volume is deleted."
     },

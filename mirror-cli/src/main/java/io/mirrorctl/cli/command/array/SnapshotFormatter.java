@@ -1,5 +1,7 @@
 package io.mirrorctl.cli.command.array;
 
+import java.util.Optional;
+
 import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.node.answer.ByteSize;
@@ -58,6 +60,7 @@ final class SnapshotFormatter {
   }
 
   private static CommandOutputReport.Builder fields(SnapshotDetail snapshot) {
+    Optional<Long> added = snapshot.copies().stream().flatMap(copy -> added(copy).stream()).max(Long::compare);
     return CommandOutputReport.builder()
         .field("name", "Snapshot", snapshot.name())
         .data("volume", snapshot.volume())
@@ -65,6 +68,7 @@ final class SnapshotFormatter {
         .field("time", "Time", snapshot.time().truncatedTo(ChronoUnit.SECONDS).toString())
         .field("state", "State", snapshot.state())
         .field("sizeBytes", "Size", snapshot.sizeBytes(), ByteSize.format(snapshot.sizeBytes()))
+        .field("addedBytes", "Added", added, added.map(ByteSize::format).orElse("-"))
         .data("sectorBytes", snapshot.sectorBytes())
         .data("recorded", snapshot.recorded());
   }
@@ -86,6 +90,11 @@ final class SnapshotFormatter {
         .field("state", labelled ? "State" : "", copy.state())
         .field("host", labelled ? "Host" : "", copy.host(), copy.host().orElse("-"))
         .field("path", labelled ? "Path" : "", copy.path(), copy.path().orElse("-"))
+        .data("addedBytes", added(copy))
         .build();
+  }
+
+  private static Optional<Long> added(SnapshotDetail.Copy copy) {
+    return copy.addedBytes().stream().boxed().findAny();
   }
 }

@@ -76,6 +76,7 @@ final class PoolHealthCheck {
                 "Pool %s has the same UUID as another pool, so no file is created or removed in either"
                     .formatted(pool.name())));
       }
+      shortfall(pool).ifPresent(result::add);
       pool.space()
           .filter(space -> space.usedShare() >= PoolSpace.WARNING_SHARE)
           .ifPresent(space -> result.add(adviseIfFull(spaceLow(pool, space), space)));
@@ -90,6 +91,7 @@ final class PoolHealthCheck {
     unclaimedFiles().ifPresent(result::add);
     keptFiles().ifPresent(result::add);
     SnapshotHealthCheck.of(overview).ifPresent(result::add);
+    SnapshotHealthCheck.ofSpace(overview).ifPresent(result::add);
     return result;
   }
 
@@ -282,6 +284,21 @@ final class PoolHealthCheck {
       case OPERATOR -> Optional.empty();
       case FAILED_STEP -> Optional.of(finding.planned(true)).filter(_ -> !covered);
     };
+  }
+
+  /** Reports a pool that is not nearly full yet, but can no longer keep its promises. */
+  private static Optional<HealthFinding> shortfall(Pool pool) {
+    return pool.space()
+        .filter(space -> space.usedShare() < PoolSpace.WARNING_SHARE && space.shortfallBytes().isPresent())
+        .map(space ->
+            new HealthFinding(
+                    ProblemCode.POOL_SPACE_LOW,
+                    "",
+                    pool.name(),
+                    "Pool %s lacks %s of the space that it has promised, so writes to its volumes can fill it"
+                        .formatted(pool.name(), ByteSize.format(space.shortfallBytes().orElseThrow())))
+                .advice(
+                    "Remove other files from its file system, delete snapshots, or enlarge it. To accept the risk, run mirrorctl setup --overcommit N on its host."));
   }
 
   private List<UnusedFile> files(String state) {

@@ -1,5 +1,8 @@
 package io.mirrorctl.node.daemon.health;
 
+import java.util.stream.LongStream;
+import java.util.OptionalLong;
+
 import io.mirrorctl.core.pool.PoolFile;
 import io.mirrorctl.core.pool.PoolStatus;
 import io.mirrorctl.dlm.volume.VolumeFile;
@@ -40,7 +43,7 @@ record PoolOverviewBuilder(VolumeReport report) {
                     space.capacityBytes(),
                     space.usedBytes(),
                     space.promisedBytes(),
-                    space.promiseLimitBytes())),
+                    space.promiseLimitBytes(), LongStream.of(space.shortfallBytes()).filter(bytes -> bytes > 0).findAny())),
         state.failure(),
         state.drained(),
         state.duplicate());
@@ -65,7 +68,11 @@ record PoolOverviewBuilder(VolumeReport report) {
   private Optional<PoolOverview.Member> member(VolumeFile file) {
     return poolOf(file)
         .map(PoolState::pool)
-        .map(pool -> new PoolOverview.Member(pool.label(), pool.pool().location(file.fileName())));
+        .map(pool -> new PoolOverview.Member(pool.label(), pool.pool().location(file.fileName()), listed(file).map(PoolFile::snapshotBytes).orElse(OptionalLong.empty())));
+  }
+
+  private Optional<PoolFile> listed(VolumeFile file) {
+    return poolOf(file).flatMap(PoolState::status).flatMap(status -> status.file(file.fileName()));
   }
 
   private static Optional<Obstacle> obstacle(VolumeReport.Wait wait) {
@@ -88,10 +95,7 @@ record PoolOverviewBuilder(VolumeReport report) {
         stray.pool(),
         file.name(),
         file.fileName().volume(),
-        poolOf(file)
-            .flatMap(PoolState::status)
-            .flatMap(status -> status.file(file.fileName()))
-            .map(PoolFile::allocatedBytes)
+        listed(file)            .map(PoolFile::allocatedBytes)
             .orElse(0L),
         switch (stray.kind()) {
           case UNCLAIMED -> UnusedFile.UNCLAIMED;

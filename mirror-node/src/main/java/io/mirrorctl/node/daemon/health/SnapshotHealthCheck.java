@@ -1,5 +1,8 @@
 package io.mirrorctl.node.daemon.health;
 
+import java.util.Set;
+import java.util.TreeSet;
+
 import io.mirrorctl.node.daemon.PoolOverview;
 import io.mirrorctl.node.daemon.ProblemCode;
 import io.mirrorctl.node.daemon.SnapshotDetail;
@@ -38,5 +41,49 @@ final class SnapshotHealthCheck {
             .advice(
                 "Lost copies are not rebuilt. If a snapshot is still needed, first save it with mirrorctl export VOLUME@NAME FILE, or with mirrorctl create CLONE --from VOLUME@NAME. Then delete it:")
             .command("mirrorctl delete %s --force", names.getFirst()));
+  }
+
+  /** Reports the volumes that have snapshots, and whose next one would not fit. */
+  static Optional<HealthFinding> ofSpace(PoolOverview overview) {
+    Set<String> volumes = new TreeSet<>();
+    Set<String> pools = new TreeSet<>();
+    for (PoolOverview.Volume volume : overview.volumes()) {
+      List<SnapshotDetail> snapshots = overview.snapshotsOf(volume.name()).stream().filter(SnapshotDetail::finished).toList();
+      for (PoolOverview.Member member : volume.members()) {
+        if (!snapshots.isEmpty() && lacksSpace(overview, member, snapshots)) {
+          volumes.add(volume.name());
+          pools.add(member.pool());
+        }
+      }
+    }
+    if (volumes.isEmpty()) {
+      return Optional.empty();
+    }
+    return Optional.of(
+        new HealthFinding(
+                ProblemCode.SNAPSHOT_SPACE,
+                "",
+                "snapshots",
+                "The next snapshot of %s will probably be refused for lack of space in %s"
+                    .formatted(PoolOverview.abbreviate(List.copyOf(volumes)), PoolOverview.abbreviate(List.copyOf(pools))))
+            .advice(
+                "Delete old snapshots, enlarge the pools, or run mirrorctl setup --overcommit N on their hosts. To see what each snapshot adds, run:")
+            .command("mirrorctl snapshot --list"));
+  }
+
+  private static boolean lacksSpace(PoolOverview overview, PoolOverview.Member member, List<SnapshotDetail> snapshots) {
+    // The volume is expected to change at least as much as it did between its last two snapshots.
+    long usual =
+        snapshots.stream()
+            .flatMap(snapshot -> snapshot.copies().stream())
+            .filter(copy -> copy.pool().equals(member.pool()))
+            .flatMapToLong(copy -> copy.addedBytes().stream())
+            .skip(1)
+            .reduce(0, (_, later) -> later);
+    long next = Math.max(usual, member.snapshotBytes().orElse(0));
+    return overview.pools().stream()
+        .filter(pool -> pool.name().equals(member.pool()))
+        .flatMap(pool -> pool.space().stream())
+        .anyMatch(space -> next > space.promiseLimitBytes() - space.promisedBytes());
   }
 }

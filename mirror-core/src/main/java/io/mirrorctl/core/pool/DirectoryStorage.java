@@ -1,0 +1,82 @@
+package io.mirrorctl.core.pool;
+
+import java.util.HashMap;
+import java.util.List;
+import java.util.Optional;
+import io.mirrorctl.core.block.OpenDirectory;
+import java.util.Map;
+import java.util.Comparator;
+import io.mirrorctl.core.block.MappedExtent;
+import io.mirrorctl.core.block.DeviceException;
+import java.util.ArrayList;
+import java.time.Instant;
+import java.io.IOException;
+import java.io.Closeable;
+
+import io.mirrorctl.core.pool.PoolException.Reason;
+
+/** Lists and maps the files of a {@link DirectoryPool}. No file stays open between two calls. */
+record DirectoryStorage(DirectoryPool pool) implements PoolStorage {
+
+  @Override
+  public String name() {
+    return pool.path().toString();
+  }
+
+  @Override
+  public PoolContents contents() throws PoolException {
+    return pool.run(Reason.UNAVAILABLE, this::list);
+  }
+
+  private PoolContents list(OpenDirectory directory, PoolMarker marker) throws IOException {
+    List<PoolFile> files = new ArrayList<>();
+    Map<PoolImage, Instant> images = new HashMap<>();
+    Map<SnapshotId, Long> allocated = new HashMap<>();
+    for (String entry : directory.entries()) {
+      Optional<MemberFileName> member = MemberFileName.tryParse(entry);
+      Optional<ImageFileName> part = ImageFileName.tryParse(entry);
+      Optional<OpenDirectory.FileSize> size = member.isPresent() || part.isPresent() ? directory.sizeOf(entry) : Optional.empty();
+      if (size.isEmpty()) {
+        continue;
+      }
+      if (member.isPresent()) {
+        files.add(new PoolFile(member.get(), size.get().bytes(), size.get().allocatedBytes()));
+        continue;
+      }
+      ImageFileName name = part.orElseThrow();
+      allocated.merge(name.snapshot(), size.get().allocatedBytes(), Long::sum);
+      if (name.kind() == ImageFileName.Kind.IMAGE) {
+        images.put(
+            new PoolImage(name.snapshot(), name.temporary(), size.get().bytes(), pool.path().resolve(entry).toString()),
+            // A wrong clock only disorders the images, which can raise their charges but hides no block.
+            name.temporary() ? Instant.MAX : Instant.ofEpochMilli(directory.resolve(entry).toFile().lastModified()));
+      }
+    }
+    files.sort(Comparator.comparing(PoolFile::name));
+    OpenDirectory.Usage usage = directory.usage();
+    return new PoolContents(
+        usage.usedBytes() + usage.usableBytes(),
+        usage.usedBytes(),
+        marker.overcommit(),
+        directory.supportsReflinks(),
+        files,
+        images.entrySet().stream()
+            .sorted(Map.Entry.<PoolImage, Instant>comparingByValue().thenComparing(image -> image.getKey().path()))
+            .map(Map.Entry::getKey)
+            .map(image -> new PoolContents.Image(image, allocated.getOrDefault(image.id(), 0L)))
+            .toList());
+  }
+
+  @Override
+  public List<MappedExtent> map(String file, long offset) throws PoolException {
+    return pool.run(
+        Reason.FAILED,
+        (directory, _) -> {
+          try (Closeable _ = OpenMembers.of(directory).lockMapping()) {
+            return directory.map(file, offset);
+          } catch (DeviceException e) {
+            throw e.isNoSuchFile() ? pool.noSuchFile(file) : e;
+          }
+        });
+  }
+}

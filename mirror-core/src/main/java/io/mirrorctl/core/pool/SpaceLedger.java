@@ -1,0 +1,244 @@
+package io.mirrorctl.core.pool;
+
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.env.Await;
+import java.util.function.Predicate;
+import java.util.Optional;
+import java.util.concurrent.CompletableFuture;
+import java.util.Comparator;
+import java.util.concurrent.atomic.AtomicReference;
+import java.io.IOException;
+import java.util.List;
+import java.time.Duration;
+import java.util.concurrent.atomic.AtomicLong;
+
+import io.mirrorctl.core.pool.PoolException.Reason;
+import java.lang.System.Logger.Level;
+
+/**
+ * Decides what fits in one pool; see docs/protocols/space.md. It applies the limits of {@link
+ * PoolSpace} to the {@link Sharing} of the pool's files, which it measures in the background and
+ * keeps only in memory.
+ *
+ * <p>Threading: thread-safe. The caller of an admission must exclude other admissions until it has
+ * created or enlarged its file.
+ */
+public final class SpaceLedger {
+  private static final System.Logger LOG = System.getLogger(SpaceLedger.class.getName());
+
+  private static final Duration STATUS_WAIT = Duration.ofMillis(200);
+  private static final Duration ADMISSION_WAIT = Duration.ofSeconds(1);
+
+  /** With this pause between measurements, they take about 1% of the time. */
+  private static final int EXTENTS_PER_MILLI_OF_PAUSE = 10;
+
+  /** Other programs can change the sharing without changing the listing. */
+  private static final Duration MIN_IDLE_PAUSE = Duration.ofSeconds(30);
+
+  private static final int IDLE_PAUSE_FACTOR = 10;
+
+  /** The share of the capacity by which the used space may have fallen before a refusal. */
+  private static final double SETTLED_SHARE = 0.001;
+
+  /**
+   * A finished measurement.
+   *
+   * @param contents the listing with which it began
+   * @param foreignBytes the storage of other files when it ended
+   */
+  private record Measurement(
+      Sharing sharing, Optional<PoolContents> contents, long foreignBytes, long startMillis, long endMillis) {}
+
+  private final AtomicLong mappedExtents = new AtomicLong();
+  private final AtomicReference<CompletableFuture<Boolean>> measuring =
+      new AtomicReference<>(CompletableFuture.completedFuture(true));
+  private volatile Measurement latest = new Measurement(Sharing.UNKNOWN, Optional.empty(), 0, 0, 0);
+
+  /** The latest temporary image that has been complete, and the latest that has been admitted. */
+  private volatile Optional<SnapshotId> complete = Optional.empty();
+
+  private volatile Optional<SnapshotId> admitted = Optional.empty();
+
+  /** Creates a ledger that has measured nothing. */
+  public SpaceLedger() {}
+
+  /**
+   * Returns the status of the pool, after waiting briefly for a measurement that is due. What has
+   * not been measured yet costs nothing here, so that it causes neither a refusal nor an alert.
+   */
+  public PoolStatus status(PoolStorage storage, int sectorBytes, List<String> disks, Env env) throws PoolException {
+    PoolContents contents = storage.contents();
+    if (contents.reflinks() && measuring.get().isDone() && isDue(contents, env)) {
+      try {
+        boolean _ = measure(storage, STATUS_WAIT, env);
+      } catch (PoolException e) {
+        LOG.log(Level.DEBUG, "cannot measure the space; will retry: {0}", e.getMessage());
+      }
+    }
+    Measurement known = latest;
+    Sharing sharing = known.sharing();
+    long foreign = Math.min(known.foreignBytes(), sharing.space(contents).foreignBytes());
+    return new PoolStatus(
+        sectorBytes,
+        disks,
+        contents.space(
+            foreign == 0 ? contents.allocatedBytes() : Math.min(contents.allocatedBytes(), contents.usedBytes() - foreign),
+            sharing.charges(contents.stableImages(admitted))),
+        contents.files().stream().map(file -> file.withSnapshotBytes(sharing.nextCharge(file))).toList(),
+        contents.reflinks(),
+        contents.images().stream()
+            .map(image -> image.listed().withAddedBytes(sharing.charge(image)))
+            .sorted(Comparator.comparing(PoolImage::path))
+            .toList());
+  }
+
+  private boolean isDue(PoolContents contents, Env env) {
+    Measurement known = latest;
+    long pause = known.sharing().extents() / EXTENTS_PER_MILLI_OF_PAUSE;
+    if (known.contents().equals(Optional.of(contents))) {
+      pause = MIN_IDLE_PAUSE.toMillis() + IDLE_PAUSE_FACTOR * pause;
+    }
+    return !isSweeping(contents) && (!covers(known.sharing(), contents) || env.millis() - known.endMillis() >= pause);
+  }
+
+  private boolean isSweeping(PoolContents contents) {
+    return contents.stableImages(complete).size() < contents.images().size();
+  }
+
+  private boolean covers(Sharing sharing, PoolContents contents) {
+    return sharing.covers(contents.files(), contents.stableImages(complete));
+  }
+
+  /**
+   * Checks that the member files may become larger by the given total.
+   *
+   * @throws PoolException with {@link Reason#NO_SPACE} or {@link Reason#MEASURING}
+   */
+  public void admitMember(PoolStorage storage, long bytes, Env env) throws PoolException {
+    PoolContents contents = storage.contents();
+    if (contents.space(contents.imageBytes(), contents.imageBytes()).canPromise(bytes)) {
+      return; // It fits even if every block of every member is shared.
+    }
+    PoolSpace space =
+        contents.reflinks()
+            ? measuredSpace(storage, measured -> measured.canPromise(bytes), env)
+            : contents.space(contents.allocatedBytes(), contents.imageBytes());
+    checkNotFull(storage, space);
+    if (!space.canPromise(bytes)) {
+      throw new PoolException(
+          Reason.NO_SPACE,
+          ("pool %s cannot promise %d MiB more, but only %d MiB; choose a smaller size,"
+                  + " delete snapshots or volumes, or raise the limit with mirrorctl setup --overcommit N")
+              .formatted(storage.name(), Math.ceilDiv(bytes, 1 << 20), space.unpromisedBytes() >> 20));
+    }
+  }
+
+  /** Refuses to begin an image in a pool that would admit none. */
+  public static void checkNotFull(PoolStorage storage) throws PoolException {
+    checkNotFull(storage, storage.contents().space(0, 0));
+  }
+
+  private static void checkNotFull(PoolStorage storage, PoolSpace space) throws PoolException {
+    if (space.isFull()) {
+      throw new PoolException(
+          Reason.NO_SPACE,
+          ("pool %s accepts no new or larger files, because at least 90%% of its space is in"
+                  + " use; delete snapshots or volumes, trim volumes, or remove other files from its file system")
+              .formatted(storage.name()));
+    }
+  }
+
+  /**
+   * Implements {@link PoolImages#progress}. It withholds the digest of a complete image until the
+   * image has been admitted, and abandons an image that does not fit.
+   */
+  public ImageProgress admitImage(PoolStorage storage, ImageSlot slot, SnapshotId id, Env env) throws PoolException {
+    ImageProgress progress = slot.progress(id);
+    if (!progress.isComplete() || admitted.equals(Optional.of(id))) {
+      return progress;
+    }
+    complete = Optional.of(id);
+    try {
+      PoolSpace space = measuredSpace(storage, PoolSpace::isWithinLimits, env);
+      if (space.isWithinLimits()) {
+        admitted = complete;
+      } else {
+        slot.refuse(id, "the pool " + space.refusalOfSnapshot(0).orElseThrow());
+      }
+      return slot.progress(id);
+    } catch (PoolException e) {
+      if (e.reason() != Reason.MEASURING) {
+        throw e;
+      }
+      // Nodes give up on an image whose progress does not change.
+      long work = mappedExtents.get();
+      return new ImageProgress(progress.doneBytes() + work, progress.totalBytes() + work, Optional.empty());
+    }
+  }
+
+  /** Returns a safe bound of the space that either suffices, or is exact enough for a refusal. */
+  private PoolSpace measuredSpace(PoolStorage storage, Predicate<PoolSpace> suffices, Env env) throws PoolException {
+    Measurement known = latest;
+    // A long measurement can end between two requests that wait for it.
+    long duration = known.endMillis() - known.startMillis();
+    boolean isRecent = duration >= ADMISSION_WAIT.toMillis() / 2
+        && env.millis() - known.endMillis() <= duration + ADMISSION_WAIT.toMillis()
+        && isSettled(known, storage.contents());
+    boolean isCurrent = isRecent || measure(storage, ADMISSION_WAIT, env);
+
+    known = latest;
+    PoolContents contents = storage.contents();
+    PoolSpace space = known.sharing().space(contents);
+    if (suffices.test(space) ? covers(known.sharing(), contents) : (space.isFull() || (isCurrent && isSettled(known, contents)))) {
+      return space;
+    }
+    throw new PoolException(
+        Reason.MEASURING, "pool %s is still measuring its space; try again".formatted(storage.name()));
+  }
+
+  /** XFS frees a removed file in the background, so a refusal waits while the used space falls. */
+  private boolean isSettled(Measurement known, PoolContents now) {
+    return covers(known.sharing(), now)
+        && known.contents().filter(then -> then.usedBytes() - now.usedBytes() <= now.capacityBytes() * SETTLED_SHARE).isPresent();
+  }
+
+  /** Starts a measurement unless one is running, and returns whether it has succeeded in time. */
+  private boolean measure(PoolStorage storage, Duration limit, Env env) throws PoolException {
+    var start = new CompletableFuture<Boolean>();
+    CompletableFuture<Boolean> own = start.thenCompose(_ -> Await.start(env::ioWhenPossible, () -> measureNow(storage, env)));
+    CompletableFuture<Boolean> running = measuring.updateAndGet(other -> other.isDone() ? own : other);
+    if (running.equals(own)) {
+      start.complete(true);
+    }
+    try {
+      return Await.completesWithin(running, limit) && Await.join(running);
+    } catch (InterruptedException _) {
+      Thread.currentThread().interrupt();
+      return false;
+    } catch (IOException e) {
+      throw e instanceof PoolException failure ? failure : new PoolException(Reason.FAILED, e.toString(), e);
+    }
+  }
+
+  /** Returns false if a file was renamed or removed in the meantime. */
+  private boolean measureNow(PoolStorage storage, Env env) throws PoolException {
+    long start = env.millis();
+    Measurement known = latest;
+    PoolContents before = storage.contents();
+    Sharing sharing;
+    try {
+      sharing = known.sharing().remeasure(storage, before.files(), before.stableImages(complete), mappedExtents);
+    } catch (PoolException e) {
+      if (e.reason() == Reason.NO_SUCH_FILE) {
+        return false;
+      }
+      throw e;
+    }
+    PoolContents after = storage.contents();
+    // The blocks of files that were not measured would look foreign.
+    boolean isWhole = !isSweeping(before) && !isSweeping(after) && covers(sharing, after);
+    long foreign = isWhole ? sharing.space(after).foreignBytes() : known.foreignBytes();
+    latest = new Measurement(sharing, Optional.of(before), foreign, start, env.millis());
+    return true;
+  }
+}
