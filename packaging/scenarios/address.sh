@@ -4,7 +4,7 @@
 # cluster has a volume and an array of whole disks. Finally, the hosts with the disks are removed.
 
 # shellcheck disable=SC2034  # test-hosts.sh reads these.
-disk_size=1G usr_copy_options=(--link) # A snapshot counts at its full size.
+disk_size=1G usr_copy_options=(--link)
 
 await_copies() {
   local host

@@ -272,7 +272,7 @@ class PoolImagesTest {
   }
 
   @Test
-  void anImageCountsInFullOutlivesItsMemberAndIsCloned() throws Exception {
+  void anImageCountsItsDataOutlivesItsMemberAndIsCloned() throws Exception {
     mount("xfs");
     member.discard(3 * MIB, 10 * MIB, WriteOption.NONE);
     byte[] expected = OLD.clone();
@@ -283,7 +283,7 @@ class PoolImagesTest {
     images.abandon(MONDAY);
 
     assertThat(pool.status().space().promisedBytes() - promised)
-        .isEqualTo(PoolImages.promisedBytes(SIZE));
+        .isBetween(6L * MIB, 6L * MIB + Manifest.fileBytes(SIZE));
     assertRefused(Reason.EXISTS, () -> images.prepare(MONDAY, MEMBER, SIZE, 512));
     assertRefused(Reason.INVALID, () -> images.cloneInto(MONDAY, MEMBER, MIB, 0));
     member.close();

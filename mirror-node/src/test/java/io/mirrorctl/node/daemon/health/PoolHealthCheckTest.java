@@ -1,5 +1,8 @@
 package io.mirrorctl.node.daemon.health;
 
+import java.util.OptionalLong;
+import io.mirrorctl.node.daemon.SnapshotDetail;
+
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.node.daemon.PoolOverview;
@@ -64,6 +67,36 @@ class PoolHealthCheckTest {
   private static HealthFinding degraded(String array, int missing, Optional<String> returning) {
     return new HealthFinding(ProblemCode.ARRAY_DEGRADED, array, array, "")
         .lacks(missing, returning);
+  }
+
+  /** Checks one volume whose snapshots have added the given amounts. */
+  private static List<ProblemCode> spaceProblems(Space space, long next, long... added) {
+    var pool = new Pool("h1:a", new UUID(0, 1), Optional.of(space), Optional.empty(), false, false);
+    var volume = new Volume("v", List.of(new Member("h1:a", "/a/v", OptionalLong.of(next))), Optional.empty());
+    List<SnapshotDetail> snapshots = new ArrayList<>();
+    for (long bytes : added) {
+      var copy = new SnapshotDetail.Copy("h1:a", Optional.empty(), Optional.empty(), SnapshotDetail.Copy.PRESENT, OptionalLong.of(bytes));
+      snapshots.add(new SnapshotDetail("v@s", "v", new UUID(1, bytes), Instant.EPOCH, 40, 512, SnapshotDetail.READY, true, List.of(copy)));
+    }
+    var overview = new PoolOverview(List.of(pool), List.of(volume), List.of(), snapshots);
+    return new PoolHealthCheck(overview, Set.of()).apply(List.of()).stream().map(one -> one.key().code()).toList();
+  }
+
+  @Test
+  void aSnapshotThatWouldNotFitIsAnnounced() {
+    var space = new Space(100, 50, 80, 90);
+    assertThat(spaceProblems(space, 30)).as("without snapshots").isEmpty();
+    assertThat(spaceProblems(space, 10, 30)).isEmpty();
+    assertThat(spaceProblems(space, 11, 30)).containsExactly(ProblemCode.SNAPSHOT_SPACE);
+    assertThat(spaceProblems(space, 0, 20, 11)).containsExactly(ProblemCode.SNAPSHOT_SPACE);
+    assertThat(spaceProblems(space, 0, 20, 11, 2)).isEmpty();
+  }
+
+  @Test
+  void promisesThatOtherFilesHaveBrokenAreOneProblem() {
+    for (long used : List.of(50L, 86L)) {
+      assertThat(spaceProblems(new Space(100, used, 80, 60, OptionalLong.of(15)), 0)).containsExactly(ProblemCode.POOL_SPACE_LOW);
+    }
   }
 
   @Test
