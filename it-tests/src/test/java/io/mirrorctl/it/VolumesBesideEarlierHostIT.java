@@ -16,10 +16,11 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
+import tools.jackson.databind.json.JsonMapper;
 
 /**
  * Tests replacements and deletions beside a host of release 0.5, which knows no departures, removal
- * tickets or deletion queries.
+ * tickets, deletion queries or charges of snapshots.
  */
 @Tag("slow")
 @Timeout(value = 2 * TestTimeout.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
@@ -33,6 +34,7 @@ class VolumesBesideEarlierHostIT {
       Host current = cluster.add("h1");
       Host old = cluster.add("h2", ReleasedProgram.of(ReleasedProgram.FIFTH).command());
       create(old, 'a');
+      assertOnlyTheCurrentPoolMeasuresASnapshot(current, old);
       Host third = cluster.add("h3");
 
       old.kill();
@@ -66,6 +68,20 @@ class VolumesBesideEarlierHostIT {
       create(old, 'c');
       ChecksumArrays.assertFilledWith(current.node(), 0, 'c');
     }
+  }
+
+  private static void assertOnlyTheCurrentPoolMeasuresASnapshot(Host current, Host old)
+      throws IOException {
+    old.mirrorctl("snapshot", "m@s").run();
+    var copies =
+        JsonMapper.shared()
+            .readTree(current.mirrorctl("detail", "m@s", "--json").run().out())
+            .path("copies");
+    assertThat(copies.path(0).path("addedBytes").asLong()).isBetween(4096L, 2L << 20);
+    assertThat(copies.path(1).path("addedBytes").isNull()).isTrue();
+    // The command of each release reads the node of the other.
+    new Host(current.program(), old.node(), old.server()).mirrorctl("status").run();
+    new Host(old.program(), current.node(), current.server()).mirrorctl("status").run();
   }
 
   private static void create(Host host, char letter) throws IOException {

@@ -47,7 +47,8 @@ public final class PoolProtocol {
     text.line("pool", request.pool());
     request.node().ifPresent(n -> text.line("node", n.cluster(), n.node(), n.incarnation()));
     switch (request.operation()) {
-      case PoolRequest.Status(boolean withCosts) -> text.line("operation", withCosts ? "status-with-costs" : "status");
+      case PoolRequest.Status(boolean withCosts) ->
+          text.line("operation", withCosts ? "status-with-costs" : "status");
       case PoolRequest.CombinedChecksums _ -> text.line("operation", "combined-checksums");
       case PoolRequest.Create(var file, var size) -> writeSized(text, "create", file, size);
       case PoolRequest.Extend(var file, var size) -> writeSized(text, "extend", file, size);
@@ -134,16 +135,13 @@ public final class PoolProtocol {
   private static PoolRequest.Operation readOperation(TextRecordReader lines) {
     return switch (lines.value("operation")) {
       case "status" -> new PoolRequest.Status(false);
- case "status-with-costs" -> new PoolRequest.Status(true);
+      case "status-with-costs" -> new PoolRequest.Status(true);
       case "combined-checksums" -> new PoolRequest.CombinedChecksums();
       case "create" -> new PoolRequest.Create(file(lines, "file"), size(lines));
       case "extend" -> new PoolRequest.Extend(file(lines, "file"), size(lines));
       case "rename" -> new PoolRequest.Rename(file(lines, "file"), file(lines, "to"));
       case "removal-ticket" -> new PoolRequest.RemovalTicket();
-      case "remove" ->
-          new PoolRequest.Remove(
-              file(lines, "file"),
-              optionalAmount(lines, "ticket"));
+      case "remove" -> new PoolRequest.Remove(file(lines, "file"), optionalAmount(lines, "ticket"));
       case "fence" -> {
         Map<Integer, Long> departed = new TreeMap<>();
         while (lines.nextKeyIs("departed")) {
@@ -204,7 +202,9 @@ public final class PoolProtocol {
   }
 
   private static OptionalLong optionalAmount(TextRecordReader lines, String key) {
-    return lines.nextKeyIs(key) ? OptionalLong.of(amount(lines, lines.value(key))) : OptionalLong.empty();
+    return lines.nextKeyIs(key)
+        ? OptionalLong.of(amount(lines, lines.value(key)))
+        : OptionalLong.empty();
   }
 
   /** Encodes the reply to a successful operation. */
@@ -246,14 +246,19 @@ public final class PoolProtocol {
       writeSnapshot(text, image.id());
       text.line("image", image.temporary() ? "temporary" : "finished", image.sizeBytes());
       text.line("path", printable(image.path()));
- image.addedBytes().ifPresent(bytes -> text.line("added", bytes));
+      image.addedBytes().ifPresent(bytes -> text.line("added", bytes));
     }
   }
 
   /** Encodes the reply to a failed operation. */
   public static String encodeFailure(PoolException failure) {
     var text = new TextRecordReader.Writer(REPLY, 1);
-    text.line("failed", failure.reason());
+    // Earlier releases do not know MEASURING. The operations that use it never fail with IN_USE.
+    text.line(
+        "failed",
+        failure.reason() == PoolException.Reason.MEASURING
+            ? PoolException.Reason.IN_USE
+            : failure.reason());
     text.line("message", printable(String.valueOf(failure.getMessage())));
     return text.toString();
   }
@@ -328,7 +333,8 @@ public final class PoolProtocol {
                 new PoolFile(
                     MemberFileName.parse(words.get(0)),
                     amount(lines, words.get(1)),
-                    amount(lines, words.get(2)), optionalAmount(lines, "next"))),
+                    amount(lines, words.get(2)),
+                    optionalAmount(lines, "next"))),
         lines.nextKeyIs("reflinks") && lines.parseFlag(lines.value("reflinks"), "yes", "no"),
         lines.all("snapshot", 3, words -> readImage(lines, snapshot(words))));
   }
@@ -339,7 +345,8 @@ public final class PoolProtocol {
         id,
         lines.parseFlag(words.get(0), "temporary", "finished"),
         amount(lines, words.get(1)),
-        printable(lines.value("path")), optionalAmount(lines, "added"));
+        printable(lines.value("path")),
+        optionalAmount(lines, "added"));
   }
 
   private static String printable(String text) {

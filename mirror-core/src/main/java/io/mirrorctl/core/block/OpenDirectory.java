@@ -28,6 +28,14 @@ public final class OpenDirectory implements Closeable {
   private static final int XFS_GEOMETRY_AT_FLAGS = 92;
   private static final int XFS_FLAG_REFLINK = 1 << 20;
 
+  private static final long XFS_IOC_FREE_EOFBLOCKS = 0x8080583aL;
+  private static final int XFS_RECLAIM_BYTES = 128;
+  private static final int XFS_RECLAIM_VERSION = 1;
+  private static final int XFS_RECLAIM_AT_FLAGS = 4;
+  private static final int XFS_RECLAIM_AT_MIN_SIZE = 24;
+  private static final int XFS_RECLAIM_SYNC = 1;
+  private static final int XFS_RECLAIM_MIN_SIZE = 1 << 4;
+
   private final Path name;
   private final int descriptor;
   private final FileStatus status;
@@ -177,6 +185,25 @@ public final class OpenDirectory implements Closeable {
           && Libc.ioctl(descriptor, XFS_IOC_FSGEOMETRY_V4, geometry) == 0
           && geometry.get(ValueLayout.JAVA_INT, 0) <= 4096
           && (geometry.get(ValueLayout.JAVA_INT, XFS_GEOMETRY_AT_FLAGS) & XFS_FLAG_REFLINK) != 0;
+    }
+  }
+
+  /**
+   * Waits until XFS has freed its removed files. This method has no effect without root's
+   * privileges.
+   *
+   * @param surplus whether to also release what XFS has allocated speculatively for open files
+   */
+  public void reclaim(boolean surplus) {
+    try (Arena arena = Arena.ofConfined()) {
+      MemorySegment request = arena.allocate(XFS_RECLAIM_BYTES, Long.BYTES);
+      request.set(ValueLayout.JAVA_INT, 0, XFS_RECLAIM_VERSION);
+      request.set(
+          ValueLayout.JAVA_INT,
+          XFS_RECLAIM_AT_FLAGS,
+          surplus ? XFS_RECLAIM_SYNC : XFS_RECLAIM_MIN_SIZE);
+      request.set(ValueLayout.JAVA_LONG, XFS_RECLAIM_AT_MIN_SIZE, Long.MAX_VALUE);
+      int _ = Libc.ioctl(descriptor, XFS_IOC_FREE_EOFBLOCKS, request);
     }
   }
 

@@ -1,13 +1,13 @@
 package io.mirrorctl.core.pool;
 
-import java.util.Arrays;
 import io.mirrorctl.core.block.MappedExtent;
+import java.util.Arrays;
 import java.util.BitSet;
 import java.util.stream.LongStream;
 
 /**
  * The blocks that members share with each other, and with no image. Clones have such blocks after
- * their snapshot has been deleted. The result can be too small, but is never too large.
+ * their snapshot has been deleted. In doubt, a block is left out.
  */
 final class CommonBlocks {
   /** Limits the memory to about 50 MiB. Further extents are ignored. */
@@ -60,14 +60,33 @@ final class CommonBlocks {
 
   /** Drops every range that overlaps the extent of an image. */
   void exclude(MappedExtent extent) {
-    int found = Arrays.binarySearch(ends, extent.address());
-    int first = found >= 0 ? found + 1 : -found - 1;
-    for (int i = first; i < starts.length && starts[i] < extent.address() + extent.length(); i++) {
+    exclude(extent.address(), extent.address() + extent.length());
+  }
+
+  private void exclude(long start, long end) {
+    int found = Arrays.binarySearch(ends, start);
+    for (int i = found >= 0 ? found + 1 : -found - 1;
+        start < end && i < starts.length && starts[i] < end;
+        i++) {
       if (!excluded.get(i)) {
         excluded.set(i);
         bytes -= ends[i] - starts[i];
       }
     }
+  }
+
+  /**
+   * Drops every range that an earlier result lacks, so that its images need not be mapped again.
+   */
+  void retain(CommonBlocks earlier) {
+    long gap = 0;
+    for (int i = 0; i < earlier.starts.length; i++) {
+      if (!earlier.excluded.get(i)) {
+        exclude(gap, earlier.starts[i]);
+        gap = earlier.ends[i];
+      }
+    }
+    exclude(gap, Long.MAX_VALUE);
   }
 
   long bytes() {

@@ -1,12 +1,9 @@
 package io.mirrorctl.core.pool;
 
-import io.mirrorctl.core.block.Holes;
-import java.io.IOException;
-
 import static java.lang.foreign.ValueLayout.JAVA_INT;
 
-import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.FileDevice;
+import java.io.IOException;
 import java.lang.foreign.Arena;
 import java.lang.foreign.MemorySegment;
 
@@ -23,18 +20,10 @@ final class CopyOnWriteHint {
   private static final int ATTRIBUTES_AT_HINT = 16;
   private static final int FS_XFLAG_COWEXTSIZE = 0x10000;
 
-  private static final long XFS_IOC_FREE_EOFBLOCKS = 0x8080583aL;
-  private static final int RELEASE_BYTES = 128;
-  private static final int RELEASE_VERSION = 1;
-  private static final int RELEASE_AT_FLAGS = 4;
-  private static final int XFS_EOF_FLAGS_SYNC = 1;
-
   private CopyOnWriteHint() {}
 
   /**
-   * Sets the hint of a member, and releases the surplus that it got without the hint. A refusal is
-   * ignored: file systems without reflinks have no such hint, and only root may release the
-   * surplus, which XFS also does when it is unmounted or full.
+   * Sets the hint of a member. A refusal is ignored, because only XFS with reflinks has the hint.
    */
   static void apply(FileDevice member) throws IOException {
     try (Arena arena = Arena.ofConfined()) {
@@ -45,12 +34,7 @@ final class CopyOnWriteHint {
       }
       attributes.set(JAVA_INT, 0, attributes.get(JAVA_INT, 0) | FS_XFLAG_COWEXTSIZE);
       attributes.set(JAVA_INT, ATTRIBUTES_AT_HINT, HINT_BYTES);
-      if (member.ioctl(FS_IOC_FSSETXATTR, attributes) == 0 && Holes.nextData(member, 0) < member.sizeBytes()) {
-        MemorySegment release = arena.allocate(RELEASE_BYTES, Long.BYTES);
-        release.set(JAVA_INT, 0, RELEASE_VERSION);
-        release.set(JAVA_INT, RELEASE_AT_FLAGS, XFS_EOF_FLAGS_SYNC);
-        int _ = member.ioctl(XFS_IOC_FREE_EOFBLOCKS, release);
-      }
+      int _ = member.ioctl(FS_IOC_FSSETXATTR, attributes);
     }
   }
 }

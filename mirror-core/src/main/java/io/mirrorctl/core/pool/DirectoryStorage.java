@@ -1,19 +1,18 @@
 package io.mirrorctl.core.pool;
 
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.MappedExtent;
+import io.mirrorctl.core.block.OpenDirectory;
+import io.mirrorctl.core.pool.PoolException.Reason;
+import java.io.Closeable;
+import java.io.IOException;
+import java.time.Instant;
+import java.util.ArrayList;
+import java.util.Comparator;
 import java.util.HashMap;
 import java.util.List;
-import java.util.Optional;
-import io.mirrorctl.core.block.OpenDirectory;
 import java.util.Map;
-import java.util.Comparator;
-import io.mirrorctl.core.block.MappedExtent;
-import io.mirrorctl.core.block.DeviceException;
-import java.util.ArrayList;
-import java.time.Instant;
-import java.io.IOException;
-import java.io.Closeable;
-
-import io.mirrorctl.core.pool.PoolException.Reason;
+import java.util.Optional;
 
 /** Lists and maps the files of a {@link DirectoryPool}. No file stays open between two calls. */
 record DirectoryStorage(DirectoryPool pool) implements PoolStorage {
@@ -35,7 +34,8 @@ record DirectoryStorage(DirectoryPool pool) implements PoolStorage {
     for (String entry : directory.entries()) {
       Optional<MemberFileName> member = MemberFileName.tryParse(entry);
       Optional<ImageFileName> part = ImageFileName.tryParse(entry);
-      Optional<OpenDirectory.FileSize> size = member.isPresent() || part.isPresent() ? directory.sizeOf(entry) : Optional.empty();
+      Optional<OpenDirectory.FileSize> size =
+          member.isPresent() || part.isPresent() ? directory.sizeOf(entry) : Optional.empty();
       if (size.isEmpty()) {
         continue;
       }
@@ -47,9 +47,16 @@ record DirectoryStorage(DirectoryPool pool) implements PoolStorage {
       allocated.merge(name.snapshot(), size.get().allocatedBytes(), Long::sum);
       if (name.kind() == ImageFileName.Kind.IMAGE) {
         images.put(
-            new PoolImage(name.snapshot(), name.temporary(), size.get().bytes(), pool.path().resolve(entry).toString()),
-            // A wrong clock only disorders the images, which can raise their charges but hides no block.
-            name.temporary() ? Instant.MAX : Instant.ofEpochMilli(directory.resolve(entry).toFile().lastModified()));
+            new PoolImage(
+                name.snapshot(),
+                name.temporary(),
+                size.get().bytes(),
+                pool.path().resolve(entry).toString()),
+            // A wrong clock only disorders the images, which can raise their charges but hides no
+            // block.
+            name.temporary()
+                ? Instant.MAX
+                : Instant.ofEpochMilli(directory.resolve(entry).toFile().lastModified()));
       }
     }
     files.sort(Comparator.comparing(PoolFile::name));
@@ -61,10 +68,20 @@ record DirectoryStorage(DirectoryPool pool) implements PoolStorage {
         directory.supportsReflinks(),
         files,
         images.entrySet().stream()
-            .sorted(Map.Entry.<PoolImage, Instant>comparingByValue().thenComparing(image -> image.getKey().path()))
+            .sorted(
+                Map.Entry.<PoolImage, Instant>comparingByValue()
+                    .thenComparing(image -> image.getKey().path()))
             .map(Map.Entry::getKey)
             .map(image -> new PoolContents.Image(image, allocated.getOrDefault(image.id(), 0L)))
             .toList());
+  }
+
+  @Override
+  public void reclaim(boolean surplus) throws PoolException {
+    try (OpenDirectory directory = pool.openDirectory()) {
+      var _ = pool.checkMarker(directory);
+      directory.reclaim(surplus);
+    }
   }
 
   @Override

@@ -1,9 +1,9 @@
 package io.mirrorctl.core.pool;
 
-import java.util.OptionalLong;
-
 import java.util.List;
 import java.util.Optional;
+import java.util.OptionalLong;
+import java.util.function.Function;
 
 /**
  * The state of an available pool at one moment.
@@ -35,8 +35,20 @@ public record PoolStatus(
 
   /** Returns this status without the costs of snapshots, which earlier releases cannot read. */
   public PoolStatus withoutCosts() {
-    return new PoolStatus(sectorBytes, disks, space,
-        files.stream().map(file -> file.withSnapshotBytes(OptionalLong.empty())).toList(),
+    return withCosts(_ -> OptionalLong.empty());
+  }
+
+  /** Completes the status from an earlier release, which charges a snapshot its full size. */
+  public PoolStatus withFullCosts() {
+    return withCosts(file -> OptionalLong.of(file.sizeBytes()));
+  }
+
+  private PoolStatus withCosts(Function<PoolFile, OptionalLong> nextSnapshot) {
+    return new PoolStatus(
+        sectorBytes,
+        disks,
+        space,
+        files.stream().map(file -> file.withSnapshotBytes(nextSnapshot.apply(file))).toList(),
         reflinks,
         images.stream().map(image -> image.withAddedBytes(OptionalLong.empty())).toList());
   }

@@ -1,7 +1,7 @@
 package io.mirrorctl.core.pool;
 
-import java.util.List;
 import io.mirrorctl.core.block.MappedExtent;
+import java.util.List;
 
 /** The file system of a pool, as a {@link SpaceLedger} examines it. Any thread may use it. */
 public interface PoolStorage {
@@ -9,6 +9,13 @@ public interface PoolStorage {
   String name();
 
   PoolContents contents() throws PoolException;
+
+  /**
+   * Waits until removed files have been freed, if the file system does that in the background.
+   *
+   * @param surplus whether to also release the storage of members that no extent map shows
+   */
+  default void reclaim(boolean surplus) throws PoolException {}
 
   /**
    * Returns the next extents of a file that end after an offset, or an empty list if there is none.

@@ -1,19 +1,20 @@
 package io.mirrorctl.core.pool;
 
-import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.Await;
-import java.util.function.Predicate;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.pool.PoolException.Reason;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.time.Duration;
+import java.util.Comparator;
+import java.util.List;
+import java.util.Map;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
-import java.util.Comparator;
-import java.util.concurrent.atomic.AtomicReference;
-import java.io.IOException;
-import java.util.List;
-import java.time.Duration;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.atomic.AtomicLong;
-
-import io.mirrorctl.core.pool.PoolException.Reason;
-import java.lang.System.Logger.Level;
+import java.util.concurrent.atomic.AtomicReference;
+import java.util.function.Predicate;
 
 /**
  * Decides what fits in one pool; see docs/protocols/space.md. It applies the limits of {@link
@@ -26,8 +27,13 @@ import java.lang.System.Logger.Level;
 public final class SpaceLedger {
   private static final System.Logger LOG = System.getLogger(SpaceLedger.class.getName());
 
-  private static final Duration STATUS_WAIT = Duration.ofMillis(200);
-  private static final Duration ADMISSION_WAIT = Duration.ofSeconds(1);
+  /** How long a request waits for a measurement. It holds locks that other requests need. */
+  private static final Duration WAIT = Duration.ofMillis(200);
+
+  /** The time within which a node repeats a request that has waited in vain. */
+  private static final Duration REPEAT_TIME = Duration.ofSeconds(3);
+
+  private static final Duration PAUSE_AFTER_FAILURE = Duration.ofMinutes(1);
 
   /** With this pause between measurements, they take about 1% of the time. */
   private static final int EXTENTS_PER_MILLI_OF_PAUSE = 10;
@@ -47,11 +53,17 @@ public final class SpaceLedger {
    * @param foreignBytes the storage of other files when it ended
    */
   private record Measurement(
-      Sharing sharing, Optional<PoolContents> contents, long foreignBytes, long startMillis, long endMillis) {}
+      Sharing sharing,
+      Optional<PoolContents> contents,
+      long foreignBytes,
+      long startMillis,
+      long endMillis) {}
 
   private final AtomicLong mappedExtents = new AtomicLong();
   private final AtomicReference<CompletableFuture<Boolean>> measuring =
       new AtomicReference<>(CompletableFuture.completedFuture(true));
+  private final Map<SnapshotId, Sharing.Link> links = new ConcurrentHashMap<>();
+  private volatile long retryMillis = Long.MIN_VALUE;
   private volatile Measurement latest = new Measurement(Sharing.UNKNOWN, Optional.empty(), 0, 0, 0);
 
   /** The latest temporary image that has been complete, and the latest that has been admitted. */
@@ -66,13 +78,14 @@ public final class SpaceLedger {
    * Returns the status of the pool, after waiting briefly for a measurement that is due. What has
    * not been measured yet costs nothing here, so that it causes neither a refusal nor an alert.
    */
-  public PoolStatus status(PoolStorage storage, int sectorBytes, List<String> disks, Env env) throws PoolException {
+  public PoolStatus status(PoolStorage storage, int sectorBytes, List<String> disks, Env env)
+      throws PoolException {
     PoolContents contents = storage.contents();
     if (contents.reflinks() && measuring.get().isDone() && isDue(contents, env)) {
       try {
-        boolean _ = measure(storage, STATUS_WAIT, env);
-      } catch (PoolException e) {
-        LOG.log(Level.DEBUG, "cannot measure the space; will retry: {0}", e.getMessage());
+        boolean _ = measure(storage, env);
+      } catch (PoolException _) {
+        // The failure has been logged, and the listing is valid without a measurement.
       }
     }
     Measurement known = latest;
@@ -82,9 +95,13 @@ public final class SpaceLedger {
         sectorBytes,
         disks,
         contents.space(
-            foreign == 0 ? contents.allocatedBytes() : Math.min(contents.allocatedBytes(), contents.usedBytes() - foreign),
+            foreign == 0
+                ? contents.allocatedBytes()
+                : Math.min(contents.allocatedBytes(), contents.usedBytes() - foreign),
             sharing.charges(contents.stableImages(admitted))),
-        contents.files().stream().map(file -> file.withSnapshotBytes(sharing.nextCharge(file))).toList(),
+        contents.files().stream()
+            .map(file -> file.withSnapshotBytes(sharing.nextCharge(file)))
+            .toList(),
         contents.reflinks(),
         contents.images().stream()
             .map(image -> image.listed().withAddedBytes(sharing.charge(image)))
@@ -98,7 +115,9 @@ public final class SpaceLedger {
     if (known.contents().equals(Optional.of(contents))) {
       pause = MIN_IDLE_PAUSE.toMillis() + IDLE_PAUSE_FACTOR * pause;
     }
-    return !isSweeping(contents) && (!covers(known.sharing(), contents) || env.millis() - known.endMillis() >= pause);
+    return env.millis() >= retryMillis
+        && !isSweeping(contents)
+        && (!covers(known.sharing(), contents) || env.millis() - known.endMillis() >= pause);
   }
 
   private boolean isSweeping(PoolContents contents) {
@@ -120,16 +139,18 @@ public final class SpaceLedger {
       return; // It fits even if every block of every member is shared.
     }
     PoolSpace space =
-        contents.reflinks()
-            ? measuredSpace(storage, measured -> measured.canPromise(bytes), env)
-            : contents.space(contents.allocatedBytes(), contents.imageBytes());
+        contents.space(contents.allocatedBytes(), contents.reflinks() ? 0 : contents.imageBytes());
+    if (contents.reflinks() && space.canPromise(bytes)) {
+      space = measuredSpace(storage, measured -> measured.canPromise(bytes), env);
+    }
     checkNotFull(storage, space);
     if (!space.canPromise(bytes)) {
       throw new PoolException(
           Reason.NO_SPACE,
-          ("pool %s cannot promise %d MiB more, but only %d MiB; choose a smaller size,"
+          ("pool %s cannot promise %d MiB more, but at most %d MiB; choose a smaller size,"
                   + " delete snapshots or volumes, or raise the limit with mirrorctl setup --overcommit N")
-              .formatted(storage.name(), Math.ceilDiv(bytes, 1 << 20), space.unpromisedBytes() >> 20));
+              .formatted(
+                  storage.name(), Math.ceilDiv(bytes, 1 << 20), space.unpromisedBytes() >> 20));
     }
   }
 
@@ -152,7 +173,8 @@ public final class SpaceLedger {
    * Implements {@link PoolImages#progress}. It withholds the digest of a complete image until the
    * image has been admitted, and abandons an image that does not fit.
    */
-  public ImageProgress admitImage(PoolStorage storage, ImageSlot slot, SnapshotId id, Env env) throws PoolException {
+  public ImageProgress admitImage(PoolStorage storage, ImageSlot slot, SnapshotId id, Env env)
+      throws PoolException {
     ImageProgress progress = slot.progress(id);
     if (!progress.isComplete() || admitted.equals(Optional.of(id))) {
       return progress;
@@ -172,67 +194,97 @@ public final class SpaceLedger {
       }
       // Nodes give up on an image whose progress does not change.
       long work = mappedExtents.get();
-      return new ImageProgress(progress.doneBytes() + work, progress.totalBytes() + work, Optional.empty());
+      return new ImageProgress(
+          progress.doneBytes() + work, progress.totalBytes() + work, Optional.empty());
     }
   }
 
   /** Returns a safe bound of the space that either suffices, or is exact enough for a refusal. */
-  private PoolSpace measuredSpace(PoolStorage storage, Predicate<PoolSpace> suffices, Env env) throws PoolException {
+  private PoolSpace measuredSpace(PoolStorage storage, Predicate<PoolSpace> suffices, Env env)
+      throws PoolException {
     Measurement known = latest;
     // A long measurement can end between two requests that wait for it.
     long duration = known.endMillis() - known.startMillis();
-    boolean isRecent = duration >= ADMISSION_WAIT.toMillis() / 2
-        && env.millis() - known.endMillis() <= duration + ADMISSION_WAIT.toMillis()
-        && isSettled(known, storage.contents());
-    boolean isCurrent = isRecent || measure(storage, ADMISSION_WAIT, env);
+    boolean isRecent =
+        duration >= WAIT.toMillis() / 2
+            && env.millis() - known.endMillis() <= duration + REPEAT_TIME.toMillis()
+            && isSettled(known, storage.contents());
+    boolean isCurrent = isRecent || measure(storage, env);
 
     known = latest;
     PoolContents contents = storage.contents();
     PoolSpace space = known.sharing().space(contents);
-    if (suffices.test(space) ? covers(known.sharing(), contents) : (space.isFull() || (isCurrent && isSettled(known, contents)))) {
+    if (suffices.test(space)
+        ? known.sharing().knows(contents.stableImages(complete))
+        : (space.isFull() || (isCurrent && isSettled(known, contents)))) {
       return space;
     }
     throw new PoolException(
-        Reason.MEASURING, "pool %s is still measuring its space; try again".formatted(storage.name()));
+        Reason.MEASURING,
+        "pool %s is still measuring its space; try again".formatted(storage.name()));
   }
 
-  /** XFS frees a removed file in the background, so a refusal waits while the used space falls. */
+  /**
+   * Only root can wait until XFS has freed a removed file, so a refusal waits while the used space
+   * falls.
+   */
   private boolean isSettled(Measurement known, PoolContents now) {
     return covers(known.sharing(), now)
-        && known.contents().filter(then -> then.usedBytes() - now.usedBytes() <= now.capacityBytes() * SETTLED_SHARE).isPresent();
+        && known
+            .contents()
+            .filter(
+                then -> then.usedBytes() - now.usedBytes() <= now.capacityBytes() * SETTLED_SHARE)
+            .isPresent();
   }
 
   /** Starts a measurement unless one is running, and returns whether it has succeeded in time. */
-  private boolean measure(PoolStorage storage, Duration limit, Env env) throws PoolException {
+  private boolean measure(PoolStorage storage, Env env) throws PoolException {
+    long now = env.millis();
     var start = new CompletableFuture<Boolean>();
-    CompletableFuture<Boolean> own = start.thenCompose(_ -> Await.start(env::ioWhenPossible, () -> measureNow(storage, env)));
-    CompletableFuture<Boolean> running = measuring.updateAndGet(other -> other.isDone() ? own : other);
+    CompletableFuture<Boolean> own =
+        start.thenCompose(
+            _ -> Await.start(env::ioWhenPossible, () -> measureNow(storage, now, env)));
+    CompletableFuture<Boolean> running =
+        measuring.updateAndGet(other -> other.isDone() ? own : other);
     if (running.equals(own)) {
       start.complete(true);
     }
     try {
-      return Await.completesWithin(running, limit) && Await.join(running);
+      return Await.completesWithin(running, WAIT) && Await.join(running);
     } catch (InterruptedException _) {
       Thread.currentThread().interrupt();
       return false;
     } catch (IOException e) {
-      throw e instanceof PoolException failure ? failure : new PoolException(Reason.FAILED, e.toString(), e);
+      throw e instanceof PoolException failure
+          ? failure
+          : new PoolException(Reason.FAILED, e.toString(), e);
     }
   }
 
   /** Returns false if a file was renamed or removed in the meantime. */
-  private boolean measureNow(PoolStorage storage, Env env) throws PoolException {
-    long start = env.millis();
+  private boolean measureNow(PoolStorage storage, long start, Env env) throws PoolException {
+    storage.reclaim(false);
     Measurement known = latest;
     PoolContents before = storage.contents();
     Sharing sharing;
     try {
-      sharing = known.sharing().remeasure(storage, before.files(), before.stableImages(complete), mappedExtents);
+      sharing =
+          known
+              .sharing()
+              .remeasure(
+                  storage, before.files(), before.stableImages(complete), links, mappedExtents);
     } catch (PoolException e) {
       if (e.reason() == Reason.NO_SUCH_FILE) {
         return false;
       }
+      if (e.reason() != Reason.UNAVAILABLE) {
+        retryMillis = env.millis() + PAUSE_AFTER_FAILURE.toMillis();
+        LOG.log(Level.WARNING, "cannot measure the space of snapshots: {0}", e.getMessage());
+      }
       throw e;
+    }
+    if (before.files().stream().anyMatch(sharing::hasSurplus)) {
+      storage.reclaim(true);
     }
     PoolContents after = storage.contents();
     // The blocks of files that were not measured would look foreign.

@@ -1,24 +1,21 @@
 package io.mirrorctl.core.pool;
 
-import java.util.DoubleSummaryStatistics;
-import java.util.List;
-import io.mirrorctl.core.block.WriteOption;
-import java.util.ArrayList;
-import java.util.Locale;
-import java.util.OptionalDouble;
-import java.util.UUID;
-import java.util.Random;
-import java.nio.file.Files;
-import java.nio.ByteBuffer;
-import java.util.concurrent.FutureTask;
-import java.util.concurrent.atomic.AtomicBoolean;
-import java.io.IOException;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceAccess;
+import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.Env;
+import java.io.IOException;
+import java.nio.ByteBuffer;
 import java.nio.file.Path;
 import java.time.Duration;
-import java.util.Optional;
+import java.util.ArrayList;
+import java.util.DoubleSummaryStatistics;
+import java.util.List;
+import java.util.Locale;
+import java.util.Random;
+import java.util.UUID;
+import java.util.concurrent.FutureTask;
+import java.util.concurrent.atomic.AtomicBoolean;
 
 /** Prints one row of the table of {@code it-tests/src/bench/accounting}. */
 public final class AccountingBenchmark {
@@ -32,7 +29,7 @@ public final class AccountingBenchmark {
   public static void main(String[] args) throws Exception {
     Path directory = Path.of(args[0]);
     long extents = Long.parseLong(args[1]);
-    Pool pool = newPool(directory);
+    Pool pool = RestartedPool.in(directory);
     pool.create(MEMBER, MemberFileSize.sparse(2 * extents * BLOCK));
     try (BlockDevice member = pool.open(MEMBER, new DeviceAccess.Exclusive())) {
       for (long extent = 0; extent < extents; extent++) {
@@ -40,7 +37,10 @@ public final class AccountingBenchmark {
       }
       List<String> peer = new ArrayList<>(List.of("filefrag", member.name()));
       for (int image = 0; image < 2; image++) {
-        peer.add(directory.resolve(new SnapshotId("v", "s", new UUID(2, image)).imageFileName()).toString());
+        peer.add(
+            directory
+                .resolve(new SnapshotId("v", "s", new UUID(2, image)).imageFileName())
+                .toString());
         run(List.of("cp", "--reflink", member.name(), peer.getLast()));
       }
       member.flush();
@@ -48,7 +48,8 @@ public final class AccountingBenchmark {
     }
   }
 
-  private static void measure(Path directory, BlockDevice member, long extents, List<String> peer) throws Exception {
+  private static void measure(Path directory, BlockDevice member, long extents, List<String> peer)
+      throws Exception {
     var random = new Random(1);
     var status = new DoubleSummaryStatistics();
     var writes = new DoubleSummaryStatistics();
@@ -56,7 +57,7 @@ public final class AccountingBenchmark {
     double other = 0;
     for (int round = 0; round < ROUNDS; round++) {
       other += seconds(() -> run(peer));
-      Pool pool = newPool(directory);
+      Pool pool = RestartedPool.in(directory);
       var accounting = new FutureTask<Double>(() -> seconds(() -> awaitCharges(pool, status)));
       Env.system().io().execute(accounting);
       while (!accounting.isDone()) {
@@ -65,23 +66,24 @@ public final class AccountingBenchmark {
       }
       own += accounting.get();
     }
-    System.out.printf(Locale.ROOT, "| %,d | %.2f | %.2f | %.2f | %.3f | %.3f |%n",
-        extents, own / ROUNDS, other / ROUNDS, own / other, status.getMax(), writes.getMax());
+    System.out.printf(
+        Locale.ROOT,
+        "| %,d | %.2f | %.2f | %.2f | %.3f | %.3f |%n",
+        extents,
+        own / ROUNDS,
+        other / ROUNDS,
+        own / other,
+        status.getMax(),
+        writes.getMax());
   }
 
   private static void awaitCharges(Pool pool, DoubleSummaryStatistics times) throws Exception {
     var isKnown = new AtomicBoolean();
     while (!isKnown.get()) {
       Env.system().sleep(Duration.ofMillis(10));
-      times.accept(seconds(() -> isKnown.set(pool.status().images().getLast().addedBytes().isPresent())));
+      times.accept(
+          seconds(() -> isKnown.set(pool.status().images().getLast().addedBytes().isPresent())));
     }
-  }
-
-  /** Gives the directory a new UUID, so that nothing has been measured in it. */
-  private static Pool newPool(Path directory) throws IOException {
-    Files.deleteIfExists(directory.resolve(PoolMarker.FILE_NAME));
-    var marker = PoolMarker.adopt(directory, Optional.empty(), OptionalDouble.empty(), Env.system());
-    return DirectoryPool.standalone(directory, marker.uuid(), Env.system());
   }
 
   private static void write(BlockDevice member, long extent) throws IOException {
@@ -89,7 +91,12 @@ public final class AccountingBenchmark {
   }
 
   private static void run(List<String> command) throws IOException, InterruptedException {
-    if (new ProcessBuilder(command).inheritIO().redirectOutput(ProcessBuilder.Redirect.DISCARD).start().waitFor() != 0) {
+    if (new ProcessBuilder(command)
+            .inheritIO()
+            .redirectOutput(ProcessBuilder.Redirect.DISCARD)
+            .start()
+            .waitFor()
+        != 0) {
       throw new IOException(command + " has failed");
     }
   }

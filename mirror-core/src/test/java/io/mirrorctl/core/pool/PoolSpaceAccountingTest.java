@@ -1,38 +1,37 @@
 package io.mirrorctl.core.pool;
 
-import java.util.List;
-import io.mirrorctl.core.block.WriteOption;
-import java.util.ArrayList;
-import java.util.OptionalDouble;
-import java.util.UUID;
-import java.util.stream.IntStream;
-import io.mirrorctl.core.block.FileDevice;
-import com.google.common.io.Closer;
-import java.util.Random;
-import java.nio.file.Files;
-import org.junit.jupiter.api.Test;
-import org.junit.jupiter.api.Tag;
-import org.junit.jupiter.api.BeforeEach;
-import java.io.IOException;
-import io.mirrorctl.core.block.HostCommands;
-import org.junit.jupiter.api.io.TempDir;
-import io.mirrorctl.core.block.BlockDevice;
-import io.mirrorctl.core.block.DeviceAccess;
-import io.mirrorctl.core.env.Env;
-import org.junit.jupiter.api.extension.ExtendWith;
-import io.mirrorctl.core.SuppressLogging;
-import org.junit.jupiter.api.AfterEach;
-import java.nio.file.Path;
-import java.util.Collections;
-import java.util.Optional;
-
 import static io.mirrorctl.core.pool.ImageRig.MEMBER;
 import static io.mirrorctl.core.pool.ImageRig.MIB;
 import static io.mirrorctl.core.pool.ImageRig.await;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.within;
 
+import com.google.common.io.Closer;
+import io.mirrorctl.core.SuppressLogging;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.DeviceAccess;
+import io.mirrorctl.core.block.FileDevice;
+import io.mirrorctl.core.block.HostCommands;
+import io.mirrorctl.core.block.OpenDirectory;
+import io.mirrorctl.core.block.WriteOption;
+import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.pool.PoolException.Reason;
+import java.io.IOException;
+import java.nio.file.Path;
+import java.util.ArrayList;
+import java.util.Collections;
+import java.util.List;
+import java.util.Optional;
+import java.util.OptionalDouble;
+import java.util.Random;
+import java.util.UUID;
+import java.util.stream.IntStream;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Tag;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.extension.ExtendWith;
+import org.junit.jupiter.api.io.TempDir;
 
 /** Tests what a pool admits against what a real XFS allocates. */
 @ExtendWith(SuppressLogging.class)
@@ -54,11 +53,8 @@ class PoolSpaceAccountingTest {
   void mount() throws IOException {
     disk = resources.register(MountedImage.create(root, "xfs", 512));
     resources.register(ImageRig.idleness(disk.directory()));
-    adopt();
-  }
-
-  private void adopt() throws IOException {
-    var marker = PoolMarker.adopt(disk.directory(), Optional.empty(), OptionalDouble.empty(), Env.system());
+    var marker =
+        PoolMarker.adopt(disk.directory(), Optional.empty(), OptionalDouble.empty(), Env.system());
     pool = DirectoryPool.standalone(disk.directory(), marker.uuid(), Env.system());
   }
 
@@ -123,7 +119,8 @@ class PoolSpaceAccountingTest {
   }
 
   private BlockDevice cloneOf(SnapshotId id) throws IOException {
-    assertThat(fits(() -> pool.create(CLONE.asTemporary(), MemberFileSize.sparse(MIB + SMALL)))).isTrue();
+    assertThat(fits(() -> pool.create(CLONE.asTemporary(), MemberFileSize.sparse(MIB + SMALL))))
+        .isTrue();
     for (long at = 0; at < SMALL; ) {
       at = pool.images().cloneInto(id, CLONE.asTemporary(), MIB, at);
     }
@@ -132,11 +129,18 @@ class PoolSpaceAccountingTest {
   }
 
   private void allocateForeign(long bytes) throws IOException {
-    HostCommands.run("fallocate", "-l", Long.toString(bytes), disk.directory().resolve("foreign").toString());
+    HostCommands.run(
+        "fallocate", "-l", Long.toString(bytes), disk.directory().resolve("foreign").toString());
   }
 
   private void awaitAdded(Long... mebibytes) {
-    var _ = await(() -> pool.status().images().stream().map(image -> image.addedBytes().orElse(-MIB) / MIB).toList(), List.of(mebibytes)::equals);
+    var _ =
+        await(
+            () ->
+                pool.status().images().stream()
+                    .map(image -> image.addedBytes().orElse(-MIB) / MIB)
+                    .toList(),
+            List.of(mebibytes)::equals);
   }
 
   @Test
@@ -161,7 +165,9 @@ class PoolSpaceAccountingTest {
     scatter(small, SMALL, SMALL);
     scatter(clone, SMALL, SMALL);
     PoolSpace space = pool.status().space();
-    assertThat((double) space.usedBytes() / space.capacityBytes()).as("the used share").isBetween(0.85, 0.95);
+    assertThat((double) space.usedBytes() / space.capacityBytes())
+        .as("the used share")
+        .isBetween(0.85, 0.95);
   }
 
   @Test
@@ -172,15 +178,16 @@ class PoolSpaceAccountingTest {
     SnapshotId second = snapshot(MEMBER, 128 * MIB).orElseThrow();
     member.discard(8 * MIB, MIB, WriteOption.NONE);
     ImageRig.write(member, 100 * MIB, new byte[3 * MIB]);
-    var _ = await(() -> pool.list().getFirst().snapshotBytes().orElse(0) / MIB, next -> next == 3 || next == 4);
+    var _ =
+        await(
+            () -> pool.list().getFirst().snapshotBytes().orElse(0) / MIB,
+            next -> next == 3 || next == 4);
     assertThat(snapshot(MEMBER, 128 * MIB)).isPresent();
     awaitAdded(8L, 2L, 3L);
 
     pool.images().remove(second);
     awaitAdded(8L, 5L);
-    // A pool with a new UUID has a new ledger.
-    Files.delete(disk.directory().resolve(PoolMarker.FILE_NAME));
-    adopt();
+    pool = RestartedPool.in(disk.directory());
     awaitAdded(8L, 5L);
     pool.images().remove(first);
     awaitAdded(10L);
@@ -193,7 +200,10 @@ class PoolSpaceAccountingTest {
     SnapshotId id = snapshot(MEMBER, SMALL).orElseThrow();
     var _ = cloneOf(id);
     allocateForeign(16 * MIB);
-    PoolSpace space = await(() -> pool.status().space(), now -> Math.abs(now.foreignBytes() - before - 16 * MIB) < MIB);
+    PoolSpace space =
+        await(
+            () -> pool.status().space(),
+            now -> Math.abs(now.foreignBytes() - before - 16 * MIB) < MIB);
     var other = new MemberFileName("other", new UUID(8, 8), 1, false);
     var tooLarge = MemberFileSize.sparse(space.unpromisedBytes() / MIB * MIB + SMALL - 2 * MIB);
     assertThat(fits(() -> pool.create(other, tooLarge))).isFalse();
@@ -208,16 +218,27 @@ class PoolSpaceAccountingTest {
   @Test
   void aMemberKeepsNoSurplusOfWritesToSharedBlocks() throws IOException {
     create(MEMBER, SMALL, SMALL).close();
-    long allocated = pool.list().getFirst().allocatedBytes();
+    long allocated = allocatedBytes();
     String path = pool.location(MEMBER);
     HostCommands.run("cp", "--reflink", path, disk.directory().resolve("copy").toString());
     HostCommands.run("xfs_io", "-c", "cowextsize 0", path);
-    try (BlockDevice earlierRelease = FileDevice.open(Path.of(path), new DeviceAccess.Exclusive())) {
+    try (BlockDevice earlierRelease =
+        FileDevice.open(Path.of(path), new DeviceAccess.Exclusive())) {
       scatter(earlierRelease, SMALL, SMALL / 16);
-      assertThat(pool.list().getFirst().allocatedBytes()).isGreaterThan(allocated + SMALL / 2);
+      assertThat(allocatedBytes()).isGreaterThan(allocated + SMALL / 2);
     }
 
-    scatter(open(MEMBER), SMALL, SMALL / 16);
-    assertThat(pool.list().getFirst().allocatedBytes()).isCloseTo(allocated, within(SMALL / 16L));
+    BlockDevice member = open(MEMBER);
+    var _ =
+        await(() -> pool.list().getFirst().allocatedBytes(), now -> now < allocated + SMALL / 16);
+    scatter(member, SMALL, SMALL / 16);
+    assertThat(allocatedBytes()).isCloseTo(allocated, within(SMALL / 16L));
+  }
+
+  /** Unlike a listing of the pool, this releases nothing. */
+  private long allocatedBytes() throws IOException {
+    try (OpenDirectory directory = OpenDirectory.open(disk.directory())) {
+      return directory.sizeOf(MEMBER.toString()).orElseThrow().allocatedBytes();
+    }
   }
 }

@@ -1,27 +1,28 @@
 package io.mirrorctl.core.pool;
 
+import static org.assertj.core.api.Assertions.assertThat;
+
+import io.mirrorctl.core.block.MappedExtent;
+import java.util.ArrayList;
+import java.util.HashMap;
+import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
-import java.util.ArrayList;
 import java.util.NavigableMap;
-import java.util.UUID;
-import java.util.HashMap;
 import java.util.Random;
+import java.util.Set;
+import java.util.TreeMap;
+import java.util.UUID;
 import java.util.concurrent.atomic.AtomicLong;
 import org.junit.jupiter.api.Test;
-import java.util.TreeMap;
-import io.mirrorctl.core.block.MappedExtent;
-import java.util.Set;
-import java.util.HashSet;
-
-import static org.assertj.core.api.Assertions.assertThat;
 
 /** Compares the measurement of random extent maps with a count of their single blocks. */
 class SharingTest {
   private static final int BLOCKS = 40;
 
   /** Files whose blocks have one byte. Each maps its offsets to addresses. */
-  private record Storage(Map<String, NavigableMap<Long, Long>> files, Random random) implements PoolStorage {
+  private record Storage(Map<String, NavigableMap<Long, Long>> files, Random random)
+      implements PoolStorage {
     @Override
     public String name() {
       return "pool";
@@ -36,15 +37,23 @@ class SharingTest {
     @Override
     public List<MappedExtent> map(String file, long offset) {
       List<MappedExtent> extents = new ArrayList<>();
-      files.get(file).tailMap(offset).forEach((at, address) -> {
-        long users = files.values().stream().filter(other -> address.equals(other.get(at))).count();
-        var next = new MappedExtent(at, address, 1, users > 1 ? MappedExtent.SHARED : 0);
-        if (!extents.isEmpty() && extents.getLast().end() == at && extents.getLast().coincidesWith(next) && random.nextInt(4) > 0) {
-          MappedExtent last = extents.removeLast();
-          next = new MappedExtent(last.offset(), last.address(), last.length() + 1, last.flags());
-        }
-        extents.add(next);
-      });
+      files
+          .get(file)
+          .tailMap(offset)
+          .forEach((at, address) -> {
+            long users =
+                files.values().stream().filter(other -> address.equals(other.get(at))).count();
+            var next = new MappedExtent(at, address, 1, users > 1 ? MappedExtent.SHARED : 0);
+            if (!extents.isEmpty()
+                && extents.getLast().end() == at
+                && extents.getLast().coincidesWith(next)
+                && random.nextInt(4) > 0) {
+              MappedExtent last = extents.removeLast();
+              next =
+                  new MappedExtent(last.offset(), last.address(), last.length() + 1, last.flags());
+            }
+            extents.add(next);
+          });
       return extents.stream().limit(1 + random.nextInt(5)).toList();
     }
   }
@@ -63,20 +72,30 @@ class SharingTest {
         change(blocks, version, random);
         used.addAll(blocks.values());
         if (round % 2 == 0 && random.nextBoolean()) {
-          var listed = new PoolImage(new SnapshotId("v", "s", new UUID(0, version)), false, BLOCKS, "");
+          var listed =
+              new PoolImage(new SnapshotId("v", "s", new UUID(0, version)), false, BLOCKS, "");
           images.add(new PoolContents.Image(listed, blocks.size()));
           storage.files().put(images.getLast().fileName(), new TreeMap<>(blocks));
           retained.addAll(blocks.values());
         } else {
-          members.add(new PoolFile(new MemberFileName("v", new UUID(0, 0), version, false), BLOCKS, blocks.size()));
+          members.add(
+              new PoolFile(
+                  new MemberFileName("v", new UUID(0, 0), version, false), BLOCKS, blocks.size()));
           storage.files().put(members.getLast().name().toString(), new TreeMap<>(blocks));
         }
       }
 
-      Sharing sharing = Sharing.UNKNOWN.remeasure(storage, members, images, new AtomicLong());
+      Sharing sharing =
+          Sharing.UNKNOWN.remeasure(storage, members, images, new HashMap<>(), new AtomicLong());
+      if (random.nextBoolean()) {
+        sharing = sharing.remeasure(storage, members, images, new HashMap<>(), new AtomicLong());
+      }
 
       assertThat(sharing.charges(images)).isEqualTo(retained.size());
-      long own = sharing.space(new PoolContents(1000, used.size(), 1, true, members, images)).memberBytes();
+      long own =
+          sharing
+              .space(new PoolContents(1000, used.size(), 1, true, members, images))
+              .memberBytes();
       long least = images.isEmpty() || members.size() < 2 ? used.size() : retained.size();
       assertThat(own).isBetween(least, (long) used.size());
     }

@@ -42,7 +42,7 @@ final class PoolInventory {
   private static final Duration CALL_TIMEOUT = Duration.ofSeconds(60);
 
   private static final Duration MEASURING_TIMEOUT = Duration.ofMinutes(10);
-  private static final Duration MEASURING_POLL_INTERVAL = Duration.ofMillis(200);
+  private static final Duration MEASURING_POLL_INTERVAL = Duration.ofMillis(500);
 
   /** An operation on one pool. */
   @FunctionalInterface
@@ -281,7 +281,8 @@ final class PoolInventory {
   }
 
   /**
-   * Fences the departed nodes at a pool, and then runs an operation on it. The operation is repeated while the pool measures its space.
+   * Fences the departed nodes at a pool, and then runs an operation on it. The operation is
+   * repeated while the pool measures its space.
    */
   <T> T call(UUID uuid, Call<T> call) throws IOException {
     long deadline = env.millis() + MEASURING_TIMEOUT.toMillis();

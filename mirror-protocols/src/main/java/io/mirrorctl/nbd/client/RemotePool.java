@@ -61,26 +61,36 @@ public record RemotePool(
   }
 
   private PoolStatus status(Exchange exchange) throws PoolException {
-    PoolReply reply;
     try {
-      reply = exchange.call(new PoolRequest.Status(true));
+      return require(exchange.call(new PoolRequest.Status(true)), PoolReply.Status.class).status();
     } catch (PoolException e) {
       if (e.reason() != Reason.INVALID) {
         throw e;
       }
-      reply = exchange.call(new PoolRequest.Status(false));
+      return require(exchange.call(new PoolRequest.Status(false)), PoolReply.Status.class)
+          .status()
+          .withFullCosts();
     }
-    return require(reply, PoolReply.Status.class).status();
   }
 
   @Override
   public void create(MemberFileName file, MemberFileSize size) throws PoolException {
-    var _ = call(new PoolRequest.Create(file, size));
+    promise(new PoolRequest.Create(file, size));
   }
 
   @Override
   public void extend(MemberFileName file, MemberFileSize size) throws PoolException {
-    var _ = call(new PoolRequest.Extend(file, size));
+    promise(new PoolRequest.Extend(file, size));
+  }
+
+  private void promise(PoolRequest.Operation operation) throws PoolException {
+    try {
+      var _ = call(operation);
+    } catch (PoolException e) {
+      throw e.reason() == Reason.IN_USE
+          ? new PoolException(Reason.MEASURING, String.valueOf(e.getMessage()), e)
+          : e;
+    }
   }
 
   @Override
