@@ -13,12 +13,14 @@ import io.mirrorctl.core.pool.PoolException;
 import io.mirrorctl.core.pool.PoolImage;
 import io.mirrorctl.core.pool.PreservingDevice;
 import io.mirrorctl.core.pool.SnapshotId;
+import io.mirrorctl.core.pool.SpaceLedger;
 import java.io.IOException;
 import java.io.InterruptedIOException;
 import java.time.Duration;
 import java.time.Instant;
-import java.util.ArrayList;
+import java.util.LinkedHashMap;
 import java.util.List;
+import java.util.Map;
 import java.util.Optional;
 import org.jspecify.annotations.Nullable;
 
@@ -44,6 +46,7 @@ final class SimulatedImages {
   private final SimulatedVolumes world;
   private final SimulatedPool pool;
   private ImageSlot slot = new ImageSlot();
+  private SpaceLedger ledger = new SpaceLedger();
   private Optional<Temporary> temporary = Optional.empty();
   private Duration cloneTime = Duration.ofMillis(3);
   private @Nullable Env server;
@@ -105,12 +108,28 @@ final class SimulatedImages {
     });
     temporary = Optional.empty();
     slot = new ImageSlot();
+    ledger = new SpaceLedger();
+  }
+
+  SpaceLedger ledger() {
+    return ledger;
+  }
+
+  /** Returns an environment in which a measurement takes no time, so that admissions are atomic. */
+  Env ledgerEnv() {
+    Env env = server();
+    return new Env(env.ticker(), env.wallClock(), env.random(), Runnable::run, env.timer());
   }
 
   List<PoolImage> list() {
-    List<PoolImage> images = new ArrayList<>();
-    pool.disk().images().forEach((id, files) -> images.add(listed(id, false, files)));
-    temporary.ifPresent(one -> images.add(listed(one.id, true, one.files)));
+    return List.copyOf(files().keySet());
+  }
+
+  /** Returns the files of all images, the oldest first. */
+  Map<PoolImage, Files> files() {
+    Map<PoolImage, Files> images = new LinkedHashMap<>();
+    pool.disk().images().forEach((id, files) -> images.put(listed(id, false, files), files));
+    temporary.ifPresent(one -> images.put(listed(one.id, true, one.files), one.files));
     return images;
   }
 
@@ -146,7 +165,7 @@ final class SimulatedImages {
   }
 
   ImageProgress progress(SnapshotId id) throws PoolException {
-    return command(() -> slot.progress(id));
+    return command(() -> ledger.admitImage(pool.storage(), slot, id, ledgerEnv()));
   }
 
   void finish(SnapshotId id) throws PoolException {

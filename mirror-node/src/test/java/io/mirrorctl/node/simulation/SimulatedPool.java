@@ -2,17 +2,21 @@ package io.mirrorctl.node.simulation;
 
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceAccess;
+import io.mirrorctl.core.block.MappedExtent;
+import io.mirrorctl.core.pool.ImageFileName;
 import io.mirrorctl.core.pool.ImageProgress;
 import io.mirrorctl.core.pool.MemberFileName;
 import io.mirrorctl.core.pool.MemberFileSize;
 import io.mirrorctl.core.pool.Pool;
+import io.mirrorctl.core.pool.PoolContents;
 import io.mirrorctl.core.pool.PoolException;
 import io.mirrorctl.core.pool.PoolFile;
 import io.mirrorctl.core.pool.PoolImages;
-import io.mirrorctl.core.pool.PoolSpace;
 import io.mirrorctl.core.pool.PoolStatus;
+import io.mirrorctl.core.pool.PoolStorage;
 import io.mirrorctl.core.pool.RemovalTimer;
 import io.mirrorctl.core.pool.SnapshotId;
+import io.mirrorctl.core.pool.SpaceLedger;
 import io.mirrorctl.node.daemon.PoolConfig;
 import java.io.IOException;
 import java.time.Instant;
@@ -61,6 +65,7 @@ public final class SimulatedPool {
   private long foreignBytes;
   private double overcommit = 1;
   private boolean reflinks = true;
+  private boolean mapsFiles = true;
   private long lastAvailableNanos;
   private CompletableFuture<Void> responding = CompletableFuture.completedFuture(null);
 
@@ -154,7 +159,7 @@ public final class SimulatedPool {
   }
 
   long usedBytes() {
-    return space().usedBytes();
+    return full ? capacity : Math.min(capacity, space().usedBytes() + foreignBytes);
   }
 
   /** Makes every request wait until {@link #heal}. */
@@ -201,17 +206,57 @@ public final class SimulatedPool {
     return new Client(caller);
   }
 
-  private PoolSpace space() {
-    long used = disk.files().values().stream().mapToLong(SimulatedPoolFile::allocated).sum();
-    long promised = disk.files().values().stream().mapToLong(SimulatedPoolFile::size).sum();
-    promised +=
-        images.list().stream().mapToLong(one -> PoolImages.promisedBytes(one.sizeBytes())).sum();
-    return new PoolSpace(
-        capacity,
-        full ? capacity : Math.min(capacity, used + foreignBytes),
-        used,
-        promised,
-        overcommit);
+  /** Sets whether measurements finish. Otherwise, each ends as if a file had just been renamed. */
+  void setMapsFiles(boolean next) {
+    mapsFiles = next;
+  }
+
+  private SimulatedSpace space() {
+    Map<Object, SimulatedPoolFile> files = new LinkedHashMap<>(disk.files());
+    images
+        .files()
+        .forEach((image, parts) -> {
+          files.put(
+              new ImageFileName(image.id(), ImageFileName.Kind.IMAGE, image.temporary()),
+              parts.image());
+          files.put(ImageFileName.manifest(image.id()), parts.manifest());
+        });
+    return new SimulatedSpace(files);
+  }
+
+  PoolStorage storage() {
+    return new Storage();
+  }
+
+  private final class Storage implements PoolStorage {
+    @Override
+    public String name() {
+      return label();
+    }
+
+    @Override
+    public PoolContents contents() {
+      List<PoolFile> members = new ArrayList<>();
+      disk.files()
+          .forEach((file, content) ->
+              members.add(new PoolFile(file, content.size(), content.allocated())));
+      List<PoolContents.Image> all = new ArrayList<>();
+      images
+          .files()
+          .forEach((image, parts) ->
+              all.add(
+                  new PoolContents.Image(
+                      image, parts.image().allocated() + parts.manifest().allocated())));
+      return new PoolContents(capacity, usedBytes(), overcommit, reflinks, members, all);
+    }
+
+    @Override
+    public List<MappedExtent> map(String file, long offset) throws PoolException {
+      if (!mapsFiles) {
+        throw failure(PoolException.Reason.NO_SUCH_FILE);
+      }
+      return space().map(file, offset);
+    }
   }
 
   private PoolException failure(PoolException.Reason reason) {
@@ -264,8 +309,8 @@ public final class SimulatedPool {
     }
 
     private void promise(long bytes) throws PoolException {
-      if (bytes > 0 && !space().canPromise(bytes)) {
-        throw failure(PoolException.Reason.NO_SPACE);
+      if (bytes > 0) {
+        images.ledger().admitMember(storage(), bytes, images.ledgerEnv());
       }
     }
 
@@ -282,12 +327,8 @@ public final class SimulatedPool {
     @Override
     public PoolStatus status() throws PoolException {
       arrive();
-      List<PoolFile> files = new ArrayList<>();
-      disk.files()
-          .forEach((file, content) ->
-              files.add(new PoolFile(file, content.size(), content.allocated())));
-      var status =
-          new PoolStatus(sectorBytes, List.of(name), space(), files, reflinks, images.list());
+      PoolStatus status =
+          images.ledger().status(storage(), sectorBytes, List.of(name), images.ledgerEnv());
       caller.delay();
       return status;
     }
@@ -386,7 +427,7 @@ public final class SimulatedPool {
       change(
           "prepare",
           () -> {
-            promise(PoolImages.promisedBytes(sizeBytes));
+            SpaceLedger.checkNotFull(storage());
             images.prepare(id, existing(member), sizeBytes, sectorBytes);
           });
     }

@@ -11,8 +11,10 @@ import io.mirrorctl.core.env.Await;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.ArrayList;
+import java.util.Collection;
 import java.util.EnumSet;
 import java.util.List;
+import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
 import java.util.TreeMap;
@@ -23,6 +25,10 @@ final class SimulatedPoolFile {
   private static final int PAGE = 4096;
 
   private final TreeMap<Long, byte[]> pages = new TreeMap<>();
+
+  /** The pages that other files may have too, which are copied before a change. */
+  private final Map<Long, byte[]> cloned = new TreeMap<>();
+
   private final List<Handle> handles = new ArrayList<>();
   private long size;
   private boolean defective;
@@ -85,7 +91,11 @@ final class SimulatedPoolFile {
     for (int done = 0; done < data.length; ) {
       int inPage = (int) ((offset + done) % PAGE);
       int count = Math.min(data.length - done, PAGE - inPage);
-      byte[] page = pages.computeIfAbsent((offset + done) / PAGE, _ -> new byte[PAGE]);
+      long number = (offset + done) / PAGE;
+      if (cloned.remove(number) != null) {
+        pages.put(number, pages.get(number).clone());
+      }
+      byte[] page = pages.computeIfAbsent(number, _ -> new byte[PAGE]);
       System.arraycopy(data, done, page, inPage, count);
       done += count;
     }
@@ -103,12 +113,24 @@ final class SimulatedPoolFile {
     }
   }
 
-  /** Copies the allocated pages of a range of another file. */
+  /** Shares the allocated pages of a range of another file. */
   void cloneFrom(SimulatedPoolFile source, long from, long to, long length) {
     source
         .pages
         .subMap(from / PAGE, (from + length) / PAGE)
-        .forEach((number, page) -> pages.put(number + (to - from) / PAGE, page.clone()));
+        .forEach((number, page) -> {
+          pages.put(number + (to - from) / PAGE, page);
+          cloned.put(number + (to - from) / PAGE, page);
+          source.cloned.put(number, page);
+        });
+  }
+
+  Collection<byte[]> clonedPages() {
+    return cloned.values();
+  }
+
+  Map<Long, byte[]> pagesFrom(long offset) {
+    return pages.tailMap(offset / PAGE);
   }
 
   /** Returns the file as its own host sees it, without delays or faults. */

@@ -247,7 +247,7 @@ class SnapshotSimulationTest {
     pool(1).setReflinks(true);
     world.execute(node -> node.volumes().snapshots().create("v", "t", true));
     world.execute(node -> node.volumes().snapshots().delete("v", "s", true));
-    pool(1).setCapacity(3 * VOLUME_BYTES);
+    pool(1).setCapacity(member(1).size());
     assertRefused("t", "a pool without space");
     assertThat(snapshots.awaitSettled())
         .extracting(one -> one.record().uuid())
