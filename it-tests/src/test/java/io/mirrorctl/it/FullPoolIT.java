@@ -101,6 +101,15 @@ class FullPoolIT {
             assertThat(reserve).exists();
             Tool.of(write(data.resolve("new"), 6)).run();
             assertThat(data.resolve("kept")).hasContent("synced");
+            Tool.of(
+                    mirrorctl(
+                        "wait",
+                        "v",
+                        "--for",
+                        "in-sync",
+                        "--socket",
+                        directory.resolve("node.sock").toString()))
+                .run();
           } finally {
             Tool.of(mirrorctl("detach", "v", "--force")).run();
           }

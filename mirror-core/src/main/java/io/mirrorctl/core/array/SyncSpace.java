@@ -1,5 +1,6 @@
 package io.mirrorctl.core.array;
 
+import java.io.Closeable;
 import java.io.IOException;
 import java.util.Optional;
 
@@ -26,15 +27,21 @@ public interface SyncSpace {
   }
 
   /** Follows the writes of one pass to one member. It is used by one thread at a time. */
-  @FunctionalInterface
   interface Meter {
+    /**
+     * Returns whether a pass that writes up to this amount may be refused. This method may block
+     * briefly.
+     */
+    boolean isTight(long remainingBytes) throws IOException;
+
     /**
      * Returns why the copy must end instead of writing. This method may block briefly.
      *
      * @param bytes the most that the next step writes
      * @param remainingBytes the most that the rest of the pass is known to write
+     * @param windows is closed before this method blocks, so that no client waits with it
      */
-    Optional<String> refusal(long bytes, long remainingBytes) throws IOException;
+    Optional<String> refusal(long bytes, long remainingBytes, Closeable windows) throws IOException;
   }
 
   /** Returns how a member is written. This method does not block. */

@@ -1,15 +1,15 @@
 package io.mirrorctl.core.pool;
 
-import com.google.common.math.LongMath;
-import java.util.Optional;
-
 import static com.google.common.base.Preconditions.checkArgument;
 
+import com.google.common.math.LongMath;
 import java.util.List;
+import java.util.Optional;
 
 /**
  * The space of a pool, and the rules that decide whether it accepts a new or larger file. Member
- * files are sparse, so a pool counts each at its full size, which it has <em>promised</em>. A snapshot counts with what it can retain.
+ * files are sparse, so a pool counts each at its full size, which it has <em>promised</em>. A
+ * snapshot counts with what it can retain.
  *
  * @param capacityBytes the size of the file system, without what it reserves for other users
  * @param usedBytes the storage that member files and all other files occupy
@@ -59,11 +59,13 @@ public record PoolSpace(
   }
 
   /**
-   * Returns why the pool refuses a snapshot that adds the given amount, and what helps. The text continues a sentence that begins with the pool.
+   * Returns why the pool refuses a snapshot that adds the given amount, and what helps. The text
+   * continues a sentence that begins with the pool.
    */
   public Optional<String> refusalOfSnapshot(long addedBytes) {
     if (isFull()) {
-      return Optional.of("is at least 90% full; delete snapshots, trim volumes, or enlarge the pool");
+      return Optional.of(
+          "is at least 90% full; delete snapshots, trim volumes, or enlarge the pool");
     }
     long lack = LongMath.saturatedAdd(promisedBytes, addedBytes) - promiseLimitBytes();
     return lack <= 0
@@ -75,8 +77,8 @@ public record PoolSpace(
   }
 
   /**
-   * Returns the space that is missing to overwrite all members. It is 0 for an overcommitted pool, which
-   * gives no such guarantee.
+   * Returns the space that is missing to overwrite all members. It is 0 for an overcommitted pool,
+   * which gives no such guarantee.
    */
   public long shortfallBytes() {
     long usable = (long) (Math.max(0, capacityBytes - foreignBytes()) * (1 - METADATA_SHARE));
@@ -125,19 +127,18 @@ public record PoolSpace(
   }
 
   /**
-   * Returns the use at which a returning member that starts now stops catching up. It may always
-   * take an eighth of the free space, so that a reboot does not cost a full pool its copies.
+   * Returns the use at which a returning member that starts now stops catching up. It may take an
+   * eighth of the free space, so that a reboot does not cost a full pool its copies.
    */
   public long catchUpLimitBytes() {
     return Math.max(copyLimitBytes(), usedBytes + (capacityBytes - usedBytes) / 8);
   }
 
   /**
-   * Returns whether a member that lacks the given storage may return. After it has run out of
-   * space, it needs a margin of 1%, so that it does not fail again immediately.
+   * Returns the use up to which a member that has run out of space may return. The margin of 1%
+   * keeps it from failing again immediately.
    */
-  public boolean admitsCatchUp(long missingBytes, boolean ranOutOfSpace) {
-    return usedBytes + missingBytes
-        <= (ranOutOfSpace ? copyLimitBytes() - capacityBytes / 100 : catchUpLimitBytes());
+  public long retryLimitBytes() {
+    return copyLimitBytes() - capacityBytes / 100;
   }
 }

@@ -7,6 +7,7 @@ import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Env;
+import java.io.Closeable;
 import java.io.IOException;
 import java.util.ArrayList;
 import java.util.List;
@@ -72,6 +73,9 @@ final class ResyncOrRebuildPass implements SyncThread.Action {
   boolean run() throws IOException, InterruptedException {
     boolean needsAbort = true;
     try {
+      if (pass.isSpaceTight() && !trim()) {
+        return false;
+      }
       long checkpoint = 0;
       long checkpointAt = env.ticker().read();
       for (List<SectorRange> batch = nextBatch(0); !batch.isEmpty(); batch = nextBatch(position)) {
@@ -102,9 +106,7 @@ final class ResyncOrRebuildPass implements SyncThread.Action {
       }
       windows.leave();
       while (pass.copyChecksums()) {
-        boolean shouldContinue =
-            thread.throttle(0, thread.speed(), false, permit) && !thread.mustYieldForPause();
-        if (!shouldContinue || !pass.isCurrent() || permit.isWanted()) {
+        if (!mayContinue()) {
           return false;
         }
       }
@@ -116,6 +118,39 @@ final class ResyncOrRebuildPass implements SyncThread.Action {
       }
       windows.leave();
     }
+  }
+
+  /**
+   * Applies the trims that a member has missed, because the writes that it has missed may need
+   * their space. Returns false if the pass has to restart.
+   */
+  private boolean trim() throws IOException, InterruptedException {
+    // These steps are much faster than copying, and must not determine the size of its windows.
+    ResyncWindowAnnouncer trimWindows = thread.newWindowAnnouncer(permit, pass::lookAhead);
+    Optional<SectorRange> run = pass.lookAhead(0, HoleFinder.MAX_STEP_SECTORS);
+    while (run.isPresent() && mayContinue()) {
+      long end = run.get().end();
+      long at = pass.mayTrim(run.get()) ? run.get().start() : end;
+      try (Closeable _ = trimWindows::leave) {
+        while (at < end) {
+          Optional<SectorRange> step = pass.lookAhead(at, 1);
+          if (step.isEmpty() || !mayContinue()) {
+            return false;
+          }
+          pass.trim(trimWindows.enter(List.of(step.get())).getFirst());
+          at = step.get().end();
+        }
+      }
+      run = pass.lookAhead(end, HoleFinder.MAX_STEP_SECTORS);
+    }
+    return run.isEmpty();
+  }
+
+  private boolean mayContinue() throws InterruptedException {
+    return thread.throttle(0, thread.speed(), false, permit)
+        && !thread.mustYieldForPause()
+        && pass.isCurrent()
+        && !permit.isWanted();
   }
 
   private boolean finish() throws IOException {
@@ -133,7 +168,9 @@ final class ResyncOrRebuildPass implements SyncThread.Action {
 
   private boolean copy(List<SectorRange> ranges) throws IOException {
     if (!pass.claimSpace(
-        ranges.getFirst().start(), ranges.stream().mapToLong(HoleFinder::costBytes).sum())) {
+        ranges.getFirst().start(),
+        ranges.stream().mapToLong(HoleFinder::costBytes).sum(),
+        windows::leave)) {
       return false;
     }
     List<SectorRange> batch = windows.enter(ranges);

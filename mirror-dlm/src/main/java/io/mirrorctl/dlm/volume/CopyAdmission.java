@@ -2,15 +2,18 @@ package io.mirrorctl.dlm.volume;
 
 import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.pool.PoolFile;
+import io.mirrorctl.core.pool.PoolSpace;
 import io.mirrorctl.core.pool.PoolStatus;
 import io.mirrorctl.dlm.volume.VolumeRecord.Copy;
 import io.mirrorctl.dlm.volume.VolumeRecord.State;
 import io.mirrorctl.dlm.volume.VolumeReport.PoolState;
+import java.time.Duration;
 import java.util.Comparator;
 import java.util.Map;
 import java.util.Optional;
 import java.util.UUID;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.function.Predicate;
 
 /**
  * Decides whether a pool has room for the data of a rebuild, an import or a copying clone. It
@@ -20,7 +23,13 @@ import java.util.concurrent.ConcurrentHashMap;
  * <p>Threading: any thread. No method blocks.
  */
 final class CopyAdmission {
+  /** How long a pool keeps its limit for catch-ups after the last one has requested it. */
+  private static final Duration LIMIT_LIFETIME = Duration.ofHours(1);
+
+  private record CatchUpLimit(long bytes, long requestedMillis) {}
+
   private final VolumeContext context;
+  private final Map<UUID, CatchUpLimit> catchUpLimits = new ConcurrentHashMap<>();
 
   /**
    * How far an unfinished copy of each volume has outgrown its source. Without it, a copy that is
@@ -62,6 +71,41 @@ final class CopyAdmission {
     return Math.max(0, sourceBytes(record, pools).orElse(0L) - allocatedBytes(file, pools));
   }
 
+  /**
+   * Returns how much more storage the source has than a member, or 0 if one is not listed. It can
+   * be negative.
+   */
+  long growthBytes(VolumeRecord record, VolumeFile file, PoolListings pools) {
+    return pools
+        .listed(file)
+        .map(own -> Math.min(own.sizeBytes(), own.allocatedBytes()))
+        .flatMap(own -> sourceBytes(record, pools).map(source -> source - own))
+        .orElse(0L);
+  }
+
+  /**
+   * Returns the use at which catch-ups end. Successive ones share it, or they would fill the pool.
+   */
+  long catchUpLimitBytes(UUID pool, PoolSpace space) {
+    long fresh = space.catchUpLimitBytes();
+    if (fresh <= space.copyLimitBytes()) {
+      catchUpLimits.remove(pool);
+      return fresh;
+    }
+    long now = context.env().millis();
+    long kept =
+        catchUpLimits
+            .merge(
+                pool,
+                new CatchUpLimit(fresh, now),
+                (old, next) ->
+                    now - old.requestedMillis() < LIMIT_LIFETIME.toMillis()
+                        ? new CatchUpLimit(old.bytes(), now)
+                        : next)
+            .bytes();
+    return Math.max(kept, space.copyLimitBytes());
+  }
+
   private Optional<Long> sourceBytes(VolumeRecord record, PoolListings pools) {
     Optional<MemberSnapshot> members = membersOf(record);
     return record.memberFiles().stream()
@@ -91,13 +135,14 @@ final class CopyAdmission {
    */
   record Pending(long dataBytes, long fileBytes) {}
 
-  Pending pending(UUID pool, PoolListings pools, VolumeRecords.Snapshot current) {
+  Pending pending(
+      Predicate<VolumeFile> isCounted, PoolListings pools, VolumeRecords.Snapshot current) {
     long dataBytes = 0;
     long fileBytes = 0;
     for (VolumeRecord record : current.all()) {
       for (Copy copy : record.files()) {
         VolumeFile file = copy.file();
-        if (file.pool().equals(pool) && isBeingFilled(record, copy)) {
+        if (isCounted.test(file) && isBeingFilled(record, copy)) {
           dataBytes +=
               record.state() == State.CREATING
                   ? Math.max(
@@ -131,7 +176,7 @@ final class CopyAdmission {
       PoolListings pools,
       VolumeRecords.Snapshot current) {
     PoolStatus status = pool.status().orElseThrow();
-    Pending others = pending(pool.pool().uuid(), pools, current);
+    Pending others = pending(file -> file.pool().equals(pool.pool().uuid()), pools, current);
     long room = Math.max(0, status.space().roomForNewCopiesBytes() - others.dataBytes());
     if (dataBytes <= room
         || status.space().backsPromises(status.files(), fileBytes + others.fileBytes())) {

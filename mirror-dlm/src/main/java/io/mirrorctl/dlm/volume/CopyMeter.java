@@ -3,11 +3,11 @@ package io.mirrorctl.dlm.volume;
 import io.mirrorctl.core.array.SyncSpace;
 import io.mirrorctl.core.pool.PoolSpace;
 import io.mirrorctl.core.pool.PoolStatus;
+import java.io.Closeable;
 import java.io.IOException;
 import java.util.Optional;
 import java.util.OptionalLong;
 import java.util.UUID;
-import java.util.function.ToLongFunction;
 
 /**
  * Ends a copy into one file before it fills the file's pool. Each listing of the pool allows the
@@ -25,56 +25,87 @@ final class CopyMeter implements SyncSpace.Meter {
 
   private final VolumeContext context;
   private final UUID pool;
-  private final boolean isCatchUp;
-  private final ToLongFunction<PoolListings> missingBytes;
+  private final Target target;
+  private Optional<PoolStatus> listing = Optional.empty();
+  private OptionalLong limit = OptionalLong.empty();
 
-  private OptionalLong catchUpLimit = OptionalLong.empty();
+  /** The space below the limit in {@link #listing}, less the steps since. It can be negative. */
+  private long room = Long.MAX_VALUE;
+
   private long allowance;
   private long listedMillis;
 
-  /**
-   * Creates a meter.
-   *
-   * @param isCatchUp whether the file only receives the writes that it has missed
-   * @param missingBytes returns the storage that the file is known to need in addition
-   */
-  CopyMeter(
-      VolumeContext context,
-      UUID pool,
-      boolean isCatchUp,
-      ToLongFunction<PoolListings> missingBytes) {
+  /** The file that is written. The defaults describe a new file with an unknown amount of data. */
+  interface Target {
+    Target NEW_FILE = new Target() {};
+
+    /** Returns the use of the pool at which a copy that starts now ends. */
+    default long limitBytes(PoolSpace space) {
+      return space.copyLimitBytes();
+    }
+
+    /** Returns the storage that the file is known to need in addition. */
+    default long missingBytes() {
+      return 0;
+    }
+
+    /** Reports that the copy may end now, while it still needs the given storage. */
+    default void onShortage(long neededBytes) {}
+  }
+
+  CopyMeter(VolumeContext context, UUID pool, Target target) {
     this.context = context;
     this.pool = pool;
-    this.isCatchUp = isCatchUp;
-    this.missingBytes = missingBytes;
+    this.target = target;
   }
 
   @Override
-  public Optional<String> refusal(long bytes, long remainingBytes) throws IOException {
+  public boolean isTight(long remainingBytes) throws IOException {
+    boolean _ = list();
+    return isLimited() && room < remainingBytes;
+  }
+
+  @Override
+  public Optional<String> refusal(long bytes, long remainingBytes, Closeable windows)
+      throws IOException {
     if (bytes > allowance || context.env().millis() - listedMillis >= VALID_MILLIS) {
-      PoolListings pools = context.pools().refresh(pool);
-      listedMillis = context.env().millis();
-      // If the pool cannot be listed, the writes show whether it works.
-      long room = pools.usable(pool).map(this::roomIn).orElse(Long.MAX_VALUE);
-      if (room < Math.min(remainingBytes, missingBytes.applyAsLong(pools))) {
+      windows.close();
+      long needed = list() ? Math.min(remainingBytes, target.missingBytes()) : bytes;
+      if (isLimited() && room < needed + bytes) {
+        target.onShortage(needed);
+      }
+      if (isLimited() && room < needed) {
         return Optional.of(
-            "%s needs its remaining space for running volumes".formatted(pools.label(pool)));
+            "%s needs its remaining space for running volumes"
+                .formatted(context.pools().cached().label(pool)));
       }
       allowance = room / SHARES;
     }
     allowance -= bytes;
+    room -= isLimited() ? bytes : 0;
     return Optional.empty();
   }
 
-  /** Returns the space below the limit, which is negative if the pool has passed it. */
-  private long roomIn(PoolStatus status) {
-    PoolSpace space = status.space();
-    if (space.backsPromises(status.files(), 0)) {
-      return space.capacityBytes() - space.usedBytes();
+  private boolean isLimited() {
+    return listing.filter(status -> !status.space().backsPromises(status.files(), 0)).isPresent();
+  }
+
+  /** Lists the pool, and returns whether the room has been updated. A late listing counts once. */
+  private boolean list() throws IOException {
+    boolean isCurrent = context.pools().tryRefresh(pool);
+    listedMillis = context.env().millis();
+    Optional<PoolStatus> latest = context.pools().lastKnown(pool);
+    if (latest.isEmpty() || (!isCurrent && latest.equals(listing))) {
+      return false;
     }
-    if (isCatchUp && catchUpLimit.isEmpty()) {
-      catchUpLimit = OptionalLong.of(space.catchUpLimitBytes());
+    listing = latest;
+    PoolSpace space = latest.get().space();
+    if (isLimited() && limit.isEmpty()) {
+      limit = OptionalLong.of(target.limitBytes(space));
     }
-    return Math.max(space.copyLimitBytes(), catchUpLimit.orElse(0)) - space.usedBytes();
+    long end =
+        isLimited() ? Math.max(space.copyLimitBytes(), limit.orElseThrow()) : space.capacityBytes();
+    room = end - space.usedBytes();
+    return true;
   }
 }

@@ -111,7 +111,27 @@ final class MemberReplacer {
         records.drainedPools(),
         replaceAfter.get(),
         file -> Duration.ofMillis(now - since.getOrDefault(file, now)),
-        overdue::contains);
+        overdue::contains,
+        this::isWorthResuming);
+  }
+
+  private boolean isWorthResuming(VolumeRecord record, Copy attempt) {
+    Optional<MirrorArray> array = context.host().running(record.uuid()).map(RunningVolume::array);
+    if (array.filter(ReplacedFileRule::hasFlaws).isEmpty()) {
+      return false;
+    }
+    try {
+      PoolState next =
+          choosePool(
+              record.withTrash(attempt.file(), Reason.REPLACED),
+              attempt.replaces().orElseThrow(),
+              array.orElseThrow(),
+              context.pools().cached(),
+              records.cached());
+      return replaceAfter.get().isEmpty() || next.pool().uuid().equals(attempt.file().pool());
+    } catch (ArrayException _) {
+      return true;
+    }
   }
 
   /** Chooses the pool for the replacement of a file, or throws an exception with the reasons. */
@@ -496,8 +516,11 @@ final class MemberReplacer {
       Optional<VolumeFile> old = replacedByCommand(record, oldDisk, running);
       recordDepartures(record, running, MemberSnapshot.of(running.array()));
       // As a replacement, the file is discarded and tried again if it runs out of space.
+      // A vacancy is always due, so none is recorded while replace-after is off.
       Optional<VolumeFile> vacancy =
-          old.isEmpty() && MemberSnapshot.of(running.array()).hasVacantRole()
+          old.isEmpty()
+                  && replaceAfter.get().isPresent()
+                  && MemberSnapshot.of(running.array()).hasVacantRole()
               ? Optional.of(context.newFile(name, record.uuid(), VolumeFile.NO_POOL))
               : Optional.empty();
       Copy copy =

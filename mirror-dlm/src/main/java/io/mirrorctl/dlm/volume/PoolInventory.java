@@ -61,6 +61,7 @@ final class PoolInventory {
   private static final class Listing {
     KnownPool pool;
     Optional<PoolStatus> status = Optional.empty();
+    Optional<PoolStatus> lastKnown = Optional.empty();
     Optional<String> failure = Optional.empty();
 
     /** The records at the time when the listing in {@link #status} was requested. */
@@ -184,8 +185,14 @@ final class PoolInventory {
     return cached();
   }
 
-  /** Lists one pool again for a copy, which can delay clients and therefore waits only briefly. */
+  /** Lists one pool again for a copy, and waits only briefly. */
   PoolListings refresh(UUID pool) throws IOException {
+    boolean _ = tryRefresh(pool);
+    return cached();
+  }
+
+  /** Works like {@link #refresh(UUID)}, and returns whether a new listing has arrived in time. */
+  boolean tryRefresh(UUID pool) throws IOException {
     List<KnownPool> known = host.pools();
     List<CompletableFuture<Void>> expected = new ArrayList<>();
     synchronized (this) {
@@ -195,8 +202,15 @@ final class PoolInventory {
         }
       }
     }
-    boolean _ = Waits.completes(allOf(expected), COPY_TIMEOUT, env);
-    return cached();
+    return Waits.completes(allOf(expected), COPY_TIMEOUT, env) && cached().usable(pool).isPresent();
+  }
+
+  /** Returns the latest listing of a pool that has succeeded, however old it is. */
+  synchronized Optional<PoolStatus> lastKnown(UUID pool) {
+    return listings.values().stream()
+        .filter(listing -> listing.pool.uuid().equals(pool))
+        .flatMap(listing -> listing.lastKnown.stream())
+        .findFirst();
   }
 
   private static CompletableFuture<Void> allOf(List<CompletableFuture<Void>> futures) {
@@ -250,6 +264,7 @@ final class PoolInventory {
     } finally {
       synchronized (this) {
         listing.status = status;
+        listing.lastKnown = status.or(() -> listing.lastKnown);
         listing.failure = failure;
         listing.recordsBefore = before;
         listing.snapshotsBefore = snapshotsBefore;

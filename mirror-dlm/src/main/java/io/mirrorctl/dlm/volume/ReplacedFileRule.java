@@ -65,13 +65,17 @@ record ReplacedFileRule(ReplacedFile replaced, MirrorArray array, PoolInventory 
 
   private boolean mayLackData() throws IOException {
     array.damage().refresh();
+    return hasFlaws(array) || array.reAdd().mayDiscardOnlyCopy();
+  }
+
+  /** Returns whether known damage or read errors keep all replaced files. Does not block. */
+  static boolean hasFlaws(MirrorArray array) {
     DamageRecord findings = array.damage().findings();
     List<MemberStatus> copies = inSync(array.status());
     return !findings.damaged().isEmpty()
         || !findings.differing().isEmpty()
         || copies.stream().anyMatch(copy -> copy.badSectors() > 0)
-        || copies.stream().allMatch(copy -> copy.readErrors() > 0)
-        || array.reAdd().mayDiscardOnlyCopy();
+        || copies.stream().allMatch(copy -> copy.readErrors() > 0);
   }
 
   /** Returns whether the file was used alone or later than the array, or cannot show otherwise. */

@@ -12,6 +12,7 @@ import java.util.List;
 import java.util.Optional;
 import java.util.Set;
 import java.util.UUID;
+import java.util.function.BiPredicate;
 import java.util.function.Function;
 import java.util.function.Predicate;
 import java.util.stream.Stream;
@@ -27,13 +28,16 @@ import java.util.stream.Stream;
  * @param replaceAfter how long a member may be lost, or empty if none is replaced automatically
  * @param lostFor the time for which a file has been out of use
  * @param isOverdue whether an attempt to replace a file has failed since it was lost
+ * @param isWorthResuming whether discarding an attempt would neither free its space nor let another
+ *     pool take the copy
  */
 record ReplacementRules(
     MemberSnapshot members,
     Set<UUID> drainedPools,
     Optional<Duration> replaceAfter,
     Function<VolumeFile, Duration> lostFor,
-    Predicate<VolumeFile> isOverdue) {
+    Predicate<VolumeFile> isOverdue,
+    BiPredicate<VolumeRecord, Copy> isWorthResuming) {
   /** The time that a node has to record why a member was absent when the array started. */
   private static final Duration RECORDING_TIME = Duration.ofSeconds(5);
 
@@ -123,8 +127,9 @@ record ReplacementRules(
             ? isUnjoined(file) && drainedPools.contains(old.get().file().pool())
             : members.hasVacantRole()
                 && !old.get().excluded()
-                && !isDue(fresh)
-                && !members.ranOutOfSpace(file)
+                && (members.ranOutOfSpace(file)
+                    ? isWorthResuming.test(record, fresh)
+                    : !isDue(fresh))
                 && !isStranded(file);
     return isNeeded ? record : withoutAttempt(record, file);
   }
@@ -274,6 +279,9 @@ record ReplacementRules(
           && !copy.excluded()
           && (members.isInUse(file) || members.isSpare(file) || lacksCause(file))) {
         waits.add(Wait.of(WaitKind.REBUILDING, file, "a new copy is being rebuilt"));
+      } else if (copy.replaces().isPresent() && !copy.excluded() && members.ranOutOfSpace(file)) {
+        waits.add(
+            Wait.of(WaitKind.NO_ELIGIBLE_POOL, file, "the new copy waits for space in its pool"));
       } else if (members.isSpare(file)) {
         if (drainedPools.contains(file.pool())) {
           waits.add(Wait.of(WaitKind.OPERATOR_NEEDED, file, "a spare is not moved automatically"));

@@ -279,11 +279,11 @@ public final class VolumeCopies {
     List<CopyMeter> meters =
         record.memberFiles().stream()
             .filter(file -> !shared.contains(file))
-            .map(file -> new CopyMeter(context, file.pool(), false, _ -> 0))
+            .map(file -> new CopyMeter(context, file.pool(), CopyMeter.Target.NEW_FILE))
             .toList();
     return (offset, data) -> {
       for (CopyMeter meter : meters) {
-        Optional<String> refusal = meter.refusal(data.remaining(), record.sizeBytes());
+        Optional<String> refusal = meter.refusal(data.remaining(), record.sizeBytes(), () -> {});
         if (refusal.isPresent()) {
           throw ArrayException.failed(
               "%s was not created, because %s; free space in that pool, or choose other pools"

@@ -2,14 +2,31 @@ package io.mirrorctl.dlm.volume;
 
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.SyncSpace;
+import io.mirrorctl.core.pool.PoolSpace;
 import io.mirrorctl.core.pool.PoolStatus;
 import java.io.IOException;
+import java.util.Map;
 import java.util.Optional;
 import java.util.UUID;
+import java.util.concurrent.ConcurrentHashMap;
 
 /** Applies the space of the pools to the resyncs, rebuilds and re-adds of one volume. */
-record VolumeSyncSpace(VolumeContext context, CopyAdmission admission, UUID array)
-    implements SyncSpace {
+final class VolumeSyncSpace implements SyncSpace {
+  private final VolumeContext context;
+  private final CopyAdmission admission;
+  private final UUID array;
+
+  /**
+   * How much more than its estimate each file needed when its copy was short of space. Without it,
+   * the file would be re-added and stopped for ever.
+   */
+  private final Map<VolumeFile, Long> underestimates = new ConcurrentHashMap<>();
+
+  VolumeSyncSpace(VolumeContext context, CopyAdmission admission, UUID array) {
+    this.context = context;
+    this.admission = admission;
+    this.array = array;
+  }
 
   private Optional<VolumeFile> fileOf(String disk) {
     return record().stream()
@@ -22,27 +39,97 @@ record VolumeSyncSpace(VolumeContext context, CopyAdmission admission, UUID arra
     return context.records().cached().find(array);
   }
 
-  private long missingBytes(VolumeFile file, PoolListings pools) {
-    return record().map(record -> admission.missingBytes(record, file, pools)).orElse(0L);
+  private long growthBytes(VolumeFile file) {
+    return record()
+        .map(record -> admission.growthBytes(record, file, context.pools().cached()))
+        .orElse(0L);
   }
 
-  private static Optional<PoolStatus> ifOvercommitted(VolumeFile file, PoolListings pools) {
-    return pools.usable(file.pool()).filter(one -> !one.space().backsPromises(one.files(), 0));
+  /**
+   * Returns the storage that a returning member will take, or a negative amount if it has missed
+   * more trims than writes.
+   */
+  private long estimateBytes(VolumeFile file) {
+    boolean isUnfinished =
+        record()
+            .flatMap(record -> record.copy(file))
+            .flatMap(VolumeRecord.Copy::replaces)
+            .isPresent();
+    // The meter covers the chunks that only other nodes have written.
+    long dirtyBytes =
+        context
+            .host()
+            .running(array)
+            .map(running -> running.array().status())
+            .map(status -> status.dirtyChunks() * status.bitmapChunkBytes())
+            .orElse(Long.MAX_VALUE);
+    return Math.min(growthBytes(file), isUnfinished ? Long.MAX_VALUE : dirtyBytes);
+  }
+
+  private Optional<PoolStatus> ifOvercommitted(VolumeFile file) {
+    return context
+        .pools()
+        .lastKnown(file.pool())
+        .filter(one -> !one.space().backsPromises(one.files(), 0));
   }
 
   @Override
   public Economy economy(String disk) {
     return fileOf(disk)
-        .flatMap(file -> ifOvercommitted(file, context.pools().cached()))
+        .flatMap(this::ifOvercommitted)
         .map(status -> status.reflinks() ? Economy.HOLES_AND_SHARED_BLOCKS : Economy.HOLES)
         .orElse(Economy.NONE);
   }
 
   @Override
   public Optional<Meter> meter(String disk, boolean byBitmap) {
-    return fileOf(disk)
-        .map(file ->
-            new CopyMeter(context, file.pool(), byBitmap, pools -> missingBytes(file, pools)));
+    return fileOf(disk).map(file -> new CopyMeter(context, file.pool(), target(file, byBitmap)));
+  }
+
+  private CopyMeter.Target target(VolumeFile file, boolean byBitmap) {
+    underestimates.remove(file);
+    return new CopyMeter.Target() {
+      @Override
+      public long limitBytes(PoolSpace space) {
+        return byBitmap ? admission.catchUpLimitBytes(file.pool(), space) : space.copyLimitBytes();
+      }
+
+      @Override
+      public long missingBytes() {
+        return Math.max(0, growthBytes(file));
+      }
+
+      @Override
+      public void onShortage(long neededBytes) {
+        underestimates.put(file, Math.max(0, neededBytes - estimateBytes(file)));
+      }
+    };
+  }
+
+  private boolean fits(
+      VolumeFile file, PoolSpace space, PoolListings pools, boolean ranOutOfSpace) {
+    if (pools.usable(file.pool()).isEmpty()) {
+      return !ranOutOfSpace;
+    }
+    long missing =
+        Math.min(
+            Math.max(0, growthBytes(file)),
+            estimateBytes(file) + underestimates.getOrDefault(file, 0L));
+    long others =
+        admission
+            .pending(
+                other -> other.pool().equals(file.pool()) && !other.equals(file),
+                pools,
+                context.records().cached())
+            .dataBytes();
+    // A pool may get below its limits only after several members have applied their trims.
+    if (missing < 0) {
+      return true;
+    }
+    return space.usedBytes() + missing + others
+        <= (ranOutOfSpace
+            ? space.retryLimitBytes()
+            : admission.catchUpLimitBytes(file.pool(), space));
   }
 
   @Override
@@ -53,10 +140,8 @@ record VolumeSyncSpace(VolumeContext context, CopyAdmission admission, UUID arra
     }
     UUID pool = file.get().pool();
     PoolListings pools = context.pools().refresh(pool);
-    long missing = missingBytes(file.get(), pools);
-    long others = admission.pending(pool, pools, context.records().cached()).dataBytes();
-    if (ifOvercommitted(file.get(), pools)
-        .filter(status -> !status.space().admitsCatchUp(missing + others, ranOutOfSpace))
+    if (ifOvercommitted(file.get())
+        .filter(status -> !fits(file.get(), status.space(), pools, ranOutOfSpace))
         .isPresent()) {
       // The text has no amounts, because each change of it is stored and logged.
       throw ArrayException.failed(

@@ -43,7 +43,7 @@ class PlantedRepairSpaceBugsTest {
             PlantedBug.of(
                 "space-backed-pool: a pool that backs its promises stops its rebuild",
                 "dlm/volume/CopyMeter",
-                "space.backsPromises(status.files(), 0)",
+                "status.space().backsPromises(status.files(), 0)",
                 "false"),
             "aPoolThatBacksItsPromisesTakesItsRebuildAboveTheLimits",
             "every volume has its copies"),
@@ -59,8 +59,8 @@ class PlantedRepairSpaceBugsTest {
             PlantedBug.of(
                 "space-not-returned: a rebuild that has given way keeps its file",
                 "dlm/volume/ReplacementRules",
-                "&& !members.ranOutOfSpace(file)",
-                ""),
+                "isWorthResuming.test(record, fresh)",
+                "true"),
             "aRebuildGivesWayAndResumes",
             "the unfinished files"),
         Arguments.of(

@@ -9,6 +9,7 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import com.google.common.collect.Iterables;
 import io.mirrorctl.core.Seeds;
 import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.copy.ImageSource;
 import io.mirrorctl.dlm.volume.VolumeCopies;
@@ -24,6 +25,8 @@ import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.ValueSource;
 
 /**
  * Tests that rebuilds, catch-ups, imports and clones leave space to the running volumes. The third
@@ -41,6 +44,7 @@ class RepairSpaceSimulationTest {
   private int createdFiles;
   private long peakBytes;
   private Runnable onStep = () -> {};
+  private Runnable onFirstBlock = () -> {};
 
   private void start(SimulatedVolumes next, int foreignMib) {
     world = next;
@@ -53,6 +57,9 @@ class RepairSpaceSimulationTest {
     world.setStepListener(step -> {
       if (step.what().equals("after create") && step.pool().equals(Optional.of(tight))) {
         createdFiles++;
+      }
+      if (step.what().equals("before a write at " + DATA_OFFSET)) {
+        onFirstBlock.run();
       }
       onStep.run();
       peakBytes = Math.max(peakBytes, tight.usedBytes());
@@ -275,10 +282,13 @@ class RepairSpaceSimulationTest {
     create("v", 3, 1);
     lose(3, "v");
     write("v", 10, MIB, MIB);
-    occupyDuringCopy(91);
+    // A step that has been admitted is finished, so the peak depends on the step in which this
+    // occurs.
+    onFirstBlock = () -> occupy(91);
     tight.heal();
     world.run(LONG_TIME);
     assertThat(peakBytes).isBetween(95L * MIB, 96L * MIB);
+    onFirstBlock = () -> {};
 
     occupy(80);
     assertRecovers();
@@ -299,6 +309,150 @@ class RepairSpaceSimulationTest {
 
     assertRecovers();
     assertThat(fileIn(3).writtenBytes() - before).as("the written bytes").isLessThan(MIB);
+  }
+
+  private boolean isDegraded(String name) {
+    return world.status(world.anyNode(), name).orElseThrow().degraded();
+  }
+
+  @Test
+  void aReturningMemberNeedsRoomOnlyForItsDirtyChunks() throws IOException {
+    start(1780);
+    tight.setCapacity(2000L * MIB);
+    world.setReplaceAfter(Optional.empty());
+    var large = new VolumeRequest("v", 256 * MIB, 2, 0, List.of("h1:p2", "h1:p3"), false);
+    world.execute(node -> node.volumes().create(large, false));
+    world.awaitInSync("v");
+    fileIn(2).setSurplusBytes(200 * MIB);
+    lose(3, "v");
+    world.run(Duration.ofSeconds(3));
+    tight.heal();
+    assertRecovers();
+  }
+
+  @Test
+  void successiveCatchUpsShareOneLimit() throws IOException {
+    start(80);
+    world.setReplaceAfter(Optional.empty());
+    create("v", 3, 0);
+    occupy(95);
+    for (int count = 1; count <= 2; count++) {
+      lose(3, "v");
+      write("v", count, 400 << 10, MIB);
+      tight.heal();
+      world.run(LONG_TIME);
+      assertThat(isDegraded("v")).isEqualTo(count == 2);
+    }
+    occupy(90);
+    assertRecovers();
+  }
+
+  @Test
+  void anAttemptThatCannotBeRemovedResumesInTheSameFile() throws IOException {
+    start(78);
+    create("v", 1, 10);
+    world.stopNodes();
+    world.startNodes();
+    world.run(LONG_TIME);
+    fileIn(1).poke(DATA_OFFSET + MIB, new byte[] {0});
+    fileIn(2).poke(DATA_OFFSET + MIB, new byte[] {0});
+    world.execute(node -> node.check("v"));
+    world.run(LONG_TIME);
+    occupyDuringCopy(89);
+    lose(1, "v");
+    world.run(LONG_TIME);
+    assertThat(world.waits("v")).containsExactly(WaitKind.NO_ELIGIBLE_POOL);
+    occupy(82);
+    world.awaitInSync("v");
+    assertThat(createdFiles).isEqualTo(1);
+  }
+
+  private void rebuildWithoutListings() throws IOException {
+    create("v", 1, 1);
+    fileIn(2).hideHoles();
+    lose(1, "v");
+    onFirstBlock = () -> tight.setLists(false);
+    world.run(LONG_TIME);
+  }
+
+  @Test
+  void aRebuildKeepsItsLimitWithoutListings() throws IOException {
+    start(85);
+    rebuildWithoutListings();
+    assertThat(peakBytes).isBetween(89L * MIB, 96L * MIB);
+  }
+
+  @Test
+  void aPoolThatBacksItsPromisesNeedsNoListings() throws IOException {
+    start(50);
+    rebuildWithoutListings();
+    assertThat(isDegraded("v")).isFalse();
+  }
+
+  @Test
+  void aReturningAttemptIsCountedOnce() throws IOException {
+    start(78);
+    create("v", 1, 10);
+    lose(1, "v");
+    onFirstBlock =
+        () -> {
+          world.setReplaceAfter(Optional.empty());
+          tight.setReachable(false);
+        };
+    world.run(LONG_TIME);
+    onFirstBlock = () -> {};
+    // After a restart, the file is missing instead of faulty.
+    world.stopNodes();
+    world.startNodes();
+    world.run(LONG_TIME);
+    assertThat(isDegraded("v")).isTrue();
+    occupy(83);
+    tight.heal();
+    assertRecovers();
+    assertThat(createdFiles).isEqualTo(1);
+  }
+
+  @Test
+  void anAddedCopyIsNotReplacedWhileReplacementIsOff() throws IOException {
+    start(78);
+    world.setReplaceAfter(Optional.empty());
+    create("v", 1, 10);
+    String old = world.fileOf(world.record("v").orElseThrow().uuid(), "h1:p1");
+    world.execute(node -> node.running("v").orElseThrow().mirror().members().fail(old));
+    occupyDuringCopy(89);
+    world.execute(node -> node.volumes().addMember("v", "h1:p3", false));
+    world.run(LONG_TIME);
+    assertThat(isDegraded("v")).isTrue();
+    occupy(78);
+    world.awaitInSync("v");
+    assertThat(createdFiles).isEqualTo(1);
+  }
+
+  @ParameterizedTest
+  @ValueSource(booleans = {false, true})
+  void aCatchUpInAFullPoolFirstAppliesTheTrimsThatItMissed(boolean isClustered) throws IOException {
+    start(
+        isClustered
+            ? SimulatedVolumes.cluster(Seeds.first(), 3)
+            : SimulatedVolumes.singleHost(Seeds.first(), 3),
+        80);
+    world.setReplaceAfter(Optional.empty());
+    create("v", 3, 0);
+    world.execute(node -> {
+      BlockDevice device = node.running("v").orElseThrow().clientDevice();
+      for (long at = 16 * MIB; at < SIZE; at += MIB) {
+        device.write(at, data(MIB));
+      }
+      tight.setForeignBytes(100 * MIB - fileIn(3).allocated());
+      device.write(0, data(MIB));
+      device.discard(16 * MIB + BLOCK, 8 * MIB - 2 * BLOCK, WriteOption.NONE);
+    });
+    assertThat(isDegraded("v")).isTrue();
+    write("v", 5, MIB, MIB);
+    // Deleting the reserve frees less than the missed writes need.
+    tight.setForeignBytes(98 * MIB - fileIn(3).allocated());
+    assertRecovers();
+    assertThat(tight.usedBytes()).isLessThan(96L * MIB);
   }
 
   private SimulatedVolumes.Command<?> importing(String name, long dataBytes, ImageSource image) {

@@ -66,6 +66,7 @@ public final class SimulatedPool {
   private double overcommit = 1;
   private boolean reflinks = true;
   private boolean mapsFiles = true;
+  private boolean lists = true;
   private long lastAvailableNanos;
   private CompletableFuture<Void> responding = CompletableFuture.completedFuture(null);
 
@@ -211,6 +212,11 @@ public final class SimulatedPool {
     mapsFiles = next;
   }
 
+  /** Sets whether listings succeed. The files stay accessible. */
+  void setLists(boolean next) {
+    lists = next;
+  }
+
   private SimulatedSpace space() {
     Map<Object, SimulatedPoolFile> files = new LinkedHashMap<>(disk.files());
     images
@@ -327,6 +333,9 @@ public final class SimulatedPool {
     @Override
     public PoolStatus status() throws PoolException {
       arrive();
+      if (!lists) {
+        throw failure(PoolException.Reason.FAILED);
+      }
       PoolStatus status =
           images.ledger().status(storage(), sectorBytes, List.of(name), images.ledgerEnv());
       caller.delay();

@@ -34,13 +34,19 @@ final class SimulatedPoolFile {
   private boolean defective;
   private boolean hidesHoles;
   private long writtenBytes;
+  private long surplusBytes;
 
   long size() {
     return size;
   }
 
   long allocated() {
-    return (long) pages.size() * PAGE;
+    return (long) pages.size() * PAGE + surplusBytes;
+  }
+
+  /** Makes the file report storage that its data does not need. */
+  void setSurplusBytes(long bytes) {
+    surplusBytes = bytes;
   }
 
   long writtenBytes() {

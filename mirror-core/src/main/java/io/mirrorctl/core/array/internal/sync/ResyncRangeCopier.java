@@ -177,6 +177,35 @@ public final class ResyncRangeCopier {
     return true;
   }
 
+  boolean mayTrim(SectorRange range) throws IOException {
+    return !isHoleOnTargets(range, MirrorLeg::isRecovering) && !holes.find(range).isEmpty();
+  }
+
+  /** Implements {@link SyncCopyPass#trim}. */
+  void trim(SectorRange range) throws IOException {
+    try (var _ = rangeLock.acquire(range)) {
+      BadBlockLog all = BadBlockLog.of(range);
+      BadBlockLog data = all.without(BadBlockLog.of(holes.find(range))).alignedTo(pieceSectors());
+      for (SectorRange hole : all.without(data).ranges()) {
+        if (!isHoleOnTargets(hole, MirrorLeg::isRecovering) && holes.confirm(hole).isPresent()) {
+          zeroOnRecovering(hole).forEach(writes::failMember);
+        }
+      }
+    }
+  }
+
+  private List<ParallelMemberIo.Failure> zeroOnRecovering(SectorRange range) throws IOException {
+    gate.enter();
+    try {
+      List<MirrorLeg> targets = targets(members.current(), null, MirrorLeg::isRecovering);
+      return targets.isEmpty()
+          ? List.of()
+          : ParallelMemberIo.run(targets, leg -> zero(leg, range), io);
+    } finally {
+      gate.exit();
+    }
+  }
+
   private boolean isHoleOnTargets(SectorRange range, Predicate<MirrorLeg> isTarget)
       throws IOException {
     gate.enter();

@@ -21,6 +21,7 @@ import io.mirrorctl.core.env.Invariant;
 import io.mirrorctl.core.format.BadBlockLog;
 import io.mirrorctl.core.format.BitmapGeometry;
 import io.mirrorctl.core.readd.DiskFailureCause;
+import java.io.Closeable;
 import java.io.IOException;
 import java.util.ArrayList;
 import java.util.HashMap;
@@ -29,6 +30,7 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.OptionalLong;
 import java.util.function.Predicate;
+import org.jspecify.annotations.Nullable;
 
 /**
  * One pass over an array from start to end. The pass copies the ranges that need a resync or
@@ -253,25 +255,52 @@ public final class SyncCopyPass {
    *
    * @param from the first sector of the step
    * @param bytes the most that the step writes
+   * @param windows is closed before any wait
    * @return false if the pass has to restart
    */
-  public boolean claimSpace(long from, long bytes) throws IOException {
+  public boolean claimSpace(long from, long bytes, Closeable windows) throws IOException {
     for (MirrorLeg leg : initialSet.recovering()) {
-      SyncSpace.Meter meter =
-          meters.computeIfAbsent(
-              leg.member(),
-              member ->
-                  copier.space().meter(member.disk(), recoveryOf(leg).byBitmap()).orElse(null));
+      SyncSpace.Meter meter = meterOf(leg);
       Optional<String> refusal =
           meter == null
               ? Optional.empty()
-              : meter.refusal(bytes, remainingSectors(from) * SectorRange.SECTOR_BYTES);
+              : meter.refusal(bytes, remainingSectors(from) * SectorRange.SECTOR_BYTES, windows);
       if (refusal.isPresent()) {
+        windows.close();
         stopRecovery(leg.member()::equals, DiskFailureCause.NO_SPACE, refusal.get());
         return false;
       }
     }
     return true;
+  }
+
+  private SyncSpace.@Nullable Meter meterOf(MirrorLeg leg) {
+    return meters.computeIfAbsent(
+        leg.member(),
+        member -> copier.space().meter(member.disk(), recoveryOf(leg).byBitmap()).orElse(null));
+  }
+
+  /** Returns whether a member that is being rebuilt may lack the space for this pass. */
+  public boolean isSpaceTight() throws IOException {
+    boolean isTight = false;
+    for (MirrorLeg leg : initialSet.recovering()) {
+      SyncSpace.Meter meter = meterOf(leg);
+      isTight |= meter != null && meter.isTight(remainingSectors(0) * SectorRange.SECTOR_BYTES);
+    }
+    return isTight;
+  }
+
+  /** Returns whether {@link #trim} may free storage in a range. This needs no resync window. */
+  public boolean mayTrim(SectorRange range) throws IOException {
+    return copier.mayTrim(range);
+  }
+
+  /**
+   * Frees the storage of the members that are being rebuilt where the in-sync members have holes.
+   * The caller holds a resync window. The range still has to be copied.
+   */
+  public void trim(SectorRange range) throws IOException {
+    copier.trim(range);
   }
 
   /**
