@@ -115,7 +115,10 @@ record PoolPreparer(HostSystem host, boolean dryRun, Consumer<Step> steps) {
         if (!dryRun) {
           PoolReserve.restore(directory, pool.uuid());
         }
-        steps.accept(new Step("reserve", directory.resolve(PoolReserve.FILE_NAME).toString()));
+        Path file = directory.resolve(PoolReserve.FILE_NAME);
+        if (dryRun || Files.exists(file)) {
+          steps.accept(new Step("reserve", file.toString()));
+        }
       }
     } catch (IOException e) {
       notes.accept(
