@@ -33,6 +33,7 @@ import java.util.function.Consumer;
 final class HostConfigInstaller {
   private static final String ENABLED_UNITS = "/etc/systemd/system/multi-user.target.wants";
   private static final Duration START_TIMEOUT = Duration.ofMinutes(5);
+  private static final String TRIM_SERVICE = "mirrorctl-trim.service";
   private static final String SERVER_ID_FILE = "/myid";
 
   /**
@@ -186,6 +187,9 @@ final class HostConfigInstaller {
   }
 
   private void unmount(String unit) throws IOException {
+    if (!dryRun) {
+      boolean _ = host.systemd().tryRun("stop", TRIM_SERVICE); // A trim keeps the pool busy.
+    }
     if (previous.orElseThrow().settings().cluster().isEmpty()) {
       // The node opens its pools itself. It is started again with its new settings.
       systemctl("stop", HostConfigFileGenerator.NODE_UNIT);
@@ -210,6 +214,9 @@ final class HostConfigInstaller {
     if (!dryRun && host.runsSystemd()) {
       // systemd stops this unit too once no other unit needs it, but asynchronously.
       boolean _ = host.systemd().tryRun("stop", "mirrorctl-shutdown.service");
+      if (!host.systemd().isActive("mirrorctl-attachments.service")) {
+        boolean _ = host.systemd().tryRun("stop", "mirrorctl-trim.timer", TRIM_SERVICE);
+      }
     }
     if (!dryRun) {
       SizeLimitedFileIo.delete(host.path(HostSystem.SETUP_STATE));

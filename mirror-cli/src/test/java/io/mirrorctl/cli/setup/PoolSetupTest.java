@@ -10,10 +10,13 @@ import io.mirrorctl.cli.host.FakeSystemd;
 import io.mirrorctl.cli.host.HostSystem;
 import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.HostPrerequisites;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.pool.DirectoryPool;
 import io.mirrorctl.core.pool.MemberFileName;
 import io.mirrorctl.core.pool.MountedImage;
 import io.mirrorctl.core.pool.PoolMarker;
 import io.mirrorctl.core.pool.PoolReserve;
+import io.mirrorctl.core.pool.PoolSpace;
 import io.mirrorctl.node.MirrorNode;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
@@ -33,6 +36,7 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
+import java.util.OptionalDouble;
 import java.util.UUID;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.BeforeEach;
@@ -377,6 +381,63 @@ class PoolSetupTest {
       assertThat(xfs.directory().toFile().getUsableSpace()).isGreaterThan(80 << 20);
       assertThat(grow(entry, false)).isEmpty();
     }
+  }
+
+  @Tag("slow")
+  @Test
+  void theReserveCrossesNoLimit() throws IOException {
+    try (var xfs = MountedImage.create(directory, "xfs", 512)) {
+      pool = xfs.directory();
+      Path reserve = pool.resolve(PoolReserve.FILE_NAME);
+      UUID uuid =
+          PoolMarker.adopt(pool, Optional.empty(), OptionalDouble.empty(), Env.system()).uuid();
+      var files = DirectoryPool.standalone(pool, uuid, Env.system());
+      String member = files.location(new MemberFileName("v", uuid, 1, false));
+      HostSystem real = HostSystem.local();
+      long limit = files.status().space().promiseLimitBytes();
+      real.run("truncate", "-s", Long.toString(limit - (1 << 20)), member);
+      real.run("fallocate", "-l", "50M", member);
+      assertThat(PoolReserve.needsRestoring(pool, uuid)).isFalse();
+      real.run("truncate", "-s", "-8M", member);
+      assertThat(PoolReserve.needsRestoring(pool, uuid)).isTrue();
+
+      real.run("truncate", "-s", "50M", member);
+      for (double share : List.of(PoolSpace.WARNING_SHARE, PoolSpace.LIMIT_SHARE)) {
+        PoolSpace space = files.status().space();
+        long bytes = (long) (space.capacityBytes() * share) - space.usedBytes() - (1 << 20);
+        real.run(
+            "fallocate", "-l", Long.toString(bytes), pool.resolve("foreign" + share).toString());
+        PoolReserve.restore(pool, uuid);
+        assertThat(reserve).doesNotExist();
+      }
+    }
+  }
+
+  @Test
+  void aFileSystemWithoutFallocateGetsNoReserve() throws IOException {
+    try (var disk = MountedImage.create(directory, "ext4", 512)) {
+      disk.unmount();
+      HostSystem.local()
+          .run("mkfs.ext4", "-qF", "-O", "^extent,^64bit,^has_journal", disk.device().toString());
+      disk.mount();
+      pool = disk.directory();
+      assertThat(setup(0, "--pool", pool)).doesNotContain(PoolReserve.FILE_NAME);
+      assertThat(PoolReserve.needsRestoring(pool, marker().uuid())).isTrue();
+      assertThat(pool.resolve(PoolReserve.FILE_NAME)).doesNotExist();
+    }
+  }
+
+  @ParameterizedTest
+  @ValueSource(booleans = {false, true})
+  void theTrimTimerRemainsOnlyForAttachments(boolean attached) {
+    setup(0);
+    if (attached) {
+      system.active.add("mirrorctl-attachments.service");
+    }
+    setup(0, "--remove");
+    assertThat(system.commands)
+        .filteredOn(command -> command.startsWith("stop mirrorctl-trim.timer"))
+        .hasSize(attached ? 0 : 1);
   }
 
   /** Returns the actions of the steps, and the notes. */
