@@ -8,6 +8,7 @@ import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapKind;
+import io.mirrorctl.core.pool.MountedImage;
 import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
 import io.mirrorctl.node.cluster.ClusterConfig;
 import io.mirrorctl.node.daemon.NodeConfig;
@@ -16,8 +17,10 @@ import io.mirrorctl.node.daemon.ProblemCode;
 import io.mirrorctl.node.daemon.process.NodeDaemon;
 import java.io.IOException;
 import java.nio.ByteBuffer;
+import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.List;
+import java.util.concurrent.LinkedBlockingQueue;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
@@ -46,6 +49,34 @@ class AlarmEndsTest {
       rig.succeed("add", "m", rig.emptyDisk(), "--wait");
 
       await().atMost(TestTimeout.AFTER).until(() -> rig.find(ProblemCode.IO_ERRORS).isEmpty());
+    }
+  }
+
+  @Test
+  void repeatedWritesToFullMembersRaiseOneAlarm() throws Exception {
+    try (var disk = MountedImage.create(directory, "xfs", 512);
+        NodeDaemon node =
+            NodeDaemon.start(
+                NodeConfig.of("n1").withSocket(directory.resolve("n1")), Env.system())) {
+      List<Path> files = CommandRig.disks(disk.directory(), BitmapKind.INTERNAL, "a", "b");
+      var rig = new HealthRig(node, directory);
+      rig.succeed("assemble", "m", files.get(0), files.get(1));
+      var events = new LinkedBlockingQueue<String>();
+      var _ = node.listen(event -> events.add(event.event()));
+      BlockDevice client = node.device("m");
+      client.write(0, ByteBuffer.allocate(4096));
+      disk.fill();
+
+      for (int attempt = 0; attempt < 5; attempt++) {
+        assertThatThrownBy(() -> client.write(1 << 20, ByteBuffer.allocate(1 << 20)))
+            .isInstanceOf(IOException.class);
+      }
+
+      assertThat(rig.find(ProblemCode.OUT_OF_SPACE)).isPresent();
+      assertThat(rig.find(ProblemCode.IO_ERRORS)).isEmpty();
+      await().atMost(TestTimeout.AFTER).until(() -> events.contains("write-failed"));
+      assertThat(events).containsOnlyOnce("write-failed");
+      Files.write(disk.directory().resolve("foreign"), new byte[0]);
     }
   }
 

@@ -57,7 +57,7 @@ public enum ProblemCode {
       Scope.NODE,
       null,
       "The storage under every member is full, so writes fail or wait.",
-      "Free space in the file systems that hold the members. Writes then resume automatically."),
+      "Free space in the file systems that hold the members. Writes then resume automatically. Clients other than attachments may need a remount."),
   IO_STALLED(
       Severity.CRITICAL,
       Scope.NODE,

@@ -11,6 +11,7 @@ import io.mirrorctl.node.answer.ReportedState;
 import io.mirrorctl.node.daemon.ProblemCode;
 import io.mirrorctl.node.daemon.arrays.ArrayStatusReportBuilder;
 import io.mirrorctl.node.daemon.arrays.RunningArray;
+import io.mirrorctl.node.daemon.meter.RequestFailureTracker;
 import java.util.Optional;
 import java.util.function.Consumer;
 import java.util.stream.Stream;
@@ -89,16 +90,18 @@ final class ArrayHealthChecker {
         array, status, finding -> out.accept(mayBePlanned ? finding : finding.planned(false)));
     members.findProblems(status, out);
     findDamage(out);
-    array
-        .clientDevice()
-        .failures()
+    boolean outOfSpace = array.mirror().isOutOfSpace();
+    RequestFailureTracker failures = array.clientDevice().failures();
+    failures
         .unresolvedCause(!members.hasSoundCopy(status))
+        // An attachment repeats such writes, so its file system receives no error.
+        .filter(_ -> !(outOfSpace && failures.showsOnlyLackOfSpace()))
         .ifPresent(cause ->
             out.accept(
                 finding(
                     ProblemCode.IO_ERRORS,
                     "Clients of %s have received I/O errors: %s".formatted(name, cause))));
-    if (array.mirror().isOutOfSpace()) {
+    if (outOfSpace) {
       out.accept(
           finding(
               ProblemCode.OUT_OF_SPACE,

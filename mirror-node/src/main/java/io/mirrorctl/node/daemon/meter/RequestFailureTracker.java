@@ -4,6 +4,7 @@ import com.google.common.base.Ticker;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.DeviceFeature;
+import io.mirrorctl.core.block.IoFailure;
 import java.io.IOException;
 import java.io.InterruptedIOException;
 import java.time.Duration;
@@ -34,7 +35,8 @@ public final class RequestFailureTracker {
   private final LatencyHistogram reads;
   private final Ticker ticker;
 
-  private record LastFailure(String cause, boolean isDefect, long nanos, long successes) {}
+  private record LastFailure(
+      String cause, boolean isDefect, boolean lacksSpace, long nanos, long successes) {}
 
   RequestFailureTracker(BlockDevice device, LatencyHistogram reads, Ticker ticker) {
     this.device = device;
@@ -49,6 +51,7 @@ public final class RequestFailureTracker {
           new LastFailure(
               String.valueOf(cause.getMessage()),
               isDefect(cause),
+              DeviceException.kindOf(cause) == IoFailure.NO_SPACE,
               ticker.read(),
               kind.counts().requests()));
     }
@@ -108,6 +111,11 @@ public final class RequestFailureTracker {
     return latest.values().stream()
         .max(Comparator.comparingLong(LastFailure::nanos))
         .map(LastFailure::cause);
+  }
+
+  /** Returns whether a lack of space has caused all remembered failures. */
+  public boolean showsOnlyLackOfSpace() {
+    return latest.values().stream().allMatch(LastFailure::lacksSpace);
   }
 
   private boolean isWithin(Duration period, LastFailure failure) {

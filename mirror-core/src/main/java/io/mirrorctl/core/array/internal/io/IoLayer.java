@@ -96,7 +96,7 @@ public record IoLayer(
           new BitmapTrackedWrite.SharedState(
               new AtomicLong(),
               membership.resyncCoordinator()::wake,
-              context.events(),
+              new WriteFailureThrottle(context, io.writes()),
               hooks.onWritten());
       var ioPath =
           new ArrayIoPath(
