@@ -116,6 +116,19 @@ class AttachIT {
       assertThat(mountPoint.toFile().getTotalSpace()).isGreaterThan(before);
       assertMeasured("v");
 
+      Path other = Files.createDirectory(directory.resolve("other"));
+      try (var namesake =
+          ServedArray.start(
+              other, TestArrayCreator.create(other, 8 << 20, 2, BitmapKind.INTERNAL, 1 << 20))) {
+        var socket = namesake.node().ready().socket();
+        assertThat(
+                mirrorctl("grow", "v", "--resize-fs", "--dry-run", "--socket", socket)
+                    .runUnchecked())
+            .satisfies(refusal -> {
+              assertThat(refusal.status()).isEqualTo(1);
+              assertThat(refusal.err()).doesNotContain(mountPoint.toString());
+            });
+      }
       Tool.of("mount", "-o", "remount,ro", mountPoint).run();
       Tool.Output readOnly =
           mirrorctl(

@@ -3,6 +3,7 @@ package io.mirrorctl.attach;
 import com.google.common.base.Ascii;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.format.MdUuid;
 import io.mirrorctl.node.daemon.ArraySummary;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.Problem;
@@ -29,6 +30,8 @@ public final class AttachmentProblemFinder {
         () -> find(AttachmentStatus.ofThisHost(), node.name(), node.socket(), arrays));
     node.watchFileSystems(() ->
         AttachmentStateRecord.allReadable().stream()
+            .filter(one ->
+                node.uuidOf(one.name()).map(MdUuid::format).filter(one::isOtherArrayThan).isEmpty())
             .flatMap(one -> FileSystemProbe.latest(one, Env.system()).stream())
             .toList());
   }

@@ -2,6 +2,7 @@ package io.mirrorctl.attach;
 
 import static java.nio.charset.StandardCharsets.ISO_8859_1;
 
+import io.mirrorctl.attach.worker.WorkerConfig;
 import io.mirrorctl.core.block.LockFile;
 import io.mirrorctl.core.block.MountPoint;
 import io.mirrorctl.core.env.Env;
@@ -68,7 +69,7 @@ public record AttachmentStateRecord(
   /** A process identity that no process has. */
   static final String NO_PROCESS = "0@0";
 
-  /** The name of the file in which the attach service keeps the settings of the worker. */
+  /** The name of the file in which the supervisor keeps the settings of the worker. */
   static final String CONFIG_FILE = "config";
 
   private static final String DEFAULT_RUNTIME_DIRECTORY = "/run/mirrorctl";
@@ -261,6 +262,25 @@ public record AttachmentStateRecord(
         reason,
         reported,
         since);
+  }
+
+  /** Returns whether an array is attached, and its requests are being served. */
+  public static boolean isServing(String name) throws IOException {
+    return find(name).filter(attachment -> attachment.state().isServing()).isPresent();
+  }
+
+  /**
+   * Returns whether the attached array is known to have another UUID than the given one, which is
+   * in the format of md.
+   */
+  boolean isOtherArrayThan(String uuid) {
+    try {
+      WorkerConfig config =
+          WorkerConfig.decode(Files.readString(directory(name).resolve(CONFIG_FILE)));
+      return config.arrayUuid().filter(own -> !own.equals(uuid)).isPresent();
+    } catch (IOException e) {
+      return false; // Not every supervisor of an earlier release writes the file.
+    }
   }
 
   static boolean exists(String name) {

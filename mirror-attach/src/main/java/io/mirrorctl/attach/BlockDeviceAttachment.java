@@ -223,9 +223,7 @@ public final class BlockDeviceAttachment implements Closeable {
       host.add(this);
       onCreated.accept(this);
       Path directory = AttachmentStateRecord.directory(array);
-      if (host.isService()) {
-        Files.writeString(directory.resolve(AttachmentStateRecord.CONFIG_FILE), config.encode());
-      }
+      Files.writeString(directory.resolve(AttachmentStateRecord.CONFIG_FILE), config.encode());
       Path disk =
           request.via().create(directory, config.geometry(), fd -> serve(fd, connection), env);
       device.onCreated(disk);

@@ -25,7 +25,8 @@ public record DeviceRelease(String array, Consumer<String> notes, Env env) {
     Optional<Path> device = device();
     if (device.isPresent()) {
       new DeviceUnmounter(array, device.get(), notes).thawMounted();
-      FileSystemTrimmer.cancel(BlockDeviceBackend.mounts(device.get()), env);
+      // The services still have to stop in time, so only the unmount waits for a long sync.
+      FileSystemTrimmer.cancel(BlockDeviceBackend.mounts(device.get()), () -> false, env);
     }
   }
 

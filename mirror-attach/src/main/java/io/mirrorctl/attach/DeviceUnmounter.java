@@ -43,7 +43,7 @@ record DeviceUnmounter(String array, Path disk, Consumer<String> notes) {
    */
   void checkUnused(Env env) throws IOException {
     List<MountPoint> mounts = BlockDeviceBackend.mounts(disk);
-    FileSystemTrimmer.cancel(mounts, env);
+    FileSystemTrimmer.cancel(mounts, () -> AttachmentStateRecord.isServing(array), env);
     for (MountPoint mount : mounts) {
       checkUnobstructed(mount, mounts);
       Optional<String> user = OpenFileProcessFinder.describeFirstUserOfMount(mount.path());
@@ -81,7 +81,7 @@ record DeviceUnmounter(String array, Path disk, Consumer<String> notes) {
       if (MountPoint.all().contains(mount)) {
         checkUnobstructed(mount, List.of());
         thaw(mount);
-        FileSystemTrimmer.cancel(List.of(mount), env);
+        FileSystemTrimmer.cancel(List.of(mount), () -> AttachmentStateRecord.isServing(array), env);
         unmount(mount);
       }
     }

@@ -41,12 +41,15 @@ public final class FileSystemResizer {
   /**
    * Checks that the file system of an array can be enlarged, without accessing it.
    *
+   * @param uuid distinguishes the array from those of other nodes that have its name
    * @return empty if this host has no usable attachment of the array, or if the user is not root
    * @throws CommandException if the array is attached, but has no file system that can be enlarged
    */
-  public static Optional<FileSystemResizer> prepare(String array) throws IOException {
+  public static Optional<FileSystemResizer> prepare(String array, String uuid) throws IOException {
     Optional<AttachmentStateRecord> found =
-        AttachmentStateRecord.find(array).filter(one -> one.isAlive() && one.device().isPresent());
+        AttachmentStateRecord.find(array)
+            .filter(
+                one -> one.isAlive() && one.device().isPresent() && !one.isOtherArrayThan(uuid));
     if (found.isEmpty()) {
       return Optional.empty();
     }

@@ -29,6 +29,7 @@ public final class FileSystemTrimmer {
   private static final Duration POLL_INTERVAL = Duration.ofMillis(100);
   private static final Duration TRIM_TIMEOUT = Duration.ofHours(2);
   private static final Duration CANCEL_TIMEOUT = Duration.ofSeconds(10);
+  private static final Duration SYNC_TIMEOUT = Duration.ofMinutes(10);
   private static final long SLICE_BYTES = 1L << 30;
   private static final int STATUS_KILLED = 137;
   private static final Pattern OLDER_THAN_6_10 = Pattern.compile("[0-5]\\.|6\\.\\d\\b");
@@ -151,8 +152,15 @@ public final class FileSystemTrimmer {
     throw new IOException(output);
   }
 
-  /** Kills the trims of the given mounts, and waits a limited time for them to exit. */
-  static void cancel(List<MountPoint> mounts, Env env) throws InterruptedIOException {
+  /**
+   * Kills the trims of the given mounts, and waits a limited time for them to exit. A sync exits
+   * only when its data is written.
+   *
+   * @param waitsForSync tells whether to keep waiting for that, without accessing the device
+   */
+  static void cancel(List<MountPoint> mounts, Await.Task<Boolean> waitsForSync, Env env)
+      throws IOException {
+    long limit = env.millis() + SYNC_TIMEOUT.toMillis();
     List<Path> directories = mounts.stream().map(MountPoint::path).toList();
     long deadline = env.millis() + CANCEL_TIMEOUT.toMillis();
     while (!mounts.isEmpty() && env.millis() < deadline) {
@@ -162,6 +170,9 @@ public final class FileSystemTrimmer {
         return;
       }
       trims.forEach(ProcessHandle::destroyForcibly);
+      if (waitsForSync.run()) {
+        deadline = Math.min(limit, env.millis() + CANCEL_TIMEOUT.toMillis());
+      }
       try {
         env.sleep(POLL_INTERVAL);
       } catch (InterruptedException e) {

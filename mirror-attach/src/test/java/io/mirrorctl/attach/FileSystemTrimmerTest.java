@@ -4,6 +4,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatIOException;
 import static org.awaitility.Awaitility.await;
 
+import com.google.common.base.Ticker;
 import io.mirrorctl.attach.FileSystemTrimmer.Outcome;
 import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.MountPoint;
@@ -14,6 +15,7 @@ import io.mirrorctl.node.host.ExternalProgramRunner;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.time.Duration;
 import java.util.List;
 import java.util.concurrent.FutureTask;
 import java.util.concurrent.atomic.AtomicInteger;
@@ -38,6 +40,35 @@ class FileSystemTrimmerTest {
     try (var directory = OpenDirectory.open(root)) {
       return directory.sizeOf("image").orElseThrow().allocatedBytes();
     }
+  }
+
+  private static boolean isSyncing(ProcessHandle process, MountPoint mount) {
+    Path proc = Path.of("/proc", Long.toString(process.pid()));
+    try {
+      return Files.readSymbolicLink(proc.resolve("fd/3")).equals(mount.path())
+          && Files.readString(proc.resolve("stat")).contains("(sync) D");
+    } catch (IOException e) {
+      return false;
+    }
+  }
+
+  private static long minutesOfCancelling(MountPoint mount, boolean serving) throws IOException {
+    var seconds = new AtomicInteger();
+    var ticker =
+        new Ticker() {
+          @Override
+          public long read() {
+            return Duration.ofSeconds(seconds.get()).toNanos();
+          }
+        };
+    FileSystemTrimmer.cancel(
+        List.of(mount),
+        () -> {
+          seconds.addAndGet(50);
+          return serving;
+        },
+        new Env(ticker, ENV.wallClock(), ENV.random(), ENV.io(), ENV.timer()));
+    return seconds.get() / 60;
   }
 
   @ParameterizedTest
@@ -83,14 +114,16 @@ class FileSystemTrimmerTest {
         ENV.io().execute(trim);
         await()
             .atMost(TestTimeout.AFTER)
-            .until(
-                () -> OpenFileProcessFinder.describeFirstUser(List.of(mount.path())).isPresent());
+            .until(() ->
+                ProcessHandle.current().descendants().anyMatch(child -> isSyncing(child, mount)));
         assertThatIOException()
             .isThrownBy(
                 () -> FileSystemTrimmer.trim(mount, () -> checks.incrementAndGet() > 2, ENV));
 
         ENV.io().execute(detach);
         assertThat(trim).succeedsWithin(TestTimeout.AFTER).isEqualTo(Outcome.CANCELLED);
+        assertThat(minutesOfCancelling(mount, false)).isZero();
+        assertThat(minutesOfCancelling(mount, true)).isEqualTo(10);
       } finally {
         ExternalProgramRunner.run("fsfreeze", "--unfreeze", outer.directory().toString());
       }

@@ -12,7 +12,7 @@ import org.jspecify.annotations.Nullable;
  * so their exports are accepted without a check.
  */
 final class ArrayUuidVerifier {
-  private static final Pattern UUID_TEXT = Pattern.compile("UUID ([0-9a-f]{8}(:[0-9a-f]{8}){3})");
+  static final Pattern UUID_TEXT = Pattern.compile("UUID ([0-9a-f]{8}(:[0-9a-f]{8}){3})");
 
   private @Nullable String expectedUuid;
 

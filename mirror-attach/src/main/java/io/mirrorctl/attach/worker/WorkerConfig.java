@@ -43,6 +43,15 @@ public record WorkerConfig(
         : RequestLog.create(geometry.bytes());
   }
 
+  /** Returns the array's UUID in the format of md, unless its node has reported none. */
+  public Optional<String> arrayUuid() {
+    return ArrayUuidVerifier.UUID_TEXT
+        .matcher(description)
+        .results()
+        .map(found -> found.group(1))
+        .findFirst();
+  }
+
   /** Returns the settings in the format of {@link Properties}. */
   public String encode() throws IOException {
     var values = new Properties();

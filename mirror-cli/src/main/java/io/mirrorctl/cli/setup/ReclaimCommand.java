@@ -1,6 +1,7 @@
 package io.mirrorctl.cli.setup;
 
 import com.google.common.base.Ascii;
+import io.mirrorctl.attach.AttachmentOwner;
 import io.mirrorctl.attach.AttachmentStateRecord;
 import io.mirrorctl.attach.AttachmentStatus;
 import io.mirrorctl.attach.FileSystemTrimmer;
@@ -15,6 +16,8 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.pool.PoolReserve;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.daemon.ServiceKind;
+import io.mirrorctl.node.daemon.versions.HostServices;
 import java.io.IOException;
 import java.nio.file.Path;
 import java.util.ArrayList;
@@ -67,10 +70,18 @@ public final class ReclaimCommand extends Subcommand {
   private void trimArray(String array, Console console) throws IOException, InterruptedException {
     // During the previous trim, the array may have been detached and its device reused.
     Optional<AttachmentStateRecord> attachment = AttachmentStateRecord.find(array);
-    if (attachment.isPresent()) {
+    if (attachment.isPresent() && hasOutdatedFailover(attachment.get())) {
+      console.note(
+          "%s is skipped, because its failover runs another version; run mirrorctl upgrade", array);
+      for (MountPoint mount : FileSystemTrimmer.fileSystemsOf(attachment.get())) {
+        addRow(mount.path(), "skipped");
+      }
+    } else if (attachment.isPresent()) {
       for (MountPoint mount : FileSystemTrimmer.fileSystemsOf(attachment.get())) {
         try {
-          addResult(mount.path(), FileSystemTrimmer.trim(mount, () -> isStalled(array), env));
+          addResult(
+              mount.path(),
+              FileSystemTrimmer.trim(mount, () -> !AttachmentStateRecord.isServing(array), env));
         } catch (IOException e) {
           addFailure(mount.path(), e, console);
         }
@@ -78,10 +89,15 @@ public final class ReclaimCommand extends Subcommand {
     }
   }
 
-  private static boolean isStalled(String array) throws IOException {
-    return AttachmentStateRecord.find(array)
-        .filter(attachment -> attachment.status().state().isServing())
-        .isEmpty();
+  /** The supervisor of an earlier release cannot cancel a trim, which would then block a move. */
+  private static boolean hasOutdatedFailover(AttachmentStateRecord attachment) throws IOException {
+    return attachment
+            .service()
+            .filter(entry -> entry.owner() == AttachmentOwner.FAILOVER)
+            .isPresent()
+        && HostServices.ofThisProgram().scan().stream()
+            .anyMatch(service ->
+                service.kind() == ServiceKind.ATTACH_SERVICE && !service.runsInstalled());
   }
 
   private void maintainPool(HostPools.Entry pool, Console console) throws InterruptedException {

@@ -80,6 +80,26 @@ record FileSystemGrowth(
                 .formatted(array, command));
   }
 
+  /** Describes how the file system of an iSCSI LUN can be enlarged. */
+  static FileSystemGrowth onInitiator(String array) {
+    return new FileSystemGrowth(
+        false,
+        Optional.empty(),
+        Optional.empty(),
+        "%s is an iSCSI LUN; on its initiator, rescan the disk (on Linux: iscsiadm -m session --rescan), and enlarge the file system with its own tool, such as resize2fs or xfs_growfs"
+            .formatted(array));
+  }
+
+  /** Describes what remains to be done if the node cannot report the array's users. */
+  static FileSystemGrowth onUnknownHost(String array) {
+    String command = resizeCommand(array);
+    return new FileSystemGrowth(
+        false,
+        Optional.empty(),
+        Optional.of(command),
+        "to enlarge the file system, run as root on the host that has mounted it: " + command);
+  }
+
   private static String resizeCommand(String array) {
     return "mirrorctl grow %s --resize-fs".formatted(array);
   }

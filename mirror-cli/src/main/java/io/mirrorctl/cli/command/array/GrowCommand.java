@@ -243,7 +243,8 @@ public final class GrowCommand extends ArraySubcommand {
   private ExitCode growWithFileSystem(Console console, Optional<NodeRequest.Grow> grow)
       throws IOException, InterruptedException {
     var detail = new NodeRequest.Detail(array());
-    long current = send(console, detail).sizeBytes();
+    ArrayDetail before = send(console, detail);
+    long current = before.sizeBytes();
     // The size of a volume is rounded up, and the command that has set it must be repeatable.
     if (grow.isPresent()
         && !typedSize().startsWith("+")
@@ -254,7 +255,7 @@ public final class GrowCommand extends ArraySubcommand {
               .formatted(array(), ByteSize.format(current)));
     }
     // A volume cannot shrink again, so the obstacles must be found before it grows.
-    resizer = FileSystemResizer.prepare(array());
+    resizer = FileSystemResizer.prepare(array(), before.uuid());
     if (resizer.isEmpty() && grow.isEmpty()) {
       throw new CommandException(
           ExitCode.FAILED,
@@ -282,7 +283,14 @@ public final class GrowCommand extends ArraySubcommand {
       return FileSystemGrowth.resize(resizer.get(), array, console).report(console);
     }
     if (size != null && !shrinks) {
-      FileSystemGrowth remaining = remainingGrowth();
+      FileSystemGrowth remaining;
+      try {
+        remaining = remainingGrowth();
+      } catch (IOException e) {
+        // A failure would invite a repetition, which adds an increment twice.
+        console.note("%s has its new size, but its users are unknown: %s", array(), e.getMessage());
+        remaining = FileSystemGrowth.onUnknownHost(array());
+      }
       if (resizeFs || remaining.host().isPresent()) {
         return remaining.report(console);
       }
@@ -291,12 +299,22 @@ public final class GrowCommand extends ArraySubcommand {
   }
 
   private FileSystemGrowth remainingGrowth() throws IOException, InterruptedException {
-    return FileSystemGrowth.remaining(
-        array(),
-        sendIfSupported(new NodeRequest.Holders())
-            .orElse(Map.of())
-            .getOrDefault(array(), ArrayHolder.NONE),
-        sendIfSupported(new NodeRequest.MountedFileSystems()).orElse(List.of()));
+    FileSystemGrowth remaining =
+        FileSystemGrowth.remaining(
+            array(),
+            sendIfSupported(new NodeRequest.Holders())
+                .orElse(Map.of())
+                .getOrDefault(array(), ArrayHolder.NONE),
+            sendIfSupported(new NodeRequest.MountedFileSystems()).orElse(List.of()));
+    return resizeFs && remaining.host().isEmpty() && isLun()
+        ? FileSystemGrowth.onInitiator(array())
+        : remaining;
+  }
+
+  private boolean isLun() throws IOException, InterruptedException {
+    return targets().stream()
+        .flatMap(target -> target.luns().stream())
+        .anyMatch(lun -> lun.array().equals(array()));
   }
 
   private String typedSize() {

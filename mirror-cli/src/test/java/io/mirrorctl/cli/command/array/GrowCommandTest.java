@@ -149,6 +149,16 @@ class GrowCommandTest {
   }
 
   @Test
+  void theFileSystemOfALunIsLeftToItsInitiator() {
+    String target = "iqn.2026-01.com.example:disks";
+    run(0, "target", "create", target);
+    run(0, "target", "map", target, "m");
+    assertThat(run(0, "grow", "m", "--size", "max", "--resize-fs").out())
+        .contains("--rescan")
+        .doesNotContain("--at");
+  }
+
+  @Test
   void resizingTheFileSystemNeverShrinksAndNeedsAMount() {
     run(0, "grow", "m", "--size", "2M", "--force");
     run(2, "grow", "m", "--size", "1M", "--resize-fs", "--force");

@@ -55,6 +55,7 @@ import java.lang.System.Logger.Level;
 import java.nio.file.Path;
 import java.util.List;
 import java.util.Optional;
+import java.util.UUID;
 import java.util.function.BooleanSupplier;
 import java.util.function.Consumer;
 
@@ -316,6 +317,14 @@ public final class NodeDaemon implements Closeable {
    */
   public void watchFileSystems(Await.Task<List<FileSystemUsage>> query) {
     health.watchFileSystems(query);
+  }
+
+  /** Returns the UUID of an array if it is running, without waiting for I/O. */
+  public Optional<UUID> uuidOf(String array) {
+    return arrays.all().stream()
+        .filter(one -> one.name().equals(array))
+        .map(RunningArray::uuid)
+        .findFirst();
   }
 
   /**
