@@ -86,7 +86,7 @@ record FileSystemGrowth(
         false,
         Optional.empty(),
         Optional.empty(),
-        "%s is an iSCSI LUN; on its initiator, rescan the disk (on Linux: iscsiadm -m session --rescan), and enlarge the file system with its own tool, such as resize2fs or xfs_growfs"
+        "%s is an iSCSI LUN; on its initiator, rescan the disk (on Linux: iscsiadm -m session -R), and enlarge the file system with its own tool, such as resize2fs or xfs_growfs"
             .formatted(array));
   }
 

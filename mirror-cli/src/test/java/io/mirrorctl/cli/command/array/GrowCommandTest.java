@@ -154,7 +154,7 @@ class GrowCommandTest {
     run(0, "target", "create", target);
     run(0, "target", "map", target, "m");
     assertThat(run(0, "grow", "m", "--size", "max", "--resize-fs").out())
-        .contains("--rescan")
+        .contains("iscsiadm")
         .doesNotContain("--at");
   }
 

@@ -96,7 +96,7 @@ public record IoLayer(
           new BitmapTrackedWrite.SharedState(
               new AtomicLong(),
               membership.resyncCoordinator()::wake,
-              new WriteFailureThrottle(context, io.writes()),
+              new WriteFailureThrottle(context.events(), io.writes(), context.env()),
               hooks.onWritten());
       var ioPath =
           new ArrayIoPath(

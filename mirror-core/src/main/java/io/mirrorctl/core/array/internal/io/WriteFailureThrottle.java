@@ -1,7 +1,7 @@
 package io.mirrorctl.core.array.internal.io;
 
 import io.mirrorctl.core.array.ArrayEvent;
-import io.mirrorctl.core.array.internal.membership.ArrayContext;
+import io.mirrorctl.core.env.Env;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.function.Consumer;
 
@@ -14,24 +14,26 @@ import java.util.function.Consumer;
 final class WriteFailureThrottle implements Consumer<ArrayEvent> {
   private static final long INTERVAL_MILLIS = 60_000;
 
-  private final ArrayContext context;
+  private final Consumer<ArrayEvent> events;
+  private final Env env;
   private final MemberWriteDispatcher writes;
   private final AtomicLong nextMillis = new AtomicLong(Long.MIN_VALUE);
 
-  WriteFailureThrottle(ArrayContext context, MemberWriteDispatcher writes) {
-    this.context = context;
+  WriteFailureThrottle(Consumer<ArrayEvent> events, MemberWriteDispatcher writes, Env env) {
+    this.events = events;
+    this.env = env;
     this.writes = writes;
   }
 
   @Override
   public void accept(ArrayEvent event) {
     if (!(event instanceof ArrayEvent.WriteFailed) || !writes.isOutOfSpace() || startInterval()) {
-      context.events().accept(event);
+      events.accept(event);
     }
   }
 
   private boolean startInterval() {
-    long now = context.env().millis();
+    long now = env.millis();
     long next = nextMillis.get();
     return now >= next && nextMillis.compareAndSet(next, now + INTERVAL_MILLIS);
   }
