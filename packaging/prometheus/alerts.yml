@@ -106,7 +106,7 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "Pool {{ $labels.subject }} is at least 85% full"
+          summary: "Pool {{ $labels.subject }} is running out of space"
           description: "Free space in the pool, or move members to another one. When it is full, the members in it fail."
 
       - alert: MirrorVolumesNeedAttention

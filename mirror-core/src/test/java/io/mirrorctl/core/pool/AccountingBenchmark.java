@@ -6,7 +6,9 @@ import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.Env;
 import java.io.IOException;
 import java.nio.ByteBuffer;
+import java.nio.channels.FileChannel;
 import java.nio.file.Path;
+import java.nio.file.StandardOpenOption;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.DoubleSummaryStatistics;
@@ -31,10 +33,14 @@ public final class AccountingBenchmark {
     long extents = Long.parseLong(args[1]);
     Pool pool = RestartedPool.in(directory);
     pool.create(MEMBER, MemberFileSize.sparse(2 * extents * BLOCK));
-    try (BlockDevice member = pool.open(MEMBER, new DeviceAccess.Exclusive())) {
+    try (FileChannel file =
+        FileChannel.open(Path.of(pool.location(MEMBER)), StandardOpenOption.WRITE)) {
       for (long extent = 0; extent < extents; extent++) {
-        write(member, extent);
+        file.write(ByteBuffer.allocate(BLOCK), 2 * extent * BLOCK);
       }
+      file.force(true);
+    }
+    try (BlockDevice member = pool.open(MEMBER, new DeviceAccess.Exclusive())) {
       List<String> peer = new ArrayList<>(List.of("filefrag", member.name()));
       for (int image = 0; image < 2; image++) {
         peer.add(

@@ -254,7 +254,7 @@ public enum ProblemCode {
       Severity.WARNING,
       Scope.NODE,
       null,
-      "At least 85% of a pool is in use. When it is full, the members in it fail.",
+      "At least 85% of a pool is in use, or other files have taken its promised space. When it is full, the members in it fail.",
       "Remove foreign files from the pool, run `fstrim` in its volumes, delete a snapshot or a volume, or move a member with `replace VOLUME POOL --with POOL`."),
   FILES_UNCLAIMED(
       Severity.WARNING,
