@@ -17,6 +17,7 @@ import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.nio.file.StandardCopyOption;
 import java.util.List;
 import java.util.Optional;
 import java.util.UUID;
@@ -223,7 +224,11 @@ public final class BlockDeviceAttachment implements Closeable {
       host.add(this);
       onCreated.accept(this);
       Path directory = AttachmentStateRecord.directory(array);
-      Files.writeString(directory.resolve(AttachmentStateRecord.CONFIG_FILE), config.encode());
+      Files.move(
+          Files.writeString(
+              directory.resolve(AttachmentStateRecord.CONFIG_FILE + ".new"), config.encode()),
+          directory.resolve(AttachmentStateRecord.CONFIG_FILE),
+          StandardCopyOption.ATOMIC_MOVE);
       Path disk =
           request.via().create(directory, config.geometry(), fd -> serve(fd, connection), env);
       device.onCreated(disk);

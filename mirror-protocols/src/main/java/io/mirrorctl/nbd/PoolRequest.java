@@ -25,7 +25,8 @@ public record PoolRequest(UUID pool, Optional<NodeIdentity> node, Operation oper
   /**
    * The operation {@link Pool#status}.
    *
-   * @param withCosts whether to include the costs of snapshots. Earlier releases reject this as invalid
+   * @param withCosts whether to include the costs of snapshots. Earlier releases reject this as
+   *     invalid
    */
   public record Status(boolean withCosts) implements Operation {}
 

@@ -72,13 +72,19 @@ public record MappedExtent(long offset, long address, long length, int flags) {
     return (flags & UNWRITTEN) != 0;
   }
 
-  /** Returns whether this extent and that of another file have the same storage where they overlap. */
+  /**
+   * Returns whether this extent and that of another file have the same storage where they overlap.
+   */
   public boolean coincidesWith(MappedExtent other) {
-    return flags == SHARED && other.flags == SHARED && address - offset == other.address - other.offset;
+    return flags == SHARED
+        && other.flags == SHARED
+        && address - offset == other.address - other.offset;
   }
 
   /** Returns the part from the given offset on, which must be before the end. */
   public MappedExtent from(long start) {
-    return start <= offset ? this : new MappedExtent(start, address + start - offset, end() - start, flags);
+    return start <= offset
+        ? this
+        : new MappedExtent(start, address + start - offset, end() - start, flags);
   }
 }

@@ -27,7 +27,8 @@
  *       DiskPathCheckCache} holds the result. {@code PartialWriteLock} and {@code
  *       FlushFailureTracker} handle writes that pass through the page cache.
  *   <li><b>Directories of files.</b> An {@code OpenDirectory} changes its files through {@code
- *       DirectoryFile}, and {@code BackingDisks} describes the disks that store it. A {@code MappedExtent} locates the storage of a file.
+ *       DirectoryFile}, and {@code BackingDisks} describes the disks that store it. A {@code
+ *       MappedExtent} locates the storage of a file.
  *   <li><b>Imports and exports.</b> A {@code SourceHandle} keeps writers away from a source, and
  *       {@code StandardOutputSync} flushes a destination.
  *   <li><b>Mutual exclusion.</b> {@code FileLocks} enforces the {@code DeviceAccess}. {@code

@@ -13,7 +13,6 @@ import io.mirrorctl.core.block.Holes;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.OpenDirectory;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.core.format.VolumeLayout;
 import io.mirrorctl.core.pool.ImageFileName.Kind;
 import io.mirrorctl.core.pool.PoolException.Reason;
 import java.io.IOException;
@@ -22,9 +21,7 @@ import java.nio.file.Files;
 import java.time.Duration;
 import java.time.Instant;
 import java.util.ArrayList;
-import java.util.Comparator;
 import java.util.List;
-import java.util.Optional;
 
 /**
  * The images of a {@link DirectoryPool}. The manifest gets its final name before the image and is

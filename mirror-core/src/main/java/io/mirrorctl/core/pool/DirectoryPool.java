@@ -1,10 +1,7 @@
 package io.mirrorctl.core.pool;
 
-import java.io.Closeable;
-
 import static java.nio.file.attribute.PosixFilePermissions.asFileAttribute;
 
-import com.google.common.math.LongMath;
 import io.mirrorctl.core.block.BackingDisks;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceAccess;
@@ -14,6 +11,7 @@ import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.OpenDirectory;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.pool.PoolException.Reason;
+import java.io.Closeable;
 import java.io.IOException;
 import java.nio.file.AccessDeniedException;
 import java.nio.file.FileAlreadyExistsException;
@@ -21,9 +19,6 @@ import java.nio.file.FileSystemException;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.nio.file.attribute.PosixFilePermissions;
-import java.util.ArrayList;
-import java.util.Comparator;
-import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.OptionalLong;
@@ -176,8 +171,7 @@ public final class DirectoryPool implements Pool {
     change((directory, _) -> enlarge(directory, file, size));
   }
 
-  private void enlarge(
-      OpenDirectory directory, MemberFileName file, MemberFileSize size)
+  private void enlarge(OpenDirectory directory, MemberFileName file, MemberFileSize size)
       throws IOException {
     long current = directory.sizeOf(file.toString()).orElseThrow(() -> noSuchFile(file)).bytes();
     if (current < size.bytes()) {
@@ -234,7 +228,8 @@ public final class DirectoryPool implements Pool {
   public void remove(MemberFileName name, OptionalLong ticket) throws PoolException {
     change((directory, _) -> {
       if (exists(directory, name)) {
-        try (Closeable _ = OpenMembers.of(directory).lockMapping(); DirectoryFile file = directory.openFile(name.toString())) {
+        try (Closeable _ = OpenMembers.of(directory).lockMapping();
+            DirectoryFile file = directory.openFile(name.toString())) {
           file.excludeAll(env);
           if (ticket.isPresent()) {
             removalTimer.check(ticket.getAsLong(), name);

@@ -1,9 +1,9 @@
 package io.mirrorctl.core.pool;
 
-import java.util.List;
 import io.mirrorctl.core.block.MappedExtent;
-import org.jspecify.annotations.Nullable;
+import java.util.List;
 import java.util.concurrent.atomic.AtomicLong;
+import org.jspecify.annotations.Nullable;
 
 /** Reads the extents of a file in the order of their offsets, with one page of them in memory. */
 final class ExtentCursor {

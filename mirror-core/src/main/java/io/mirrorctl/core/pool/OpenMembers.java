@@ -1,20 +1,19 @@
 package io.mirrorctl.core.pool;
 
-import java.util.UUID;
-import java.util.concurrent.locks.ReentrantLock;
-import io.mirrorctl.core.block.OpenDirectory;
-import java.io.Closeable;
-
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceAccess;
 import io.mirrorctl.core.block.FileDevice;
+import io.mirrorctl.core.block.OpenDirectory;
+import java.io.Closeable;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.nio.file.attribute.BasicFileAttributes;
 import java.util.Map;
 import java.util.Optional;
+import java.util.UUID;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.locks.ReentrantLock;
 
 /**
  * The member files of one directory that this process has open for writing. A single host opens its

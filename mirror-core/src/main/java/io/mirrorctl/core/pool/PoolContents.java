@@ -12,7 +12,12 @@ import java.util.Optional;
  * @param images the images, the oldest first
  */
 public record PoolContents(
-    long capacityBytes, long usedBytes, double overcommit, boolean reflinks, List<PoolFile> files, List<Image> images) {
+    long capacityBytes,
+    long usedBytes,
+    double overcommit,
+    boolean reflinks,
+    List<PoolFile> files,
+    List<Image> images) {
 
   public PoolContents {
     files = List.copyOf(files);
@@ -44,7 +49,9 @@ public record PoolContents(
     return files.stream().mapToLong(PoolFile::allocatedBytes).sum() + imageBytes();
   }
 
-  /** Returns the space if the pool's files occupy the first amount, and images retain the second. */
+  /**
+   * Returns the space if the pool's files occupy the first amount, and images retain the second.
+   */
   PoolSpace space(long ownBytes, long chargedBytes) {
     return new PoolSpace(
         capacityBytes,

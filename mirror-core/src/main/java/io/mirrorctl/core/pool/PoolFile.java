@@ -9,7 +9,8 @@ import java.util.OptionalLong;
  * @param allocatedBytes the storage that the file occupies
  * @param snapshotBytes about what a snapshot of the member would add now, if the pool knows it
  */
-public record PoolFile(MemberFileName name, long sizeBytes, long allocatedBytes, OptionalLong snapshotBytes) {
+public record PoolFile(
+    MemberFileName name, long sizeBytes, long allocatedBytes, OptionalLong snapshotBytes) {
 
   /** Creates the entry of a file that has not been measured. */
   public PoolFile(MemberFileName name, long sizeBytes, long allocatedBytes) {

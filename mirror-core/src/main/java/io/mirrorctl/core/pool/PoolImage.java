@@ -7,9 +7,11 @@ import java.util.OptionalLong;
  *
  * @param temporary whether the snapshot is still being taken, so that the image cannot be used
  * @param path the path of the image on the pool's host
- * @param addedBytes what the image can retain beyond the previous one of its volume, if the pool knows it
+ * @param addedBytes what the image can retain beyond the previous one of its volume, if the pool
+ *     knows it
  */
-public record PoolImage(SnapshotId id, boolean temporary, long sizeBytes, String path, OptionalLong addedBytes) {
+public record PoolImage(
+    SnapshotId id, boolean temporary, long sizeBytes, String path, OptionalLong addedBytes) {
 
   /** Creates the entry of an image that has not been measured. */
   public PoolImage(SnapshotId id, boolean temporary, long sizeBytes, String path) {

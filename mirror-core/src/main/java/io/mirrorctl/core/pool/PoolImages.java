@@ -40,7 +40,8 @@ public interface PoolImages {
 
   /**
    * Returns the progress of a temporary image. The snapshot may be finished only if all pools
-   * report the same {@link ImageProgress#digest}; otherwise the members differ. A pool reports the digest only after its {@link SpaceLedger} has admitted the image.
+   * report the same {@link ImageProgress#digest}; otherwise the members differ. A pool reports the
+   * digest only after its {@link SpaceLedger} has admitted the image.
    *
    * @throws PoolException with the cause if the image has been abandoned, or with {@link
    *     Reason#NO_SUCH_FILE} if the pool does not know it

@@ -216,7 +216,7 @@ public final class SpaceLedger {
     PoolSpace space = known.sharing().space(contents);
     if (suffices.test(space)
         ? known.sharing().knows(contents.stableImages(complete))
-        : (space.isFull() || (isCurrent && isSettled(known, contents)))) {
+        : (isCurrent && isSettled(known, contents))) {
       return space;
     }
     throw new PoolException(

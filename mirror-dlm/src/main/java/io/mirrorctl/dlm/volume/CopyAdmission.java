@@ -26,7 +26,7 @@ final class CopyAdmission {
   /** How long a pool keeps its limit for catch-ups after the last one has requested it. */
   private static final Duration LIMIT_LIFETIME = Duration.ofHours(1);
 
-  private record CatchUpLimit(long bytes, long requestedMillis) {}
+  private record CatchUpLimit(long bytes, long grantedMillis) {}
 
   private final VolumeContext context;
   private final Map<UUID, CatchUpLimit> catchUpLimits = new ConcurrentHashMap<>();
@@ -98,10 +98,7 @@ final class CopyAdmission {
             .merge(
                 pool,
                 new CatchUpLimit(fresh, now),
-                (old, next) ->
-                    now - old.requestedMillis() < LIMIT_LIFETIME.toMillis()
-                        ? new CatchUpLimit(old.bytes(), now)
-                        : next)
+                (old, next) -> now - old.grantedMillis() < LIMIT_LIFETIME.toMillis() ? old : next)
             .bytes();
     return Math.max(kept, space.copyLimitBytes());
   }

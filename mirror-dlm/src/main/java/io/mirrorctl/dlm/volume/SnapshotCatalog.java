@@ -1,7 +1,5 @@
 package io.mirrorctl.dlm.volume;
 
-import java.util.OptionalLong;
-
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.pool.PoolImage;
 import io.mirrorctl.core.pool.SnapshotDescription;
@@ -19,6 +17,7 @@ import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
+import java.util.OptionalLong;
 import java.util.Set;
 import java.util.TreeSet;
 import java.util.UUID;
@@ -117,7 +116,8 @@ final class SnapshotCatalog {
               pools.label(pool),
               image.isPresent() ? CopyState.PRESENT : absence(record, pool, listings),
               record.id().imageFileName(),
-              image.map(PoolImage::path), image.map(PoolImage::addedBytes).orElse(OptionalLong.empty())));
+              image.map(PoolImage::path),
+              image.map(PoolImage::addedBytes).orElse(OptionalLong.empty())));
     }
     copies.sort(Comparator.comparing(Copy::label));
     return copies;

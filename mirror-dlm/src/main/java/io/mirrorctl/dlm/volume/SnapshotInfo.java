@@ -1,9 +1,8 @@
 package io.mirrorctl.dlm.volume;
 
-import java.util.OptionalLong;
-
 import java.util.List;
 import java.util.Optional;
+import java.util.OptionalLong;
 import java.util.UUID;
 
 /**
@@ -27,7 +26,12 @@ public record SnapshotInfo(SnapshotRecord record, boolean recorded, List<Copy> c
    * @param addedBytes what the copy adds to the promises of its pool, if the pool has reported it
    */
   public record Copy(
-      UUID pool, String label, CopyState state, String file, Optional<String> path, OptionalLong addedBytes) {}
+      UUID pool,
+      String label,
+      CopyState state,
+      String file,
+      Optional<String> path,
+      OptionalLong addedBytes) {}
 
   /** The state of a copy. */
   public enum CopyState {

@@ -1,12 +1,10 @@
 package io.mirrorctl.dlm.volume;
 
-import io.mirrorctl.core.pool.PoolStatus;
-
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.MirrorArray;
 import io.mirrorctl.core.array.SnapshotHold.Obstacle;
 import io.mirrorctl.core.format.DamageRecord;
-import io.mirrorctl.core.pool.PoolImages;
+import io.mirrorctl.core.pool.PoolStatus;
 import io.mirrorctl.core.pool.SnapshotId;
 import io.mirrorctl.dlm.volume.SnapshotRecord.State;
 import io.mirrorctl.dlm.volume.VolumeReport.PoolState;
@@ -70,8 +68,7 @@ final class SnapshotRules {
   }
 
   /** Refuses an available pool that cannot store a copy. */
-  static void checkPool(SnapshotId id, PoolState pool)
-      throws ArrayException {
+  static void checkPool(SnapshotId id, PoolState pool) throws ArrayException {
     if (!pool.status().orElseThrow().reflinks()) {
       throw refusal(
           id,
@@ -80,10 +77,13 @@ final class SnapshotRules {
     }
   }
 
-  /** Predicts whether an available pool admits a copy, which it decides when the copy is complete. */
+  /**
+   * Predicts whether an available pool admits a copy, which it decides when the copy is complete.
+   */
   static void checkSpace(SnapshotId id, PoolState pool, VolumeFile source) throws ArrayException {
     PoolStatus status = pool.status().orElseThrow();
-    long added = status.file(source.fileName()).map(file -> file.snapshotBytes().orElse(0)).orElse(0L);
+    long added =
+        status.file(source.fileName()).map(file -> file.snapshotBytes().orElse(0)).orElse(0L);
     Optional<String> lack = status.space().refusalOfSnapshot(added);
     if (lack.isPresent()) {
       throw refusal(id, pool.pool().label() + " " + lack.get());

@@ -1,10 +1,9 @@
 package io.mirrorctl.node.daemon;
 
-import java.util.OptionalLong;
-
 import com.fasterxml.jackson.annotation.JsonIgnoreProperties;
 import java.util.List;
 import java.util.Optional;
+import java.util.OptionalLong;
 import java.util.UUID;
 
 /**
@@ -63,13 +62,19 @@ public record PoolOverview(
    * The space of a pool.
    *
    * @param usedBytes the storage that member files and all other files occupy
-   * @param promisedBytes the total size of the member files, which are sparse, and what snapshots can retain
+   * @param promisedBytes the total size of the member files, which are sparse, and what snapshots
+   *     can retain
    * @param promiseLimitBytes the largest total size of member files that the pool accepts
-   * @param shortfallBytes the space that is missing to overwrite all volumes, if a pool without overcommitment lacks any
+   * @param shortfallBytes the space that is missing to overwrite all volumes, if a pool without
+   *     overcommitment lacks any
    */
   @JsonIgnoreProperties(ignoreUnknown = true)
   public record Space(
-      long capacityBytes, long usedBytes, long promisedBytes, long promiseLimitBytes, OptionalLong shortfallBytes) {
+      long capacityBytes,
+      long usedBytes,
+      long promisedBytes,
+      long promiseLimitBytes,
+      OptionalLong shortfallBytes) {
 
     /** Creates the space of a pool that can keep its promises. */
     public Space(long capacityBytes, long usedBytes, long promisedBytes, long promiseLimitBytes) {
@@ -103,7 +108,8 @@ public record PoolOverview(
    * A member file of a volume.
    *
    * @param disk the path or URL under which the array knows the file
-   * @param snapshotBytes about what a snapshot would add to the promises of the pool now, if the pool has measured it
+   * @param snapshotBytes about what a snapshot would add to the promises of the pool now, if the
+   *     pool has measured it
    */
   @JsonIgnoreProperties(ignoreUnknown = true)
   public record Member(String pool, String disk, OptionalLong snapshotBytes) {

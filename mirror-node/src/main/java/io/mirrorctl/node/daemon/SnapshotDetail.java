@@ -1,12 +1,11 @@
 package io.mirrorctl.node.daemon;
 
-import java.util.OptionalLong;
-
 import com.fasterxml.jackson.annotation.JsonIgnoreProperties;
 import java.time.Instant;
 import java.util.Collection;
 import java.util.List;
 import java.util.Optional;
+import java.util.OptionalLong;
 import java.util.UUID;
 
 /**
@@ -58,10 +57,16 @@ public record SnapshotDetail(
    * @param host the pool's host, unless the pool has been removed
    * @param path the path of the raw image on that host, if the pool is available
    * @param state {@link #PRESENT}, {@link #PENDING}, {@link #UNAVAILABLE} or {@link #MISSING}
-   * @param addedBytes the space that the image can retain beyond the previous snapshot of its volume in that pool, if the pool has measured it. Its deletion can free less
+   * @param addedBytes the space that the image can retain beyond the previous snapshot of its
+   *     volume in that pool, if the pool has measured it. Its deletion can free less
    */
   @JsonIgnoreProperties(ignoreUnknown = true)
-  public record Copy(String pool, Optional<String> host, Optional<String> path, String state, OptionalLong addedBytes) {
+  public record Copy(
+      String pool,
+      Optional<String> host,
+      Optional<String> path,
+      String state,
+      OptionalLong addedBytes) {
     /** The pool is available, and has the image. */
     public static final String PRESENT = "present";
 

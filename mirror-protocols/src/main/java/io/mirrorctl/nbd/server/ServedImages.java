@@ -32,7 +32,9 @@ record ServedImages(PoolImages images) {
         : images.openManifest(file.snapshot());
   }
 
-  /** Returns whether an operation changes no file, so that it need not be queued with the changes. */
+  /**
+   * Returns whether an operation changes no file, so that it need not be queued with the changes.
+   */
   static boolean isInMemory(PoolRequest.ImageOperation operation) {
     return operation instanceof PoolRequest.ActivateImage
         || operation instanceof PoolRequest.QueryProgress;

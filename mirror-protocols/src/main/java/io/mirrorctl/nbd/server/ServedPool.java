@@ -1,7 +1,5 @@
 package io.mirrorctl.nbd.server;
 
-import io.mirrorctl.core.pool.PoolStatus;
-
 import static java.nio.charset.StandardCharsets.UTF_8;
 
 import io.mirrorctl.core.block.BlockDevice;
@@ -14,6 +12,7 @@ import io.mirrorctl.core.pool.MemberFileName;
 import io.mirrorctl.core.pool.PoolException;
 import io.mirrorctl.core.pool.PoolException.Reason;
 import io.mirrorctl.core.pool.PoolMarker;
+import io.mirrorctl.core.pool.PoolStatus;
 import io.mirrorctl.nbd.NodeIdentity;
 import io.mirrorctl.nbd.PoolReply;
 import io.mirrorctl.nbd.PoolRequest;
@@ -261,7 +260,7 @@ public final class ServedPool implements Closeable {
         checkNode(check(), request.node().get());
       }
       PoolStatus status = holding(mountLock, pool::status);
- return new PoolReply.Status(withCosts ? status : status.withoutCosts());
+      return new PoolReply.Status(withCosts ? status : status.withoutCosts());
     }
     NodeIdentity node =
         request

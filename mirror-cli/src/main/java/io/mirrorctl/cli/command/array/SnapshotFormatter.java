@@ -1,13 +1,12 @@
 package io.mirrorctl.cli.command.array;
 
-import java.util.Optional;
-
 import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.node.answer.ByteSize;
 import io.mirrorctl.node.daemon.SnapshotDetail;
 import java.time.temporal.ChronoUnit;
 import java.util.List;
+import java.util.Optional;
 
 /** Builds the reports of snapshots. A snapshot has the same keys in all of them. */
 final class SnapshotFormatter {
@@ -60,7 +59,8 @@ final class SnapshotFormatter {
   }
 
   private static CommandOutputReport.Builder fields(SnapshotDetail snapshot) {
-    Optional<Long> added = snapshot.copies().stream().flatMap(copy -> added(copy).stream()).max(Long::compare);
+    Optional<Long> added =
+        snapshot.copies().stream().flatMap(copy -> added(copy).stream()).max(Long::compare);
     return CommandOutputReport.builder()
         .field("name", "Snapshot", snapshot.name())
         .data("volume", snapshot.volume())

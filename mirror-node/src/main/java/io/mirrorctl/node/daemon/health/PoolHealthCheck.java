@@ -289,14 +289,16 @@ final class PoolHealthCheck {
   /** Reports a pool that is not nearly full yet, but can no longer keep its promises. */
   private static Optional<HealthFinding> shortfall(Pool pool) {
     return pool.space()
-        .filter(space -> space.usedShare() < PoolSpace.WARNING_SHARE && space.shortfallBytes().isPresent())
+        .filter(space ->
+            space.usedShare() < PoolSpace.WARNING_SHARE && space.shortfallBytes().isPresent())
         .map(space ->
             new HealthFinding(
                     ProblemCode.POOL_SPACE_LOW,
                     "",
                     pool.name(),
                     "Pool %s lacks %s of the space that it has promised, so writes to its volumes can fill it"
-                        .formatted(pool.name(), ByteSize.format(space.shortfallBytes().orElseThrow())))
+                        .formatted(
+                            pool.name(), ByteSize.format(space.shortfallBytes().orElseThrow())))
                 .advice(
                     "Remove other files from its file system, delete snapshots, or enlarge it. To accept the risk, run mirrorctl setup --overcommit N on its host."));
   }

@@ -1,8 +1,5 @@
 package io.mirrorctl.node.daemon.health;
 
-import java.util.stream.LongStream;
-import java.util.OptionalLong;
-
 import io.mirrorctl.core.pool.PoolFile;
 import io.mirrorctl.core.pool.PoolStatus;
 import io.mirrorctl.dlm.volume.VolumeFile;
@@ -16,6 +13,8 @@ import io.mirrorctl.node.daemon.volumes.NodeVolumes;
 import java.util.Comparator;
 import java.util.List;
 import java.util.Optional;
+import java.util.OptionalLong;
+import java.util.stream.LongStream;
 
 /** Converts the report of the volume logic into the form that displays use. */
 record PoolOverviewBuilder(VolumeReport report) {
@@ -43,7 +42,8 @@ record PoolOverviewBuilder(VolumeReport report) {
                     space.capacityBytes(),
                     space.usedBytes(),
                     space.promisedBytes(),
-                    space.promiseLimitBytes(), LongStream.of(space.shortfallBytes()).filter(bytes -> bytes > 0).findAny())),
+                    space.promiseLimitBytes(),
+                    LongStream.of(space.shortfallBytes()).filter(bytes -> bytes > 0).findAny())),
         state.failure(),
         state.drained(),
         state.duplicate());
@@ -68,7 +68,11 @@ record PoolOverviewBuilder(VolumeReport report) {
   private Optional<PoolOverview.Member> member(VolumeFile file) {
     return poolOf(file)
         .map(PoolState::pool)
-        .map(pool -> new PoolOverview.Member(pool.label(), pool.pool().location(file.fileName()), listed(file).map(PoolFile::snapshotBytes).orElse(OptionalLong.empty())));
+        .map(pool ->
+            new PoolOverview.Member(
+                pool.label(),
+                pool.pool().location(file.fileName()),
+                listed(file).map(PoolFile::snapshotBytes).orElse(OptionalLong.empty())));
   }
 
   private Optional<PoolFile> listed(VolumeFile file) {
@@ -95,8 +99,7 @@ record PoolOverviewBuilder(VolumeReport report) {
         stray.pool(),
         file.name(),
         file.fileName().volume(),
-        listed(file)            .map(PoolFile::allocatedBytes)
-            .orElse(0L),
+        listed(file).map(PoolFile::allocatedBytes).orElse(0L),
         switch (stray.kind()) {
           case UNCLAIMED -> UnusedFile.UNCLAIMED;
           case KEPT -> UnusedFile.KEPT;

@@ -1,13 +1,12 @@
 package io.mirrorctl.node.daemon.health;
 
-import java.util.Set;
-import java.util.TreeSet;
-
 import io.mirrorctl.node.daemon.PoolOverview;
 import io.mirrorctl.node.daemon.ProblemCode;
 import io.mirrorctl.node.daemon.SnapshotDetail;
 import java.util.List;
 import java.util.Optional;
+import java.util.Set;
+import java.util.TreeSet;
 
 /**
  * The health check of snapshots. One lost pool affects many of them, so they share one finding. A
@@ -48,7 +47,8 @@ final class SnapshotHealthCheck {
     Set<String> volumes = new TreeSet<>();
     Set<String> pools = new TreeSet<>();
     for (PoolOverview.Volume volume : overview.volumes()) {
-      List<SnapshotDetail> snapshots = overview.snapshotsOf(volume.name()).stream().filter(SnapshotDetail::finished).toList();
+      List<SnapshotDetail> snapshots =
+          overview.snapshotsOf(volume.name()).stream().filter(SnapshotDetail::finished).toList();
       for (PoolOverview.Member member : volume.members()) {
         if (!snapshots.isEmpty() && lacksSpace(overview, member, snapshots)) {
           volumes.add(volume.name());
@@ -65,13 +65,16 @@ final class SnapshotHealthCheck {
                 "",
                 "snapshots",
                 "The next snapshot of %s will probably be refused for lack of space in %s"
-                    .formatted(PoolOverview.abbreviate(List.copyOf(volumes)), PoolOverview.abbreviate(List.copyOf(pools))))
+                    .formatted(
+                        PoolOverview.abbreviate(List.copyOf(volumes)),
+                        PoolOverview.abbreviate(List.copyOf(pools))))
             .advice(
                 "Delete old snapshots, enlarge the pools, or run mirrorctl setup --overcommit N on their hosts. To see what each snapshot adds, run:")
             .command("mirrorctl snapshot --list"));
   }
 
-  private static boolean lacksSpace(PoolOverview overview, PoolOverview.Member member, List<SnapshotDetail> snapshots) {
+  private static boolean lacksSpace(
+      PoolOverview overview, PoolOverview.Member member, List<SnapshotDetail> snapshots) {
     // The volume is expected to change at least as much as it did between its last two snapshots.
     long usual =
         snapshots.stream()

@@ -75,6 +75,7 @@ final class SnapshotDetails {
           case UNAVAILABLE -> Copy.UNAVAILABLE;
           case MISSING -> Copy.MISSING;
           case POOL_REMOVED -> knowsAllPools ? Copy.MISSING : Copy.UNAVAILABLE;
-        }, copy.addedBytes());
+        },
+        copy.addedBytes());
   }
 }

@@ -1,8 +1,5 @@
 package io.mirrorctl.node.daemon.health;
 
-import java.util.OptionalLong;
-import io.mirrorctl.node.daemon.SnapshotDetail;
-
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.node.daemon.PoolOverview;
@@ -13,10 +10,12 @@ import io.mirrorctl.node.daemon.PoolOverview.Space;
 import io.mirrorctl.node.daemon.PoolOverview.UnusedFile;
 import io.mirrorctl.node.daemon.PoolOverview.Volume;
 import io.mirrorctl.node.daemon.ProblemCode;
+import io.mirrorctl.node.daemon.SnapshotDetail;
 import java.time.Instant;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
+import java.util.OptionalLong;
 import java.util.Set;
 import java.util.UUID;
 import java.util.function.Function;
@@ -72,14 +71,33 @@ class PoolHealthCheckTest {
   /** Checks one volume whose snapshots have added the given amounts. */
   private static List<ProblemCode> spaceProblems(Space space, long next, long... added) {
     var pool = new Pool("h1:a", new UUID(0, 1), Optional.of(space), Optional.empty(), false, false);
-    var volume = new Volume("v", List.of(new Member("h1:a", "/a/v", OptionalLong.of(next))), Optional.empty());
+    var volume =
+        new Volume(
+            "v", List.of(new Member("h1:a", "/a/v", OptionalLong.of(next))), Optional.empty());
     List<SnapshotDetail> snapshots = new ArrayList<>();
     for (long bytes : added) {
-      var copy = new SnapshotDetail.Copy("h1:a", Optional.empty(), Optional.empty(), SnapshotDetail.Copy.PRESENT, OptionalLong.of(bytes));
-      snapshots.add(new SnapshotDetail("v@s", "v", new UUID(1, bytes), Instant.EPOCH, 40, 512, SnapshotDetail.READY, true, List.of(copy)));
+      var copy =
+          new SnapshotDetail.Copy(
+              "h1:a",
+              Optional.empty(),
+              Optional.empty(),
+              SnapshotDetail.Copy.PRESENT,
+              OptionalLong.of(bytes));
+      snapshots.add(
+          new SnapshotDetail(
+              "v@s",
+              "v",
+              new UUID(1, bytes),
+              Instant.EPOCH,
+              40,
+              512,
+              SnapshotDetail.READY,
+              true,
+              List.of(copy)));
     }
     var overview = new PoolOverview(List.of(pool), List.of(volume), List.of(), snapshots);
-    return new PoolHealthCheck(overview, Set.of()).apply(List.of()).stream().map(one -> one.key().code()).toList();
+    return new PoolHealthCheck(overview, Set.of())
+        .apply(List.of()).stream().map(one -> one.key().code()).toList();
   }
 
   @Test
@@ -95,7 +113,8 @@ class PoolHealthCheckTest {
   @Test
   void promisesThatOtherFilesHaveBrokenAreOneProblem() {
     for (long used : List.of(50L, 86L)) {
-      assertThat(spaceProblems(new Space(100, used, 80, 60, OptionalLong.of(15)), 0)).containsExactly(ProblemCode.POOL_SPACE_LOW);
+      assertThat(spaceProblems(new Space(100, used, 80, 60, OptionalLong.of(15)), 0))
+          .containsExactly(ProblemCode.POOL_SPACE_LOW);
     }
   }
 

@@ -177,27 +177,28 @@ public final class ResyncRangeCopier {
     return true;
   }
 
-  boolean mayTrim(SectorRange range) throws IOException {
-    return !isHoleOnTargets(range, MirrorLeg::isRecovering) && !holes.find(range).isEmpty();
+  boolean mayTrim(SectorRange range, Predicate<MirrorLeg> isTarget) throws IOException {
+    return !isHoleOnTargets(range, isTarget) && !holes.find(range).isEmpty();
   }
 
   /** Implements {@link SyncCopyPass#trim}. */
-  void trim(SectorRange range) throws IOException {
+  void trim(SectorRange range, Predicate<MirrorLeg> isTarget) throws IOException {
+    BadBlockLog all = BadBlockLog.of(range);
     try (var _ = rangeLock.acquire(range)) {
-      BadBlockLog all = BadBlockLog.of(range);
-      BadBlockLog data = all.without(BadBlockLog.of(holes.find(range))).alignedTo(pieceSectors());
+      var data = all.without(BadBlockLog.of(holes.find(range))).alignedTo(pieceSectors());
       for (SectorRange hole : all.without(data).ranges()) {
-        if (!isHoleOnTargets(hole, MirrorLeg::isRecovering) && holes.confirm(hole).isPresent()) {
-          zeroOnRecovering(hole).forEach(writes::failMember);
+        if (!isHoleOnTargets(hole, isTarget) && holes.confirm(hole).isPresent()) {
+          punch(hole, isTarget).forEach(writes::failMember);
         }
       }
     }
   }
 
-  private List<ParallelMemberIo.Failure> zeroOnRecovering(SectorRange range) throws IOException {
+  private List<ParallelMemberIo.Failure> punch(SectorRange range, Predicate<MirrorLeg> isTarget)
+      throws IOException {
     gate.enter();
     try {
-      List<MirrorLeg> targets = targets(members.current(), null, MirrorLeg::isRecovering);
+      List<MirrorLeg> targets = targets(members.current(), null, isTarget);
       return targets.isEmpty()
           ? List.of()
           : ParallelMemberIo.run(targets, leg -> zero(leg, range), io);

@@ -292,7 +292,7 @@ public final class SyncCopyPass {
 
   /** Returns whether {@link #trim} may free storage in a range. This needs no resync window. */
   public boolean mayTrim(SectorRange range) throws IOException {
-    return copier.mayTrim(range);
+    return copier.mayTrim(range, lacks(range));
   }
 
   /**
@@ -300,7 +300,15 @@ public final class SyncCopyPass {
    * The caller holds a resync window. The range still has to be copied.
    */
   public void trim(SectorRange range) throws IOException {
-    copier.trim(range);
+    copier.trim(range, lacks(range));
+  }
+
+  /** A member that is catching up can have the only good copy of a chunk that it has not missed. */
+  private Predicate<MirrorLeg> lacks(SectorRange range) {
+    return leg ->
+        leg.state() instanceof MemberState.Recovering recovery
+            && (bitmap.isAnyNeeded(range)
+                || (!recovery.byBitmap() && recovery.recoveryOffset() < range.end()));
   }
 
   /**
