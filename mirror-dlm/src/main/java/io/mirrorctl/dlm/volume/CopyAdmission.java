@@ -23,7 +23,7 @@ import java.util.function.Predicate;
  * <p>Threading: any thread. No method blocks.
  */
 final class CopyAdmission {
-  /** How long a pool keeps its limit for catch-ups after the last one has requested it. */
+  /** How long a pool keeps its limit for catch-ups. */
   private static final Duration LIMIT_LIFETIME = Duration.ofHours(1);
 
   private record CatchUpLimit(long bytes, long grantedMillis) {}
