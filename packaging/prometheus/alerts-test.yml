@@ -273,7 +273,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, subject: "h2:sdb"}
             exp_annotations:
-              summary: Pool h2:sdb is at least 85% full
+              summary: Pool h2:sdb is running out of space
               description: Free space in the pool, or move members to another one. When it is full, the members in it fail.
       - eval_time: 10m
         alertname: MirrorVolumesNeedAttention
