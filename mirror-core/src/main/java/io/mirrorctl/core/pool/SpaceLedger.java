@@ -13,7 +13,6 @@ import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.atomic.AtomicLong;
-import java.util.concurrent.atomic.AtomicReference;
 import java.util.function.Predicate;
 
 /**
@@ -60,8 +59,7 @@ public final class SpaceLedger {
       long endMillis) {}
 
   private final AtomicLong mappedExtents = new AtomicLong();
-  private final AtomicReference<CompletableFuture<Boolean>> measuring =
-      new AtomicReference<>(CompletableFuture.completedFuture(true));
+  private volatile CompletableFuture<Boolean> measuring = CompletableFuture.completedFuture(true);
   private final Map<SnapshotId, Sharing.Link> links = new ConcurrentHashMap<>();
   private volatile long retryMillis = Long.MIN_VALUE;
   private volatile Measurement latest = new Measurement(Sharing.UNKNOWN, Optional.empty(), 0, 0, 0);
@@ -81,7 +79,7 @@ public final class SpaceLedger {
   public PoolStatus status(PoolStorage storage, int sectorBytes, List<String> disks, Env env)
       throws PoolException {
     PoolContents contents = storage.contents();
-    if (contents.reflinks() && measuring.get().isDone() && isDue(contents, env)) {
+    if (contents.reflinks() && measuring.isDone() && isDue(contents, env)) {
       try {
         boolean _ = measure(storage, env);
       } catch (PoolException _) {
@@ -239,16 +237,7 @@ public final class SpaceLedger {
 
   /** Starts a measurement unless one is running, and returns whether it has succeeded in time. */
   private boolean measure(PoolStorage storage, Env env) throws PoolException {
-    long now = env.millis();
-    var start = new CompletableFuture<Boolean>();
-    CompletableFuture<Boolean> own =
-        start.thenCompose(
-            _ -> Await.start(env::ioWhenPossible, () -> measureNow(storage, now, env)));
-    CompletableFuture<Boolean> running =
-        measuring.updateAndGet(other -> other.isDone() ? own : other);
-    if (running.equals(own)) {
-      start.complete(true);
-    }
+    CompletableFuture<Boolean> running = startUnlessRunning(storage, env);
     try {
       return Await.completesWithin(running, WAIT) && Await.join(running);
     } catch (InterruptedException _) {
@@ -259,6 +248,14 @@ public final class SpaceLedger {
           ? failure
           : new PoolException(Reason.FAILED, e.toString(), e);
     }
+  }
+
+  private synchronized CompletableFuture<Boolean> startUnlessRunning(PoolStorage storage, Env env) {
+    if (measuring.isDone()) {
+      long now = env.millis();
+      measuring = Await.start(env::ioWhenPossible, () -> measureNow(storage, now, env));
+    }
+    return measuring;
   }
 
   /** Returns false if a file was renamed or removed in the meantime. */

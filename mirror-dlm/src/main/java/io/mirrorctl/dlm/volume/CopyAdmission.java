@@ -160,7 +160,7 @@ final class CopyAdmission {
         membersOf(record)
             .flatMap(members -> members.member(copy.file()))
             .map(member -> member.state());
-    return copy.replaces().isPresent() && !copy.excluded()
+    return (copy.replaces().isPresent() && !copy.excluded())
         ? state.filter(MemberState.Faulty.class::isInstance).isEmpty()
         : state.filter(MemberState.Recovering.class::isInstance).isPresent();
   }
