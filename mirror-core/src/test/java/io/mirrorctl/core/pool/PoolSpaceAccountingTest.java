@@ -145,7 +145,7 @@ class PoolSpaceAccountingTest {
 
   @Test
   void everyVolumeCanBeOverwrittenAfterTheLastSnapshotThatFits() throws IOException {
-    int size = (int) (pool.status().space().capacityBytes() * 0.4 / MIB) * MIB;
+    int size = Math.toIntExact(pool.status().space().capacityBytes() * 40 / 100 / MIB * MIB);
     int data = size / 2;
     BlockDevice member = create(MEMBER, size, data);
     for (int i = 0; i < 30; i++) {

@@ -83,6 +83,7 @@ public final class AutomaticReAdd {
   private final ClusterPort cluster;
   private final DiskReAddConsensus consensus;
   private final SpareRestorer spares;
+  private final DamageCheck damage;
   private final BooleanSupplier isClosing;
   private final Env env;
   private final Map<FailureKey, FailedDiskMonitor> monitors = new HashMap<>();
@@ -110,6 +111,7 @@ public final class AutomaticReAdd {
     this.cluster = cluster;
     this.consensus = members.reAddConsensus();
     this.spares = new SpareRestorer(array, members, commands, damage, cluster, isClosing, env);
+    this.damage = damage;
     this.isClosing = isClosing;
     this.env = env;
   }
@@ -232,6 +234,16 @@ public final class AutomaticReAdd {
   /** Returns the current record of why disks have failed. This method may block. */
   public DiskFailureRecord failureRecord() throws IOException {
     return recorder.read();
+  }
+
+  /**
+   * Returns whether the members provably hold all data, so that no former member is needed: all of
+   * them are in sync, without bad blocks or damaged sectors. This method may block.
+   */
+  public boolean holdsAllData() throws IOException {
+    damage.refresh();
+    MemberSet set = members.current();
+    return damage.isInSync(set) && !damage.isDamaged(set);
   }
 
   private void run(DiskLocator locator) {
