@@ -63,8 +63,8 @@ class PlantedVolumeEngineBugsTest {
             PlantedBug.of(
                 "hole1: a rebuild passes a large hole without zeroing the target",
                 "core/array/internal/sync/ResyncRangeCopier",
-                "isHoleOnTargets(range, isTarget) &&",
-                ""),
+                "if (isHoleOnTargets(range, isTarget) &&",
+                "if ("),
             "LargeHolesTest#aRebuildPreservesHolesAndErasesOldData",
             "allocated ranges"),
         Arguments.of(
