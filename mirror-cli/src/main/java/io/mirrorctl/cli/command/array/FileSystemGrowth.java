@@ -21,7 +21,7 @@ import java.util.Optional;
  *
  * @param host the host that has the array attached
  * @param command the command that enlarges the file system on that host, if one is needed and known
- * @param text the same for people
+ * @param text the human-readable description
  */
 record FileSystemGrowth(
     boolean resized, Optional<String> host, Optional<String> command, String text) {
