@@ -35,6 +35,7 @@ import java.nio.ByteBuffer;
 import java.nio.file.Path;
 import java.util.Arrays;
 import java.util.Map;
+import java.util.OptionalLong;
 import java.util.UUID;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
@@ -102,7 +103,12 @@ class ServedImagesTest {
 
     assertThat(served.anonymous().status().reflinks()).isTrue();
     String path = disk.directory().resolve(MONDAY.imageFileName()).toString();
-    assertThat(pool.status().images()).containsExactly(new PoolImage(MONDAY, false, SIZE, path));
+    var listed =
+        ImageRig.await(
+            () -> pool.status().images(), all -> all.getFirst().addedBytes().isPresent());
+    OptionalLong added = listed.getFirst().addedBytes();
+    assertThat(listed).containsExactly(new PoolImage(MONDAY, false, SIZE, path, added));
+    assertThat(added.orElseThrow()).as("data and manifest").isBetween(SIZE + 1L, (long) SIZE + MIB);
     ImageRig.assertSnapshot(served.anonymous(), MONDAY, OLD);
     assertThatIOException()
         .isThrownBy(() -> {
