@@ -72,6 +72,7 @@ public sealed interface NodeRequest<A>
           ArrayRequests.Status,
           ArrayRequests.Wait,
           PoolRequests.Pools,
+          PoolRequests.CurrentPools,
           PoolRequests.Snapshots,
           PoolRequests.Snapshot,
           PoolRequests.Locate,

@@ -15,6 +15,13 @@ interface PoolRequests {
   record Pools() implements Query<PoolOverview> {}
 
   /**
+   * Like {@link Pools}, but first reads the cluster's records, and may therefore wait for
+   * ZooKeeper. Nodes of earlier releases reject this request.
+   */
+  @JsonTypeName("current-pools")
+  record CurrentPools() implements Query<PoolOverview> {}
+
+  /**
    * Lists the current snapshots, the oldest first. Nodes of earlier releases reject this request.
    */
   @JsonTypeName("snapshots")

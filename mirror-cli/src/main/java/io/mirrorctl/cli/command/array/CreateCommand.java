@@ -301,7 +301,7 @@ public final class CreateCommand extends DiskSubcommand {
   private List<String> pools() throws IOException, InterruptedException {
     List<String> pools = new ArrayList<>();
     if (disks.stream().anyMatch(disk -> !disk.equals(MISSING) && PoolArguments.mayBePool(disk))) {
-      PoolArguments known = PoolArguments.query(node());
+      PoolArguments known = PoolArguments.query(node(), disks);
       for (String disk : disks) {
         known.pool(disk).ifPresent(pools::add);
         known.checkKnown(disk);

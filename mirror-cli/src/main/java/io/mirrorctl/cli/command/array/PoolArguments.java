@@ -20,13 +20,34 @@ import java.util.TreeSet;
 record PoolArguments(NodeClient node, PoolOverview overview) {
   /** Asks the node for its pools and volumes. */
   static PoolArguments query(NodeClient node) throws IOException, InterruptedException {
+    return new PoolArguments(node, ask(node, new NodeRequest.Pools()).orElse(PoolOverview.NONE));
+  }
+
+  /**
+   * Like {@link #query(NodeClient)}, but has the node look for new pools if an argument is unknown.
+   * A node learns of another host's pool only a moment after that host has started.
+   */
+  static PoolArguments query(NodeClient node, List<String> arguments)
+      throws IOException, InterruptedException {
+    PoolArguments known = query(node);
+    return arguments.stream().noneMatch(known::isUnknown)
+        ? known
+        : new PoolArguments(node, ask(node, new NodeRequest.CurrentPools()).orElse(known.overview));
+  }
+
+  private boolean isUnknown(String argument) {
+    return mayBePool(argument) && matching(overview, argument).isEmpty();
+  }
+
+  private static Optional<PoolOverview> ask(NodeClient node, NodeRequest<PoolOverview> request)
+      throws IOException, InterruptedException {
     try {
-      return new PoolArguments(node, node.call(new NodeRequest.Pools()));
+      return Optional.of(node.call(request));
     } catch (CommandException e) {
       if (e.code() != ExitCode.NO_NODE && e.code() != ExitCode.USAGE) {
         throw e;
       }
-      return new PoolArguments(node, PoolOverview.NONE);
+      return Optional.empty();
     }
   }
 
@@ -53,10 +74,7 @@ record PoolArguments(NodeClient node, PoolOverview overview) {
 
   /** Refuses a name of the form {@code HOST:NAME} that is neither a pool nor a disk. */
   void checkKnown(String argument) throws IOException, InterruptedException {
-    if (overview.pools().isEmpty()
-        || !mayBePool(argument)
-        || !argument.contains(":")
-        || !matching(overview, argument).isEmpty()) {
+    if (overview.pools().isEmpty() || !argument.contains(":") || !isUnknown(argument)) {
       return;
     }
     Set<String> known = new TreeSet<>(node.call(new NodeRequest.Discover()).disks().keySet());

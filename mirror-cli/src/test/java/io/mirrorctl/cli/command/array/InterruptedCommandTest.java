@@ -1,9 +1,11 @@
 package io.mirrorctl.cli.command.array;
 
 import static io.mirrorctl.cli.command.array.VolumeHosts.eventually;
+import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import com.google.common.base.Splitter;
+import com.google.common.collect.Iterables;
 import io.mirrorctl.cli.command.array.VolumeHosts.Host;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.volume.WorkState;
@@ -14,6 +16,7 @@ import java.io.IOException;
 import java.nio.file.Path;
 import java.util.Arrays;
 import java.util.concurrent.CompletableFuture;
+import org.apache.zookeeper.ZooKeeper;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Tag;
@@ -64,6 +67,32 @@ class InterruptedCommandTest {
   }
 
   @Test
+  void aCommandFindsAPoolOfWhichItsNodeHasNotHeardYet() throws Exception {
+    proxy.hold();
+    String record = Iterables.find(hosts.entries(), path -> path.endsWith("/pools/node-h2"));
+    var client = new ZooKeeper(hosts.zookeeper().connectString(), 30_000, _ -> {});
+    try {
+      String text = new String(client.getData(record, false, null), UTF_8);
+      var _ = client.setData(record, text.replace("pool p ", "pool r ").getBytes(UTF_8), -1);
+    } finally {
+      client.close();
+    }
+    var command =
+        CompletableFuture.supplyAsync(
+            () -> host.run(0, "create", "logs", "--size=2M", "h1:p", "h2:r"), Env.system().io());
+    eventually(() -> assertThat(command.isDone() || isRunning("VolumeCommands")).isTrue());
+    proxy.restore();
+    var _ = command.join();
+    host.awaitCopiesIn("logs", "h1:p", "h2:r");
+  }
+
+  private static boolean isRunning(String className) {
+    return Thread.getAllStackTraces().values().stream()
+        .flatMap(Arrays::stream)
+        .anyMatch(frame -> frame.getClassName().endsWith(className));
+  }
+
+  @Test
   void aFailedCommandSaysWhetherItsWorkContinues() throws Exception {
     CommandWork work =
         CommandWork.of(new VolumeChange.ReplaceMember("db", "h1:p", "h1:q")).orElseThrow();
@@ -76,10 +105,7 @@ class InterruptedCommandTest {
         CompletableFuture.supplyAsync(
             () -> host.run(1, "replace", "db", "h1:p", "--with", "h1:q", "--wait"),
             Env.system().io());
-    eventually(() ->
-        assertThat(Thread.getAllStackTraces().values().stream().flatMap(Arrays::stream))
-            .as("the node serves the wait")
-            .anyMatch(frame -> frame.getClassName().endsWith("SyncWaitRequestHandler")));
+    eventually(() -> assertThat(isRunning("SyncWaitRequestHandler")).isTrue());
     host.stopNode();
     assertThat(command.join().err()).contains(work.describe(WorkState.CONTINUES));
 

@@ -166,6 +166,10 @@ public final class NodeRequestDispatcher {
       case NodeRequest.Discover _ -> addressRegistry.topology(remembered.sharedNames());
       case NodeRequest.DiskNames _ -> health.diskNames();
       case NodeRequest.Pools _ -> health.pools();
+      case NodeRequest.CurrentPools _ -> {
+        volumeCommands.refreshPools();
+        yield health.uncachedPools();
+      }
       case NodeRequest.Holders _ -> health.holders().current();
       case NodeRequest.Detail r -> detail(arrays.find(r.array()));
       case NodeRequest.Status r ->

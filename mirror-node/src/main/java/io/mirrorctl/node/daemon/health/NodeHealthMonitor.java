@@ -166,11 +166,7 @@ public final class NodeHealthMonitor implements AutoCloseable {
             "the attachments", List.of(), Duration.ZERO, this::checkAttachments, env);
     this.pools =
         new AsyncProbeResultCache<>(
-            "the pools",
-            PoolOverview.NONE,
-            Duration.ZERO,
-            () -> PoolOverviewBuilder.build(poolQuery.run()),
-            env);
+            "the pools", PoolOverview.NONE, Duration.ZERO, this::uncachedPools, env);
     this.diskNames =
         new AsyncProbeResultCache<>(
             "the names of the disks",
@@ -271,6 +267,11 @@ public final class NodeHealthMonitor implements AutoCloseable {
   /** Returns the pools and volumes. */
   public PoolOverview pools() {
     return pools.freshOrLatest();
+  }
+
+  /** Returns the pools and volumes as the node knows them now, without a time limit. */
+  public PoolOverview uncachedPools() throws IOException {
+    return PoolOverviewBuilder.build(poolQuery.run());
   }
 
   private List<HealthFinding> checkAttachments() throws IOException {

@@ -105,6 +105,11 @@ public final class VolumeCommands {
     return names.locate(request);
   }
 
+  /** Learns of the pools that other hosts have just published. This method blocks. */
+  public void refreshPools() {
+    var _ = names.pools().refresh();
+  }
+
   VolumeCopies copies() {
     return volumes.copies();
   }
