@@ -1,6 +1,9 @@
 package io.mirrorctl.node.daemon;
 
 import com.fasterxml.jackson.annotation.JsonIgnoreProperties;
+import com.fasterxml.jackson.annotation.JsonInclude;
+import com.fasterxml.jackson.annotation.JsonSetter;
+import com.fasterxml.jackson.annotation.Nulls;
 import java.time.Instant;
 import java.util.List;
 import java.util.Objects;
@@ -18,10 +21,15 @@ import java.util.stream.Stream;
  * @param subject the array, disk, node, target or file that has the problem
  * @param nodes the nodes that report the problem
  * @param since when the problem was first observed
- * @param message what is wrong, in complete sentences
- * @param advice the remedy, in complete sentences
- * @param command the command that the advice recommends; {@code NEW} is a placeholder for an empty
- *     disk
+ * @param message the headline, followed by the details
+ * @param advice what is happening automatically, followed by what the operator should do
+ * @param command the command that the advice recommends, if one is needed; {@code NEW} is a
+ *     placeholder for an empty disk
+ * @param headline what is wrong, in one line and with the short names of disks. For a problem from
+ *     an earlier release, this is the message.
+ * @param automatic the start of the advice that says what is already happening without an operator
+ * @param host the host on which the command must run, or empty if any host with a node will do
+ * @param details the evidence, such as error messages, one sentence each
  */
 @JsonIgnoreProperties(ignoreUnknown = true)
 public record Problem(
@@ -33,17 +41,62 @@ public record Problem(
     Instant since,
     String message,
     String advice,
-    Optional<String> command) {
-  /** Rejects missing values. */
+    Optional<String> command,
+    String headline,
+    @JsonInclude(JsonInclude.Include.NON_ABSENT) Optional<String> automatic,
+    @JsonInclude(JsonInclude.Include.NON_ABSENT) Optional<String> host,
+    @JsonSetter(nulls = Nulls.AS_EMPTY) List<String> details) {
+  /** Rejects missing values, except for the headline, which earlier releases omit. */
   public Problem {
-    Stream.of(code, severity, array, subject, since, message, advice, command)
+    Stream.of(code, severity, array, subject, since, message, advice, command, automatic, host)
         .forEach(Objects::requireNonNull);
     nodes = List.copyOf(nodes);
+    headline = Objects.requireNonNullElse(headline, message);
+    details = List.copyOf(details);
+  }
+
+  /** Creates a problem whose message is its headline. */
+  public Problem(
+      String code,
+      Severity severity,
+      String array,
+      String subject,
+      List<String> nodes,
+      Instant since,
+      String message,
+      String advice,
+      Optional<String> command) {
+    this(
+        code,
+        severity,
+        array,
+        subject,
+        nodes,
+        since,
+        message,
+        advice,
+        command,
+        message,
+        Optional.empty(),
+        Optional.empty(),
+        List.of());
+  }
+
+  /** Returns a copy that the given nodes have reported since the given time. */
+  public Problem reportedBy(List<String> reporters, Instant start) {
+    return new Problem(
+        code, severity, array, subject, reporters, start, message, advice, command, headline,
+        automatic, host, details);
+  }
+
+  /** Returns the command as a line for a shell, with its host in a comment. */
+  public Optional<String> commandLine() {
+    return command.map(text -> text + host.map("  # on "::concat).orElse(""));
   }
 
   /** Returns the advice, followed by the suggested command if there is one. */
   public String remedy() {
-    return advice + command.map(" "::concat).orElse("");
+    return advice + commandLine().map(" "::concat).orElse("");
   }
 
   /** Returns the code, the message and the remedy on one line. */

@@ -126,16 +126,21 @@ public final class HealthReportFormatter {
   }
 
   private static CommandOutputReport data(Problem problem) {
-    return CommandOutputReport.builder()
-        .data("code", problem.code())
-        .data("severity", problem.severity().toString())
-        .data("array", Strings.emptyToNull(problem.array()))
-        .data("subject", problem.subject())
-        .data("nodes", problem.nodes())
-        .data("since", problem.since().toString())
-        .data("message", problem.message())
-        .data("advice", problem.advice())
-        .data("command", problem.command())
-        .build();
+    CommandOutputReport.Builder report =
+        CommandOutputReport.builder()
+            .data("code", problem.code())
+            .data("severity", problem.severity().toString())
+            .data("array", Strings.emptyToNull(problem.array()))
+            .data("subject", problem.subject())
+            .data("nodes", problem.nodes())
+            .data("since", problem.since().toString())
+            .data("message", problem.message())
+            .data("advice", problem.advice())
+            .data("command", problem.command())
+            .data("headline", problem.headline())
+            .data("details", problem.details());
+    problem.automatic().ifPresent(text -> report.data("automatic", text));
+    problem.host().ifPresent(host -> report.data("host", host));
+    return report.build();
   }
 }

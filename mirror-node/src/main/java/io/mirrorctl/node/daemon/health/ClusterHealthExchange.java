@@ -207,16 +207,9 @@ final class ClusterHealthExchange {
     }
 
     private static Problem combine(Problem first, Problem second) {
-      return new Problem(
-          first.code(),
-          first.severity(),
-          first.array(),
-          first.subject(),
+      return first.reportedBy(
           Stream.concat(first.nodes().stream(), second.nodes().stream()).distinct().toList(),
-          Comparators.min(first.since(), second.since()),
-          first.message(),
-          first.advice(),
-          first.command());
+          Comparators.min(first.since(), second.since()));
     }
   }
 

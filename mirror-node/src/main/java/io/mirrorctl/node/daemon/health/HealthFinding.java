@@ -1,6 +1,7 @@
 package io.mirrorctl.node.daemon.health;
 
 import com.google.common.base.Ascii;
+import com.google.common.base.CharMatcher;
 import com.google.errorprone.annotations.CanIgnoreReturnValue;
 import io.mirrorctl.core.block.ShellQuoter;
 import io.mirrorctl.core.readd.DiskRemedy;
@@ -10,9 +11,12 @@ import io.mirrorctl.node.daemon.ProblemCode;
 import io.mirrorctl.node.daemon.Severity;
 import io.mirrorctl.node.daemon.ShortDiskNames;
 import java.time.Instant;
+import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
 import java.util.Optional;
+import java.util.stream.Collectors;
+import java.util.stream.Stream;
 
 /**
  * A condition that a health check currently observes. {@link HealthProblemTracker} follows findings
@@ -23,26 +27,61 @@ final class HealthFinding {
   record Key(ProblemCode code, String array, String subject) {}
 
   private final Key key;
-  private final String message;
+  private final String headline;
+  private final List<String> details = new ArrayList<>();
   private Severity severity;
-  private String advice;
+  private Optional<String> automatic = Optional.empty();
+  private Optional<String> advice = Optional.empty();
+  private Optional<String> host = Optional.empty();
   private Optional<String> command = Optional.empty();
   private boolean planned;
   private long ageMillis;
   private int missingCopies;
   private Optional<String> returningDisk = Optional.empty();
 
-  HealthFinding(ProblemCode code, String array, String subject, String message) {
+  /**
+   * Creates a finding with the general remedy of its code.
+   *
+   * @param headline one short line that is true on every node, so it names a node instead of saying
+   *     "this node". Error messages belong in the {@linkplain #detail details}.
+   */
+  HealthFinding(ProblemCode code, String array, String subject, String headline) {
     this.key = new Key(code, array, subject);
-    this.message = message.endsWith(".") ? message : message + ".";
+    this.headline = withPeriod(headline);
     this.severity = code.severity();
-    this.advice = code.remedy().replace("`", "");
+  }
+
+  private static String withPeriod(String text) {
+    return text.endsWith(".") ? text : text + ".";
+  }
+
+  /** Adds evidence, such as an error message. Blank text is ignored. */
+  @CanIgnoreReturnValue
+  HealthFinding detail(String text) {
+    if (!text.isBlank()) {
+      details.add(withPeriod(CharMatcher.whitespace().trimAndCollapseFrom(text, ' ')));
+    }
+    return this;
+  }
+
+  /** Says what is already happening without an operator. This replaces the general remedy. */
+  @CanIgnoreReturnValue
+  HealthFinding automatic(String text) {
+    automatic = Optional.of(withPeriod(text));
+    return this;
+  }
+
+  /** Sets the host on which the command must run, by its name in the cluster. */
+  @CanIgnoreReturnValue
+  HealthFinding host(String name) {
+    host = Optional.of(name);
+    return this;
   }
 
   /** Sets specific advice, which replaces the general remedy of the problem code. */
   @CanIgnoreReturnValue
   HealthFinding advice(String text) {
-    advice = text;
+    advice = Optional.of(text);
     return this;
   }
 
@@ -61,11 +100,10 @@ final class HealthFinding {
   @CanIgnoreReturnValue
   HealthFinding remedy(UnusedDisk disk) {
     command = disk.command();
-    advice =
+    return advice(
         capitalize(disk.explanation())
             + (disk.remedy() == DiskRemedy.NONE ? "" : ". " + capitalize(disk.remedy().advice()))
-            + (command.isPresent() ? ":" : ".");
-    return this;
+            + (command.isPresent() ? ":" : "."));
   }
 
   private static String capitalize(String clause) {
@@ -117,15 +155,21 @@ final class HealthFinding {
 
   /** Returns a finding with the same code and message, which concerns no particular array. */
   HealthFinding about(String subject) {
-    return new HealthFinding(key.code(), "", subject, message);
+    var copy = new HealthFinding(key.code(), "", subject, headline);
+    copy.details.addAll(details);
+    return copy;
   }
 
   /** Returns a copy whose message and command use the short names of disks. */
   HealthFinding withShortNames(ShortDiskNames names) {
-    var copy = new HealthFinding(key.code(), key.array(), key.subject(), names.shorten(message));
+    var copy = new HealthFinding(key.code(), key.array(), key.subject(), names.shorten(headline));
+    details.forEach(text -> copy.detail(names.shorten(text)));
+    copy.automatic = automatic.map(names::shorten);
+    copy.host = host;
     // Other programs and the configuration files that advice refers to need the URLs.
     copy.command = command.map(text -> text.startsWith("mirrorctl ") ? names.shorten(text) : text);
-    return copy.severity(severity).advice(advice).planned(planned).age(ageMillis);
+    copy.advice = advice;
+    return copy.severity(severity).planned(planned).age(ageMillis);
   }
 
   Key key() {
@@ -141,6 +185,8 @@ final class HealthFinding {
   }
 
   Problem toProblem(String node, Instant since, boolean inGracePeriod) {
+    String specific =
+        Stream.concat(automatic.stream(), advice.stream()).collect(Collectors.joining(" "));
     return new Problem(
         key.code().toString(),
         inGracePeriod ? Severity.INFO : severity,
@@ -148,8 +194,12 @@ final class HealthFinding {
         key.subject(),
         List.of(node),
         since,
-        message,
-        advice,
-        command);
+        Stream.concat(Stream.of(headline), details.stream()).collect(Collectors.joining(" ")),
+        specific.isEmpty() ? key.code().remedy().replace("`", "") : specific,
+        command,
+        headline,
+        automatic,
+        host.filter(_ -> command.isPresent()),
+        details);
   }
 }
