@@ -83,6 +83,9 @@ public final class Timeouts {
   /** The lead of the previous holder's host after all nodes have restarted. */
   public static final Duration FAILOVER_HEAD_START = Duration.ofSeconds(5);
 
+  /** How long a holder that shuts down waits for its successor to start the services. */
+  public static final Duration FAILOVER_HANDOVER = Duration.ofSeconds(15);
+
   /** The interval at which the heartbeat of a standby is written to the record. */
   public static final Duration STANDBY_REFRESH = Duration.ofSeconds(5);
 

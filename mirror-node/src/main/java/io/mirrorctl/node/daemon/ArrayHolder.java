@@ -5,6 +5,7 @@ import com.fasterxml.jackson.annotation.JsonSetter;
 import com.fasterxml.jackson.annotation.Nulls;
 import io.mirrorctl.nbd.failover.FailoverRecord;
 import io.mirrorctl.nbd.failover.FailoverView;
+import io.mirrorctl.nbd.failover.InactiveUnit;
 import java.time.Instant;
 import java.util.List;
 import java.util.Locale;
@@ -32,9 +33,13 @@ public record ArrayHolder(
   /**
    * The state of automatic failover.
    *
-   * @param state running, starting, moving or failed, or stopped if no host has the lease
+   * @param state running, starting, moving or failed; inactive if a unit does not run although it
+   *     has not failed; or stopped if no host has the lease
    * @param standbys the hosts that could take over now
    * @param unavailable the other hosts that have enrolled, apart from the holder
+   * @param directory the mount point; a node of an earlier release reports neither this nor the
+   *     following components
+   * @param address the service address with its prefix length
    */
   @JsonIgnoreProperties(ignoreUnknown = true)
   public record Failover(
@@ -42,9 +47,43 @@ public record ArrayHolder(
       boolean paused,
       List<String> standbys,
       List<String> unavailable,
-      Optional<Move> lastMove) {
-    /** Returns whether the holder has started the services and is not handing them over. */
+      Optional<Move> lastMove,
+      Optional<String> directory,
+      Optional<String> address,
+      @JsonSetter(nulls = Nulls.AS_EMPTY) List<Service> services) {
+    public Failover(
+        String state,
+        boolean paused,
+        List<String> standbys,
+        List<String> unavailable,
+        Optional<Move> lastMove) {
+      this(
+          state,
+          paused,
+          standbys,
+          unavailable,
+          lastMove,
+          Optional.empty(),
+          Optional.empty(),
+          List.of());
+    }
+
+    /** Returns whether the holder runs all services and is not handing them over. */
     public boolean servicesRun() {
+      return state.equals(RUNNING);
+    }
+  }
+
+  /**
+   * A unit that runs on the holder.
+   *
+   * @param state running, starting, stopping, stopped, moving or failed; skipped if its start
+   *     condition is not met; empty if it only groups units of which none is active; or exited for
+   *     a one-shot service that does not remain active
+   */
+  @JsonIgnoreProperties(ignoreUnknown = true)
+  public record Service(String unit, String state) {
+    public boolean runs() {
       return state.equals(RUNNING);
     }
   }
@@ -84,16 +123,21 @@ public record ArrayHolder(
             ? attachedBy
             : leaseHolder.or(() ->
                 attachedBy.filter(
-                    name -> record.paused() && !name.equals(record.holder().get().host())));
+                    name -> record.paused() && !name.equals(kernelNameOfHolder(record))));
+    String state = holder.map(now -> state(record, now)).orElse("stopped");
+    List<InactiveUnit> inactive = holder.map(FailoverRecord.Holder::inactive).orElse(List.of());
     return new ArrayHolder(
         host,
         Optional.of(
             new Failover(
-                holder.map(now -> state(record, now)).orElse("stopped"),
+                state.equals(RUNNING) && !inactive.isEmpty() ? "inactive" : state,
                 record.paused(),
                 standbys,
                 unavailable,
-                record.lastMove().map(ArrayHolder::move))),
+                record.lastMove().map(ArrayHolder::move),
+                record.directory(),
+                record.address(),
+                record.units().stream().map(unit -> service(unit, inactive, state)).toList())),
         List.of());
   }
 
@@ -105,6 +149,22 @@ public record ArrayHolder(
   /** Returns all hosts that have the array attached, in any mode. */
   public List<String> allHosts() {
     return host.map(List::of).orElse(sharedBy);
+  }
+
+  /** An attachment is recorded under the kernel's host name. */
+  private static String kernelNameOfHolder(FailoverRecord record) {
+    String host = record.holder().orElseThrow().host();
+    return record.candidate(host).flatMap(FailoverRecord.Candidate::kernelName).orElse(host);
+  }
+
+  private static Service service(String unit, List<InactiveUnit> inactive, String commonState) {
+    return new Service(
+        unit,
+        inactive.stream()
+            .filter(one -> one.unit().equals(unit))
+            .map(one -> one.state().name().toLowerCase(Locale.ROOT))
+            .findFirst()
+            .orElse(commonState));
   }
 
   private static String state(FailoverRecord record, FailoverRecord.Holder holder) {

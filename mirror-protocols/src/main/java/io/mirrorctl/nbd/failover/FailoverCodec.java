@@ -7,7 +7,6 @@ import java.util.List;
 import java.util.Optional;
 import tools.jackson.core.JacksonException;
 import tools.jackson.core.json.JsonWriteFeature;
-import tools.jackson.databind.DeserializationFeature;
 import tools.jackson.databind.json.JsonMapper;
 import tools.jackson.databind.node.ObjectNode;
 
@@ -17,7 +16,6 @@ public final class FailoverCodec {
   private static final JsonMapper MAPPER =
       JsonMapper.builder()
           .enable(JsonWriteFeature.ESCAPE_NON_ASCII)
-          .enable(DeserializationFeature.FAIL_ON_MISSING_CREATOR_PROPERTIES)
           .changeDefaultNullHandling(_ -> JsonSetter.Value.construct(Nulls.FAIL, Nulls.FAIL))
           .withConfigOverride(
               Optional.class,
@@ -39,7 +37,7 @@ public final class FailoverCodec {
   }
 
   /**
-   * Decodes a value. Unknown keys are ignored.
+   * Decodes a value. Unknown keys are ignored, and a missing key counts as null.
    *
    * @throws IOException if the text is invalid or has another version
    */

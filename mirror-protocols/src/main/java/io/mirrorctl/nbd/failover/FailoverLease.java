@@ -16,6 +16,7 @@ import io.mirrorctl.nbd.failover.FailoverRequest.Heartbeat;
 import io.mirrorctl.nbd.failover.FailoverRequest.Intent;
 import java.io.IOException;
 import java.time.Duration;
+import java.util.List;
 import java.util.Optional;
 import java.util.OptionalLong;
 import java.util.UUID;
@@ -118,6 +119,8 @@ public final class FailoverLease {
   private boolean force;
 
   private boolean connected;
+  private List<InactiveUnit> inactive = List.of();
+  private boolean handingOver;
   private boolean lapseReported;
   private Loop.Timer deadlineTimer = () -> {};
   private Optional<Move> move = Optional.empty();
@@ -129,6 +132,9 @@ public final class FailoverLease {
 
   /** The time since which this holder has had no connection although a standby could serve. */
   private OptionalLong cutOffSince = OptionalLong.empty();
+
+  /** The end of the wait for a successor, or 0 until the release of a handover is recorded. */
+  private volatile long handoverDeadlineNanos;
 
   private volatile Checkpoint checkpoint;
   private volatile Optional<FailoverReply> lastReply = Optional.empty();
@@ -220,6 +226,11 @@ public final class FailoverLease {
     loop.execute(() -> connected = now);
   }
 
+  /** Reports which of the started units do not run now. This moves nothing. */
+  public void inactive(List<InactiveUnit> units) {
+    loop.execute(() -> inactive = units);
+  }
+
   /** Reports that a node has refused the attachment permanently. */
   public void refused(String reason) {
     report(() -> {
@@ -255,6 +266,34 @@ public final class FailoverLease {
       }
     });
     return done;
+  }
+
+  /**
+   * Leaves by force, as {@link #leave} does. A holder then waits a limited time until a successor
+   * runs the services, whose start would otherwise stall while this host's node, disks and
+   * ZooKeeper server leave the cluster.
+   */
+  public CompletableFuture<Void> handOver() {
+    loop.execute(() -> handingOver |= phase.isHolder());
+    return leave(false, true);
+  }
+
+  /** Returns whether {@link #handOver} has released the array, and may still wait. */
+  public boolean isAwaitingSuccessor() {
+    return clock.read() < handoverDeadlineNanos;
+  }
+
+  private boolean mustAwaitSuccessor(FailoverRecord record) {
+    if (handingOver && handoverDeadlineNanos == 0) {
+      handoverDeadlineNanos = clock.read() + Timeouts.FAILOVER_HANDOVER.toNanos();
+    }
+    return isAwaitingSuccessor()
+        && record
+            .holder()
+            .map(next ->
+                !next.running()
+                    && record.candidate(next.host()).flatMap(Candidate::failure).isEmpty())
+            .orElse(!record.paused() && !record.successors().isEmpty());
   }
 
   private static void forward(CompletableFuture<Void> from, CompletableFuture<Void> to) {
@@ -317,7 +356,8 @@ public final class FailoverLease {
             connected,
             failure,
             failedMove,
-            release));
+            release,
+            phase == Phase.RUNNING ? inactive : List.of()));
   }
 
   private Intent intent() {
@@ -348,7 +388,7 @@ public final class FailoverLease {
         acquire(sent, record);
       }
     } else if (phase == Phase.RELEASING) {
-      if (committed && sent.intent() == intent()) {
+      if (committed && sent.intent() == intent() && !mustAwaitSuccessor(record)) {
         onReleased();
       }
     } else if (phase.isHolder() && record.heldBy(client)) {

@@ -1,11 +1,17 @@
 package io.mirrorctl.nbd.failover;
 
+import com.fasterxml.jackson.annotation.JsonInclude;
+import com.fasterxml.jackson.annotation.JsonSetter;
+import com.fasterxml.jackson.annotation.Nulls;
+import com.google.common.base.Splitter;
 import com.google.common.collect.ImmutableSortedMap;
 import java.time.Instant;
+import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.UUID;
+import java.util.stream.Stream;
 
 /**
  * The state of automatic failover for one array, which the nodes keep in ZooKeeper. A
@@ -66,9 +72,20 @@ public record FailoverRecord(
    * @param leaseMillis how long the lease lasts after a renewal was sent
    * @param running whether it has started its services
    * @param connected whether its attachment has a working connection to a node
+   * @param inactive the units that do not run, although it has started them
    */
   public record Holder(
-      UUID client, String host, long leaseMillis, boolean running, boolean connected) {}
+      UUID client,
+      String host,
+      long leaseMillis,
+      boolean running,
+      boolean connected,
+      @JsonInclude(JsonInclude.Include.NON_EMPTY) @JsonSetter(nulls = Nulls.AS_EMPTY)
+          List<InactiveUnit> inactive) {
+    public Holder(UUID client, String host, long leaseMillis, boolean running, boolean connected) {
+      this(client, host, leaseMillis, running, connected, List.of());
+    }
+  }
 
   /**
    * A host that has enrolled.
@@ -83,19 +100,42 @@ public record FailoverRecord(
       boolean served,
       Optional<Failure> failure,
       long run,
-      long sequence) {
+      long sequence,
+      @JsonInclude(JsonInclude.Include.NON_ABSENT) Optional<HostProfile> profile) {
+    public Candidate(
+        String host,
+        State state,
+        boolean served,
+        Optional<Failure> failure,
+        long run,
+        long sequence) {
+      this(host, state, served, failure, run, sequence, Optional.empty());
+    }
 
-    /** Returns whether this host abstains from taking the array because of a recent failure. */
+    /** Returns the kernel's host name, unless that is what identifies this entry. */
+    public Optional<String> kernelName() {
+      return profile.flatMap(HostProfile::kernelName);
+    }
+
+    /** Returns whether this host leaves the array to others because of a recent failure. */
     public boolean abstains() {
       return failure.filter(Failure::abstains).isPresent();
     }
 
     Candidate with(State next) {
-      return new Candidate(host, next, served, failure, run, sequence);
+      return new Candidate(host, next, served, failure, run, sequence, profile);
     }
 
     Candidate with(Optional<Failure> next) {
-      return new Candidate(host, state, served, next, run, sequence);
+      return new Candidate(host, state, served, next, run, sequence, profile);
+    }
+
+    Candidate withoutAbstention() {
+      return with(failure.map(recent -> new Failure(recent.reason(), false)));
+    }
+
+    Candidate renamed(String name) {
+      return new Candidate(name, state, served, failure, run, sequence, profile);
     }
   }
 
@@ -112,7 +152,8 @@ public record FailoverRecord(
   /**
    * A failure of the mount or a service on one host.
    *
-   * @param abstains whether the failure is so recent that the host does not take the array
+   * @param abstains whether the failure is so recent that the host takes the array only if it has
+   *     no holder and no standby
    */
   public record Failure(String reason, boolean abstains) {}
 
@@ -165,10 +206,63 @@ public record FailoverRecord(
     return candidates().stream().filter(one -> one.host().equals(host)).findFirst();
   }
 
-  /** Returns the candidates that could take over now, if takeovers were not paused. */
+  /**
+   * Returns the candidate that an operator means by a name. Unless it is ambiguous, that can also
+   * be the kernel's host name, with or without its domain.
+   */
+  public Optional<Candidate> resolve(String name) {
+    List<Candidate> matches =
+        candidates().stream()
+            .filter(one -> (one.kernelName().orElse(one.host()) + ".").startsWith(name + "."))
+            .toList();
+    return candidate(name).or(() -> matches.stream().findFirst().filter(_ -> matches.size() == 1));
+  }
+
+  /** Returns the mount point. */
+  public Optional<String> directory() {
+    return setting("--at");
+  }
+
+  /** Returns the service address with its prefix length. */
+  public Optional<String> address() {
+    return setting("--address");
+  }
+
+  /** Returns the units that the holder starts, in their order. */
+  public List<String> units() {
+    return setting("--start").map(Splitter.on(' ')::splitToList).orElse(List.of());
+  }
+
+  private Optional<String> setting(String option) {
+    return Optional.ofNullable(settings.get(option)).filter(value -> !value.isEmpty());
+  }
+
+  /**
+   * Returns the arguments of {@code mirrorctl attach ARRAY} that make a host a candidate. If the
+   * host's own options are unknown, it gets those of another candidate.
+   */
+  public List<String> attachArguments(String host) {
+    List<String> words = new ArrayList<>();
+    directory().ifPresent(path -> words.addAll(List.of("--at", path)));
+    words.add("--failover");
+    units().forEach(unit -> words.addAll(List.of("--start", unit)));
+    address().ifPresent(cidr -> words.addAll(List.of("--address", cidr)));
+    Stream.concat(candidate(host).stream(), candidates().stream())
+        .flatMap(one -> one.profile().stream())
+        .findFirst()
+        .ifPresent(profile -> words.addAll(profile.options()));
+    return words;
+  }
+
+  /** Returns the candidates to which the array could move now. */
   public List<Candidate> standbys() {
+    return successors().stream().filter(one -> !one.abstains()).toList();
+  }
+
+  /** Returns the candidates that could replace a lost holder, if takeovers were not paused. */
+  public List<Candidate> successors() {
     return hosts.stream()
-        .filter(one -> one.state() == State.ONLINE && one.served() && !one.abstains())
+        .filter(one -> one.state() == State.ONLINE && one.served())
         .filter(one -> holder.filter(now -> now.host().equals(one.host())).isEmpty())
         .toList();
   }

@@ -2,13 +2,17 @@ package io.mirrorctl.nbd.failover;
 
 import static com.google.common.base.Preconditions.checkArgument;
 
+import com.fasterxml.jackson.annotation.JsonInclude;
+import com.fasterxml.jackson.annotation.JsonSetter;
 import com.fasterxml.jackson.annotation.JsonSubTypes;
 import com.fasterxml.jackson.annotation.JsonTypeInfo;
+import com.fasterxml.jackson.annotation.Nulls;
 import com.google.common.base.Ascii;
 import com.google.common.base.CharMatcher;
 import com.google.common.collect.ImmutableSortedMap;
 import io.mirrorctl.nbd.failover.FailoverRecord.FailedMove;
 import io.mirrorctl.nbd.failover.FailoverRecord.Reason;
+import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.UUID;
@@ -34,11 +38,21 @@ public sealed interface FailoverRequest {
    * A host's wish to be a candidate.
    *
    * @param name the array's name
+   * @param host the host's name in the cluster
    * @param settings the options on which all candidates must agree, by the names that users type
    */
-  record Enrollment(UUID array, String name, String host, Map<String, String> settings) {
+  record Enrollment(
+      UUID array,
+      String name,
+      String host,
+      Map<String, String> settings,
+      @JsonInclude(JsonInclude.Include.NON_ABSENT) Optional<HostProfile> profile) {
     private static final int MAX_NAME_CHARS = 255;
     private static final int MAX_SETTINGS_CHARS = 4096;
+
+    public Enrollment(UUID array, String name, String host, Map<String, String> settings) {
+      this(array, name, host, settings, Optional.empty());
+    }
 
     public Enrollment {
       checkArgument(
@@ -110,6 +124,7 @@ public sealed interface FailoverRequest {
    * @param failure a failure that is not known to be recorded yet
    * @param failedMove the last move for which the host could not release the array
    * @param release the reason for a release
+   * @param inactive the units that do not run, although the host has started them
    */
   record Heartbeat(
       Enrollment enrollment,
@@ -121,11 +136,39 @@ public sealed interface FailoverRequest {
       boolean connected,
       Optional<String> failure,
       Optional<FailedMove> failedMove,
-      Optional<Reason> release)
+      Optional<Reason> release,
+      @JsonInclude(JsonInclude.Include.NON_EMPTY) @JsonSetter(nulls = Nulls.AS_EMPTY)
+          List<InactiveUnit> inactive)
       implements FailoverRequest {
     private static final int MAX_TEXT_CHARS = 1000;
 
+    public Heartbeat(
+        Enrollment enrollment,
+        UUID client,
+        long run,
+        long sequence,
+        Intent intent,
+        boolean running,
+        boolean connected,
+        Optional<String> failure,
+        Optional<FailedMove> failedMove,
+        Optional<Reason> release) {
+      this(
+          enrollment,
+          client,
+          run,
+          sequence,
+          intent,
+          running,
+          connected,
+          failure,
+          failedMove,
+          release,
+          List.of());
+    }
+
     public Heartbeat {
+      inactive = List.copyOf(inactive);
       checkArgument(release.isPresent() || !intent.releases(), "a release must have a reason");
       failure = failure.map(Heartbeat::oneLine);
       failedMove = failedMove.map(move -> new FailedMove(move.id(), oneLine(move.reason())));

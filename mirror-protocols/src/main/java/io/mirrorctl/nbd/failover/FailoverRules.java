@@ -119,8 +119,7 @@ public final class FailoverRules {
         return rules.heartbeat(beat, served, now) ? Optional.of(rules.draft()) : Optional.empty();
       }
       case FailoverRequest.Enroll(Enrollment enrollment) -> rules.enroll(enrollment);
-      case FailoverRequest.Withdraw(var _, String host) ->
-          rules.put(rules.candidate(host).with(State.WITHDRAWN));
+      case FailoverRequest.Withdraw(var _, String host) -> rules.withdraw(host);
       case FailoverRequest.Move planned -> rules.requestMove(planned);
       case FailoverRequest.Pause(var _, boolean pause) -> rules.pause(pause);
     }
@@ -134,7 +133,7 @@ public final class FailoverRules {
         next = next.with(State.OFFLINE);
       }
       if (observer.hasAbstainedLongEnough(host)) {
-        next = next.with(host.failure().map(failure -> new Failure(failure.reason(), false)));
+        next = next.withoutAbstention();
       }
       put(next);
       if (host.state() == State.WITHDRAWN
@@ -161,6 +160,11 @@ public final class FailoverRules {
     put(host.state() == State.WITHDRAWN ? host.with(State.OFFLINE).with(Optional.empty()) : host);
   }
 
+  /** Only the exact name counts, because a repeated request must not find another host. */
+  private void withdraw(String host) throws RuleViolation {
+    put(require(host, draft().candidate(host)).with(State.WITHDRAWN));
+  }
+
   /** Returns a host's entry, which is a withdrawn one if the host is new. */
   private Candidate entry(Enrollment enrollment) throws RuleViolation {
     Candidate known = hosts.get(enrollment.host());
@@ -179,7 +183,31 @@ public final class FailoverRules {
           "%1$s already has %2$d hosts, which is the limit; on one of them, run: mirrorctl detach %1$s --forget"
               .formatted(name, MAX_HOSTS));
     }
-    return new Candidate(enrollment.host(), State.WITHDRAWN, false, Optional.empty(), 0, 0);
+    return new Candidate(
+        enrollment.host(), State.WITHDRAWN, false, Optional.empty(), 0, 0, enrollment.profile());
+  }
+
+  /**
+   * Takes over the entry that the sender had under its kernel's host name. Another host can have
+   * the same kernel name, so an entry that is online in another run is left alone.
+   */
+  private void adoptFormerEntry(Heartbeat beat) {
+    String host = beat.enrollment().host();
+    beat.enrollment()
+        .profile()
+        .flatMap(HostProfile::kernelName)
+        .flatMap(draft()::candidate)
+        .filter(former -> !former.host().equals(host) && former.kernelName().isEmpty())
+        .filter(former -> former.run() == beat.run() || former.state() == State.OFFLINE)
+        .ifPresent(former -> {
+          hosts.remove(former.host());
+          hosts.putIfAbsent(host, former.renamed(host));
+          move =
+              move.map(m ->
+                  m.to().equals(former.host())
+                      ? new Move(m.id(), host, m.force(), m.reason(), m.accepted())
+                      : m);
+        });
   }
 
   /** Returns the other candidates, unless they have the same settings as the given host. */
@@ -215,9 +243,8 @@ public final class FailoverRules {
     settings = enrollment.settings();
   }
 
-  private Candidate candidate(String host) throws RuleViolation {
+  private Candidate require(String host, Optional<Candidate> found) throws RuleViolation {
     requireInUse();
-    Optional<Candidate> found = draft().candidate(host);
     if (found.isEmpty()) {
       throw new RuleViolation(
           Refusal.UNKNOWN_HOST,
@@ -242,6 +269,7 @@ public final class FailoverRules {
 
   /** Applies a heartbeat, and returns whether the record must be written. */
   private boolean heartbeat(Heartbeat beat, boolean served, Instant now) throws RuleViolation {
+    adoptFormerEntry(beat);
     Candidate before = entry(beat.enrollment());
     boolean wasHolder = draft().heldBy(beat.client());
     boolean delayed = before.run() == beat.run() && beat.sequence() < before.sequence();
@@ -279,7 +307,8 @@ public final class FailoverRules {
               host.served(),
               host.failure(),
               beat.run(),
-              beat.sequence()));
+              beat.sequence(),
+              host.profile()));
     }
     return true;
   }
@@ -305,25 +334,35 @@ public final class FailoverRules {
         beat.running()
             ? Optional.empty()
             : beat.failure().map(reason -> new Failure(reason, true)).or(before::failure);
-    put(new Candidate(before.host(), state, served, failure, before.run(), before.sequence()));
+    put(
+        new Candidate(
+            before.host(),
+            state,
+            served,
+            failure,
+            before.run(),
+            before.sequence(),
+            beat.enrollment().profile()));
   }
 
   private void updateHolder(Heartbeat beat) {
     Holder before = holder.orElseThrow();
+    String self = beat.enrollment().host();
     holder =
         Optional.of(
             new Holder(
                 before.client(),
-                before.host(),
+                self,
                 before.leaseMillis(),
                 beat.running(),
-                beat.connected()));
+                beat.connected(),
+                beat.inactive()));
     if (beat.failedMove().isPresent()
         && move.filter(planned -> planned.id() == beat.failedMove().get().id()).isPresent()) {
       failedMove = beat.failedMove();
       move = Optional.empty();
     }
-    Optional<Failure> failure = draft().candidate(before.host()).flatMap(Candidate::failure);
+    Optional<Failure> failure = draft().candidate(self).flatMap(Candidate::failure);
     if (failure.isEmpty()) {
       move = move.filter(planned -> planned.reason().cause() != Cause.FAILURE);
     } else if (move.isEmpty() && !paused && !hasFailedToHandOver()) {
@@ -332,7 +371,7 @@ public final class FailoverRules {
       var reason =
           new Reason(
               Cause.FAILURE,
-              "the services failed on %s: %s".formatted(before.host(), failure.get().reason()));
+              "the services failed on %s: %s".formatted(self, failure.get().reason()));
       move =
           bestStandby()
               .filter(host -> host.failure().isEmpty() || beat.failure().isPresent())
@@ -358,7 +397,8 @@ public final class FailoverRules {
 
   private void standBy(Heartbeat beat, Instant now) throws RuleViolation {
     Candidate self = entry(beat.enrollment());
-    if (self.abstains() || !observer.runsArray()) {
+    boolean defers = self.abstains() && !draft().standbys().isEmpty();
+    if (defers || !observer.runsArray()) {
       return;
     }
     boolean isDestination = move.filter(planned -> planned.to().equals(self.host())).isPresent();
@@ -366,9 +406,18 @@ public final class FailoverRules {
       move = move.map(m -> new Move(m.id(), m.to(), m.force(), m.reason(), true));
     }
     if (mayAcquire(self.host(), isDestination)) {
+      if (hasLostHolder()) {
+        // The cause of earlier failures may have been repaired, so each host gets one more attempt.
+        hosts.replaceAll((_, host) -> host.withoutAbstention());
+      }
       acquire(beat, isDestination, now);
       put(self.with(Optional.empty()));
     }
+  }
+
+  /** Returns whether an array that may be acquired is free because its holder died or left. */
+  private boolean hasLostHolder() {
+    return vacancy.map(left -> left.reason().cause() == Cause.STOP).orElse(true);
   }
 
   private boolean mayAcquire(String host, boolean isDestination) {
@@ -437,7 +486,9 @@ public final class FailoverRules {
 
   private String destination(Optional<String> requested) throws RuleViolation {
     Optional<Candidate> chosen =
-        requested.isPresent() ? Optional.of(candidate(requested.get())) : bestStandby();
+        requested.isPresent()
+            ? Optional.of(require(requested.get(), draft().resolve(requested.get())))
+            : bestStandby();
     if (chosen.isEmpty()) {
       throw new RuleViolation(
           Refusal.NO_STANDBY,
