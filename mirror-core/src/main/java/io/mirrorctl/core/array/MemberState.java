@@ -35,6 +35,11 @@ public sealed interface MemberState {
     public static final Faulty REPLACED = new Faulty("replaced");
 
     /**
+     * The state of a member that another node has failed, for a cause that this node has not seen.
+     */
+    public static final Faulty BY_PEER = new Faulty("another node marked it faulty");
+
+    /**
      * The text that a member's failure cause contains if its disk server was stopped cleanly. Nodes
      * send this text and that of {@link #REPLACED} in events, and the monitors of every release
      * derive the severity from them, so neither may be reworded.

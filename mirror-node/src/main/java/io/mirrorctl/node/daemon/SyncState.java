@@ -4,9 +4,8 @@ import com.fasterxml.jackson.annotation.JsonProperty;
 import java.util.Optional;
 
 /**
- * The progress of a resync, rebuild or check. Only the node that performs the action knows its
- * progress. The percentage and byte counts are therefore 0 if another {@linkplain #node node}
- * performs the action.
+ * The progress of a resync, rebuild or check. If another {@linkplain #node node} performs the
+ * action, the values are a few seconds old; see also {@link #hasProgress}.
  *
  * @param action resync, recovery, check, repair or checksums. The constructor also accepts a {@link
  *     #description}, which names the node.
@@ -41,6 +40,20 @@ public record SyncState(
   @JsonProperty("action")
   public String description() {
     return action;
+  }
+
+  /** Returns this state as the other nodes report it, if the given node performs the action. */
+  public SyncState by(String node) {
+    return new SyncState(
+        action() + BY + node, percent, bytesPerSecond, etaSeconds, paused, mismatchBytes);
+  }
+
+  /**
+   * Returns false if the numbers are 0 because another node has not reported any progress. Nodes of
+   * earlier releases never report it.
+   */
+  public boolean hasProgress() {
+    return node().isEmpty() || percent > 0 || bytesPerSecond > 0 || paused;
   }
 
   /** Returns the name of the sync action; equivalent to {@link #action}. */

@@ -173,7 +173,7 @@ final class ArrayStatusFormatter {
             .orElse(member.path());
     return CommandOutputReport.builder()
         .field("index", "Role", member.index(), member.index() < 0 ? "-" : "" + member.index())
-        .field("state", "State", member.state(), stateOf(member))
+        .field("state", "State", member.state(), names.shorten(stateOf(member)))
         .field("readErrors", "Read errors", member.readErrors())
         .field("path", "Disk", member.path(), disk)
         .data("badBytes", member.badBytes())
@@ -193,10 +193,11 @@ final class ArrayStatusFormatter {
 
   /** Returns a human-readable description of the sync activity. */
   static String sync(SyncState sync) {
-    if (sync.node().isPresent()) {
+    if (!sync.hasProgress()) {
       return sync.description();
     }
-    return String.format(Locale.ROOT, "%s %.1f %%, ", sync.action(), sync.percent())
+    String action = sync.description() + (sync.node().isPresent() ? "," : "");
+    return String.format(Locale.ROOT, "%s %.1f %%, ", action, sync.percent())
         + SyncProgressDisplay.speed(sync);
   }
 

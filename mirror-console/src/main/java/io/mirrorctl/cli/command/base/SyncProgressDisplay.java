@@ -28,8 +28,8 @@ public final class SyncProgressDisplay {
 
   /** Returns the speed and the estimated remaining time as text. */
   public static String speed(SyncState sync) {
-    if (sync.node().isPresent()) {
-      return "run mirrorctl status on that node to see the progress";
+    if (!sync.hasProgress()) {
+      return "no progress reported yet";
     }
     if (sync.paused()) {
       return "paused";

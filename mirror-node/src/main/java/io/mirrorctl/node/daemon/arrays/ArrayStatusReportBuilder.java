@@ -6,6 +6,7 @@ import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.format.ChecksumKind;
 import io.mirrorctl.core.format.MdUuid;
+import io.mirrorctl.core.readd.ReAddStatus;
 import io.mirrorctl.core.resync.SyncProgress;
 import io.mirrorctl.core.resync.SyncThread;
 import io.mirrorctl.dlm.cluster.ResyncLockHolder;
@@ -24,10 +25,6 @@ import java.util.stream.Stream;
  * Builds the reports about a running array for {@code detail}, {@code status} and the status page.
  */
 public final class ArrayStatusReportBuilder {
-  /**
-   * The name of the sync action that computes checksums. No operation waits for this computation to
-   * finish, and it is not a sign of a problem.
-   */
   private ArrayStatusReportBuilder() {}
 
   /**
@@ -62,7 +59,7 @@ public final class ArrayStatusReportBuilder {
         status.logicalBlockBytes(),
         new ArrayDetail.Bitmap(
             status.bitmapKind().name().toLowerCase(Locale.ROOT), status.bitmapChunkBytes()),
-        status.members().stream().map(member -> member(member, checksums)).toList(),
+        status.members().stream().map(member -> member(array, member, checksums)).toList(),
         slots.of(array),
         sync,
         Stream.of(
@@ -71,7 +68,7 @@ public final class ArrayStatusReportBuilder {
                 array.notices().stream(),
                 array.mirror().reAdd().status().stream()
                     .filter(_ -> lacksDisks(status))
-                    .map(disk -> disk.disk() + ": " + disk.reason()),
+                    .map(disk -> reAddNotice(array, disk)),
                 array.nameConflictNotice().stream(),
                 array
                     .mirror()
@@ -91,6 +88,13 @@ public final class ArrayStatusReportBuilder {
                 checksumStatus.unresolvedBlocks())));
   }
 
+  /** Describes an unused disk. A missing one is not a member, so its cause appears only here. */
+  private static String reAddNotice(RunningArray array, ReAddStatus disk) {
+    String cause = disk.cause().description();
+    boolean shown = array.hasDisk(disk.disk()) || disk.reason().contains(cause);
+    return disk.disk() + ": " + (shown ? "" : cause + "; ") + disk.reason();
+  }
+
   private static Optional<String> checksumNotice(String array, ChecksumKind kind) {
     return switch (kind) {
       case UNDECIDED, COMBINED -> Optional.empty();
@@ -106,7 +110,7 @@ public final class ArrayStatusReportBuilder {
   }
 
   private static ArrayDetail.Member member(
-      ArrayStatus.MemberStatus member, Optional<Checksums.Status> checksums) {
+      RunningArray array, ArrayStatus.MemberStatus member, Optional<Checksums.Status> checksums) {
     return new ArrayDetail.Member(
         member.state().receives() ? member.role() : -1,
         member.disk(),
@@ -114,9 +118,7 @@ public final class ArrayStatusReportBuilder {
         member.readErrors(),
         member.badSectors() * SectorRange.SECTOR_BYTES,
         member.writeMostly(),
-        member.state() instanceof MemberState.Faulty faulty
-            ? Optional.of(faulty.cause())
-            : Optional.empty(),
+        array.account().causeOf(member),
         checksums
             .map(checksumStatus -> checksumStatus.wrongBlocks().getOrDefault(member.disk(), 0L))
             .orElse(0L));
@@ -178,7 +180,7 @@ public final class ArrayStatusReportBuilder {
           case CHECK -> OfSync.CHECK.word();
           case FILL -> OfSync.CHECKSUMS.word();
         };
-    return new SyncState(action + " by " + node, 0, 0, -1, false, 0);
+    return new SyncState(action, 0, 0, -1, false, 0).by(node);
   }
 
   /**
@@ -203,7 +205,7 @@ public final class ArrayStatusReportBuilder {
                 : Optional.empty());
   }
 
-  private static SyncState progress(SyncProgress progress) {
+  static SyncState progress(SyncProgress progress) {
     return new SyncState(
         progress.action(),
         Math.floor(progress.percent() * 10) / 10,
@@ -219,7 +221,7 @@ public final class ArrayStatusReportBuilder {
         : status.neededChunks() > 0 ? OfSync.RESYNC.word() : OfSync.CHECK.word();
   }
 
-  private static boolean isRebuilding(ArrayStatus status) {
+  static boolean isRebuilding(ArrayStatus status) {
     return status.members().stream().anyMatch(m -> m.state() instanceof MemberState.Recovering);
   }
 

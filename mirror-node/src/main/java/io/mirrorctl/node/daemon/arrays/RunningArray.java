@@ -52,6 +52,7 @@ public final class RunningArray implements StartedArray {
   private final ImmutableList<AssemblyNotice> notices;
   private final boolean wasDegraded;
   private final AtRiskMemberMonitor risks;
+  private final ArrayAccount account;
   private final Stopwatch uptime;
 
   /**
@@ -91,6 +92,7 @@ public final class RunningArray implements StartedArray {
     this.uuid = mirror.array().status().uuid();
     this.clientDevice = new MeteredDevice(mirror.device(), ticker);
     this.risks = new AtRiskMemberMonitor(request.array(), mirror.array());
+    this.account = new ArrayAccount(mirror);
     this.uptime = Stopwatch.createStarted(ticker);
     this.initialDisks = disks();
     this.notices = ImmutableList.copyOf(notices);
@@ -206,6 +208,11 @@ public final class RunningArray implements StartedArray {
   /** Returns the monitor that detects members that would not survive a restart. */
   public AtRiskMemberMonitor risks() {
     return risks;
+  }
+
+  /** Returns what the nodes together know about the array's rebuild and failed members. */
+  public ArrayAccount account() {
+    return account;
   }
 
   public NodeRequest.Assemble request() {

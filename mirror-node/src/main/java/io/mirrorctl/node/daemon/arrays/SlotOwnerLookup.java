@@ -43,9 +43,9 @@ public record SlotOwnerLookup(String self, Optional<ClusterMembership> membershi
   private static final long OVERVIEW_TIMEOUT_MILLIS = 400;
 
   /**
-   * Returns the resync, rebuild or check that is running on the array. An operation that runs on
-   * another node is reported only if ZooKeeper responds in time. A computation of checksums is
-   * reported only if no other operation is found.
+   * Returns the resync, rebuild or check that is running on the array. Apart from a rebuild, an
+   * operation that runs on another node is reported only if ZooKeeper responds in time. A
+   * computation of checksums is reported only if no other operation is found.
    */
   public Optional<SyncState> syncState(RunningArray array) {
     return syncState(array, () -> remoteSync(array));
@@ -72,6 +72,10 @@ public record SlotOwnerLookup(String self, Optional<ClusterMembership> membershi
 
   private static Optional<SyncState> syncState(
       RunningArray array, Await.Task<Optional<SyncState>> remote) {
+    Optional<SyncState> rebuild = array.account().rebuild();
+    if (rebuild.isPresent()) {
+      return rebuild;
+    }
     Optional<SyncState> local = ArrayStatusReportBuilder.sync(array.status(), array.sync());
     try {
       if (local.isPresent() && !ArrayStatusReportBuilder.computesChecksums(local.get())) {
@@ -106,7 +110,8 @@ public record SlotOwnerLookup(String self, Optional<ClusterMembership> membershi
         .filter(holder -> holder.slot() != array.shared().orElseThrow().slot())
         .map(holder ->
             ArrayStatusReportBuilder.remoteSync(
-                array.status(), holder.work(), nameOf(array, holder.slot())));
+                array.status(), holder.work(), nameOf(array, holder.slot())))
+        .map(array.account()::withProgress);
   }
 
   /**

@@ -20,6 +20,7 @@ import io.mirrorctl.node.daemon.FileSystemUsage;
 import io.mirrorctl.node.daemon.Problem;
 import io.mirrorctl.node.daemon.ProblemCode;
 import io.mirrorctl.node.daemon.RunningVersion;
+import io.mirrorctl.node.daemon.arrays.ArrayObservation;
 import java.io.IOException;
 import java.util.LinkedHashMap;
 import java.util.List;
@@ -59,6 +60,8 @@ final class ClusterHealthExchange {
    *     releases omit this key
    * @param fileSystems the file systems on the arrays that the node's host has attached; nodes of
    *     earlier releases omit this key
+   * @param arrays the node's observations of its shared arrays; nodes of earlier releases omit this
+   *     key
    */
   record NodeReport(
       List<String> shared,
@@ -67,14 +70,15 @@ final class ClusterHealthExchange {
       List<Problem> problems,
       @JsonInclude(JsonInclude.Include.NON_EMPTY) Map<String, Integer> missingCopies,
       @JsonInclude(JsonInclude.Include.NON_EMPTY) List<RunningVersion> services,
-      @JsonInclude(JsonInclude.Include.NON_EMPTY) List<FileSystemUsage> fileSystems) {
+      @JsonInclude(JsonInclude.Include.NON_EMPTY) List<FileSystemUsage> fileSystems,
+      @JsonInclude(JsonInclude.Include.NON_EMPTY) List<ArrayObservation> arrays) {
     NodeReport(
         List<String> shared,
         List<String> configured,
         List<String> starting,
         List<Problem> problems,
         Map<String, Integer> missingCopies) {
-      this(shared, configured, starting, problems, missingCopies, List.of(), List.of());
+      this(shared, configured, starting, problems, missingCopies, List.of(), List.of(), List.of());
     }
 
     NodeReport(
@@ -92,7 +96,9 @@ final class ClusterHealthExchange {
         List<Problem> problems,
         @Nullable Map<String, Integer> missingCopies,
         @Nullable List<RunningVersion> services,
-        @Nullable List<FileSystemUsage> fileSystems) {
+        @Nullable List<FileSystemUsage> fileSystems,
+        @Nullable List<ArrayObservation> arrays) {
+      this.arrays = arrays == null ? List.of() : List.copyOf(arrays);
       this.fileSystems = fileSystems == null ? List.of() : List.copyOf(fileSystems);
       this.services = services == null ? List.of() : List.copyOf(services);
       this.missingCopies = missingCopies == null ? Map.of() : ImmutableMap.copyOf(missingCopies);
@@ -103,27 +109,33 @@ final class ClusterHealthExchange {
     }
 
     /**
-     * Encodes the report. If the report is too large, problems are dropped from the end of the
-     * list, where the least severe ones are.
+     * Encodes the report. If the report is too large, observations are dropped first, and then
+     * problems from the end of the list, where the least severe ones are.
      */
     Bytes encode() {
       Bytes data = Bytes.utf8(JsonMapper.shared().writeValueAsString(this));
-      return data.size() <= MAX_BYTES || problems.isEmpty()
+      return data.size() <= MAX_BYTES || (problems.isEmpty() && arrays.isEmpty())
           ? data
           : new NodeReport(
                   shared,
                   configured,
                   starting,
-                  problems.subList(0, problems.size() / 2),
+                  arrays.isEmpty() ? problems.subList(0, problems.size() / 2) : problems,
                   missingCopies,
                   services,
-                  fileSystems)
+                  fileSystems,
+                  arrays.subList(0, arrays.size() / 2))
               .encode();
     }
 
     NodeReport withHost(List<RunningVersion> running, List<FileSystemUsage> mounted) {
       return new NodeReport(
-          shared, configured, starting, problems, missingCopies, running, mounted);
+          shared, configured, starting, problems, missingCopies, running, mounted, arrays);
+    }
+
+    NodeReport withArrays(List<ArrayObservation> observed) {
+      return new NodeReport(
+          shared, configured, starting, problems, missingCopies, services, fileSystems, observed);
     }
 
     /** Decodes a report. An entry that this release cannot read is treated as missing. */

@@ -24,6 +24,8 @@ import io.mirrorctl.node.daemon.Problem;
 import io.mirrorctl.node.daemon.ProblemCode;
 import io.mirrorctl.node.daemon.ShortDiskNames;
 import io.mirrorctl.node.daemon.WantedArray;
+import io.mirrorctl.node.daemon.arrays.ArrayAccount;
+import io.mirrorctl.node.daemon.arrays.ArrayObservation;
 import io.mirrorctl.node.daemon.arrays.NotRunningArray;
 import io.mirrorctl.node.daemon.arrays.RunningArray;
 import io.mirrorctl.node.daemon.arrays.RunningArrayRegistry;
@@ -204,13 +206,7 @@ public final class NodeHealthMonitor implements AutoCloseable {
             "the other nodes",
             ClusterHealthExchange.PeerReports.NONE,
             Duration.ZERO,
-            () ->
-                exchange.isPresent() && !hasLeftCluster()
-                    ? exchange
-                        .get()
-                        .exchange(
-                            ownReport().withHost(versions.ownServices(), fileSystems.published()))
-                    : ClusterHealthExchange.PeerReports.NONE,
+            this::exchangeReports,
             env);
     arrays.addStartListener(array -> array.mirror().listen(checkerFor(array)::onEvent));
   }
@@ -293,6 +289,23 @@ public final class NodeHealthMonitor implements AutoCloseable {
                 .advice(problem.advice())
                 .age(env.wallClock().millis() - problem.since().toEpochMilli()))
         .toList();
+  }
+
+  private ClusterHealthExchange.PeerReports exchangeReports() throws IOException {
+    if (exchange.isEmpty() || hasLeftCluster()) {
+      return ClusterHealthExchange.PeerReports.NONE;
+    }
+    List<ArrayAccount> accounts =
+        arrays.all().stream().filter(RunningArray::isShared).map(RunningArray::account).toList();
+    ClusterHealthExchange.NodeReport own =
+        ownReport()
+            .withHost(versions.ownServices(), fileSystems.published())
+            .withArrays(accounts.stream().flatMap(one -> one.observe(name).stream()).toList());
+    ClusterHealthExchange.PeerReports peers = exchange.get().exchange(own);
+    List<ArrayObservation> observed =
+        peers.reports().values().stream().flatMap(report -> report.arrays().stream()).toList();
+    accounts.forEach(account -> account.update(observed));
+    return peers;
   }
 
   /** Returns whether the node will get no more reports, so that the last ones would never end. */

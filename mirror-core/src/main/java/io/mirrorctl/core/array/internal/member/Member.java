@@ -169,10 +169,7 @@ public final class Member {
    * The state includes the cause of the failure if this node knows the cause.
    */
   public MemberState peerFailureState() {
-    return new MemberState.Faulty(
-        device
-            .trouble()
-            .orElse("failed on another node; run mirrorctl detail on that node to see why"));
+    return device.trouble().map(MemberState.Faulty::new).orElse(MemberState.Faulty.BY_PEER);
   }
 
   /**

@@ -1,0 +1,26 @@
+package io.mirrorctl.node.daemon.arrays;
+
+import com.google.common.collect.ImmutableMap;
+import io.mirrorctl.node.daemon.SyncState;
+import java.util.Map;
+import java.util.Objects;
+import java.util.Optional;
+import java.util.UUID;
+import java.util.stream.Stream;
+
+/**
+ * What only one node knows about a shared array, and publishes in its health report. The names of
+ * the components are the JSON keys.
+ *
+ * @param uuid the array's UUID, because nodes may use different names
+ * @param node the name of the node
+ * @param sync the resync, rebuild or check that the node performs
+ * @param failures the causes of the failures that the node has seen itself, by device UUID
+ */
+public record ArrayObservation(
+    UUID uuid, String node, Optional<SyncState> sync, Map<UUID, String> failures) {
+  public ArrayObservation {
+    Stream.of(uuid, node, sync).forEach(Objects::requireNonNull);
+    failures = ImmutableMap.copyOf(failures);
+  }
+}
