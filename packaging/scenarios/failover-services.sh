@@ -77,6 +77,7 @@ check_operator() {
   step "an operator's stop and restart move nothing, and a standby cannot start the service"
   refused h2 'dependency' 'systemctl start app'
   on h1 'systemctl restart app; systemctl stop app; sleep 5; systemctl is-failed app; mirrorctl failover vol | grep "Holder *: h1"'
+  await "the problem" on h3 "mirrorctl status | grep 'systemctl start app.service'"
   on h1 "systemctl stop $data; sleep 3; e2fsck -fn /run/mirrorctl/attach/vol/device; systemctl start app echo.socket"
   runs_on h1
 }

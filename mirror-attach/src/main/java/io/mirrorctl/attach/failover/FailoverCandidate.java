@@ -10,10 +10,13 @@ import io.mirrorctl.nbd.failover.FailoverLease;
 import io.mirrorctl.nbd.failover.FailoverLease.Checkpoint;
 import io.mirrorctl.nbd.failover.FailoverLeases;
 import io.mirrorctl.nbd.failover.FailoverReply;
+import io.mirrorctl.nbd.failover.FailoverRequest.Enrollment;
+import io.mirrorctl.nbd.failover.InactiveUnit;
 import io.mirrorctl.node.host.Systemd;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.time.Duration;
+import java.util.List;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 
@@ -70,11 +73,8 @@ final class FailoverCandidate {
   }
 
   /** Starts the heartbeats, and continues a lease that the previous supervisor held. */
-  void start(FailoverLeases leases, String host, long hostId) throws IOException {
-    Optional<String> saved = files.read(File.LEASE);
-    Optional<Checkpoint> restored =
-        saved.isPresent() ? Optional.of(Checkpoint.decode(saved.get())) : Optional.empty();
-    var enrollment = config.enrollment(host);
+  void start(FailoverLeases leases, Enrollment enrollment, long hostId) throws IOException {
+    Optional<Checkpoint> restored = files.checkpoint();
     if (restored.isPresent()) {
       controller.restore(restored.get());
     }
@@ -115,7 +115,10 @@ final class FailoverCandidate {
     if (request.compareTo(handled) > 0) {
       handled = request;
       heldMillis = env.millis();
-      departure = lease.join().leave(false, request != Request.LEAVE);
+      departure =
+          request == Request.KILL_AND_LEAVE
+              ? lease.join().handOver()
+              : lease.join().leave(false, request != Request.LEAVE);
       if (request == Request.ABORT_AND_LEAVE) {
         lease.join().refused("the array was detached by force");
       }
@@ -134,7 +137,9 @@ final class FailoverCandidate {
       return true;
     }
     boolean left = departure.isDone();
-    if (!left && lease.join().checkpoint().phase() != FailoverLease.Phase.RELEASING) {
+    if (!left
+        && (lease.join().checkpoint().phase() != FailoverLease.Phase.RELEASING
+            || lease.join().isAwaitingSuccessor())) {
       heldMillis = env.millis();
     }
     if (!acknowledged && (left || env.millis() - heldMillis >= DEPARTURE_TIMEOUT.toMillis())) {
@@ -176,6 +181,11 @@ final class FailoverCandidate {
     @Override
     public void started() {
       lease.join().started();
+    }
+
+    @Override
+    public void inactive(List<InactiveUnit> units) {
+      lease.join().inactive(units);
     }
 
     @Override

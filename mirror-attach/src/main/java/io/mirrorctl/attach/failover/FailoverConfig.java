@@ -7,7 +7,6 @@ import io.mirrorctl.nbd.NbdClientTls;
 import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.nbd.client.FailoverClient;
 import io.mirrorctl.nbd.client.NbdClientConfig;
-import io.mirrorctl.nbd.failover.FailoverRequest.Enrollment;
 import java.io.IOException;
 import java.io.StringReader;
 import java.io.StringWriter;
@@ -31,6 +30,8 @@ import java.util.stream.Collectors;
  * @param nodes the nodes that the user has listed, or that were known at the installation
  * @param socket the control socket of the node that knows the current nodes; empty if the user has
  *     listed them
+ * @param host this host's name in the cluster; empty if an earlier release has written the file
+ * @param forced whether the user has accepted a cluster without fencing
  */
 public record FailoverConfig(
     String array,
@@ -42,9 +43,37 @@ public record FailoverConfig(
     Optional<ServiceAddress> address,
     Optional<BlockDeviceBackend> via,
     Nodes nodes,
-    Optional<Path> socket) {
+    Optional<Path> socket,
+    Optional<String> host,
+    boolean forced) {
   /** The directory of the stored configurations. */
   public static final String DIRECTORY = "/etc/mirrorctl";
+
+  public FailoverConfig(
+      String array,
+      UUID uuid,
+      Path directory,
+      String mountUnit,
+      List<String> units,
+      List<String> boundUnits,
+      Optional<ServiceAddress> address,
+      Optional<BlockDeviceBackend> via,
+      Nodes nodes,
+      Optional<Path> socket) {
+    this(
+        array,
+        uuid,
+        directory,
+        mountUnit,
+        units,
+        boundUnits,
+        address,
+        via,
+        nodes,
+        socket,
+        Optional.empty(),
+        false);
+  }
 
   /** The nodes that serve an array, and the certificates for connecting to them. */
   public record Nodes(List<NbdUri> uris, NbdClientTls tls) {
@@ -128,16 +157,12 @@ public record FailoverConfig(
     return known.isPresent() ? Nodes.decode(known.get()) : nodes;
   }
 
-  /** Returns a host's enrollment, with the settings that must be the same on all hosts. */
-  public Enrollment enrollment(String host) {
-    return new Enrollment(
-        uuid,
-        array,
-        host,
-        Map.of(
-            "--at", directory.toString(),
-            "--start", String.join(" ", units),
-            "--address", address.map(ServiceAddress::toString).orElse("")));
+  /** Returns the settings that must be the same on all hosts. */
+  public Map<String, String> settings() {
+    return Map.of(
+        "--at", directory.toString(),
+        "--start", String.join(" ", units),
+        "--address", address.map(ServiceAddress::toString).orElse(""));
   }
 
   /** Returns the configuration in the format of {@link Properties}. */
@@ -151,6 +176,8 @@ public record FailoverConfig(
     address.ifPresent(value -> values.setProperty("address", value.toString()));
     via.ifPresent(value -> values.setProperty("via", value.name()));
     socket.ifPresent(value -> values.setProperty("socket", value.toString()));
+    host.ifPresent(value -> values.setProperty("host", value));
+    values.setProperty("force", Boolean.toString(forced));
     nodes.store(values);
     return format(values);
   }
@@ -169,7 +196,9 @@ public record FailoverConfig(
           optional(values, "address").map(ServiceAddress::parse),
           optional(values, "via").map(BlockDeviceBackend::valueOf),
           Nodes.load(values),
-          optional(values, "socket").map(Path::of));
+          optional(values, "socket").map(Path::of),
+          optional(values, "host"),
+          Boolean.parseBoolean(values.getProperty("force")));
     } catch (IllegalArgumentException e) {
       throw new IOException(
           "%s is damaged (%s); run mirrorctl detach %s --forget --force, and repeat attach --failover"

@@ -11,6 +11,7 @@ import io.mirrorctl.nbd.ExclusiveClientAttachLock.Client;
 import io.mirrorctl.nbd.failover.FailoverHost;
 import io.mirrorctl.nbd.failover.FailoverLease;
 import io.mirrorctl.nbd.failover.FailoverLease.Checkpoint;
+import io.mirrorctl.nbd.failover.InactiveUnit;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.daemon.FileSystemUsage;
 import io.mirrorctl.node.host.Systemd;
@@ -18,6 +19,7 @@ import io.mirrorctl.node.host.SystemdUnit;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.time.Duration;
+import java.util.List;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 
@@ -50,6 +52,8 @@ final class FailoverController implements FailoverHost {
   interface Reports {
     void started();
 
+    void inactive(List<InactiveUnit> units);
+
     void failed(String reason);
 
     void stopped();
@@ -64,6 +68,7 @@ final class FailoverController implements FailoverHost {
   private final HeldDevice device;
   private final Systemd systemd;
   private final GuardedServices units;
+  private final InactiveUnitFinder inactiveUnits;
   private final Reports lease;
   private final ActionSequence actions;
   private final Env env;
@@ -82,6 +87,7 @@ final class FailoverController implements FailoverHost {
     this.device = device;
     this.systemd = systemd;
     this.units = new GuardedServices(config, files, systemd, clock);
+    this.inactiveUnits = new InactiveUnitFinder(config, systemd, clock);
     this.lease = lease;
     this.actions = new ActionSequence(config.array(), env);
     this.env = env;
@@ -132,6 +138,7 @@ final class FailoverController implements FailoverHost {
         attach(client, action);
         startUnits(action);
       }
+      reportInactive(units.snapshot(), action);
       action.report(lease::started);
       watch(action);
     });
@@ -190,6 +197,7 @@ final class FailoverController implements FailoverHost {
     }
     awaitUnlessStopping(action);
     units.resetFailures();
+    inactiveUnits.reset();
     try {
       units.prepareGuard();
     } catch (IOException e) {
@@ -256,8 +264,18 @@ final class FailoverController implements FailoverHost {
         log(Level.WARNING, "the guard has ended, so the services are started again");
         files.delete(File.STARTED);
         startUnits(action);
+      } else {
+        reportInactive(now, action);
       }
       action.pause(WATCH_INTERVAL);
+    }
+  }
+
+  /** A shutdown stops the units before it asks this host to leave, which is no reason to alert. */
+  private void reportInactive(Snapshot now, ActionSequence.Action action) throws IOException {
+    List<InactiveUnit> found = inactiveUnits.find(now);
+    if (found.isEmpty() || !systemd.isHostStopping()) {
+      action.report(() -> lease.inactive(found));
     }
   }
 
@@ -297,6 +315,7 @@ final class FailoverController implements FailoverHost {
       var _ = checkDevice();
     } while (!units.areAllActive(units.snapshot()));
     files.write(File.STARTED, "");
+    reportInactive(units.snapshot(), action);
     action.report(lease::started);
   }
 

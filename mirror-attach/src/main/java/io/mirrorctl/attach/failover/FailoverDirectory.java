@@ -3,6 +3,7 @@ package io.mirrorctl.attach.failover;
 import static java.nio.charset.StandardCharsets.UTF_8;
 import static java.util.Objects.requireNonNull;
 
+import io.mirrorctl.nbd.failover.FailoverLease.Checkpoint;
 import java.io.IOException;
 import java.io.InputStream;
 import java.nio.file.Files;
@@ -51,7 +52,7 @@ public record FailoverDirectory(Path path) {
     RUN,
     /** Release the array and stop standing by, unless the file system is busy. */
     LEAVE,
-    /** Leave, and kill the programs that keep the file system busy. */
+    /** Leave, kill the programs that keep the file system busy, and let a successor start. */
     KILL_AND_LEAVE,
     /** Leave immediately. Data that has not been written back is lost. */
     ABORT_AND_LEAVE
@@ -67,6 +68,12 @@ public record FailoverDirectory(Path path) {
     return read(File.REQUEST)
         .flatMap(text ->
             Arrays.stream(Request.values()).filter(one -> one.name().equals(text)).findFirst());
+  }
+
+  /** Returns the last state of the lease since this host booted. */
+  public Optional<Checkpoint> checkpoint() throws IOException {
+    Optional<String> saved = read(File.LEASE);
+    return saved.isPresent() ? Optional.of(Checkpoint.decode(saved.get())) : Optional.empty();
   }
 
   /** Returns the text of a file without its final newline, or empty if it does not exist. */

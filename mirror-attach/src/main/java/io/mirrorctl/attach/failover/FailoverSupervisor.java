@@ -6,10 +6,10 @@ import io.mirrorctl.attach.failover.FailoverConfig.Nodes;
 import io.mirrorctl.attach.failover.FailoverDirectory.File;
 import io.mirrorctl.attach.failover.FailoverDirectory.Request;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.core.env.HostName;
 import io.mirrorctl.core.env.Loop;
 import io.mirrorctl.nbd.client.FailoverClient;
 import io.mirrorctl.nbd.failover.FailoverLeases;
+import io.mirrorctl.nbd.failover.FailoverRequest.Enrollment;
 import io.mirrorctl.node.host.Systemd;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
@@ -41,6 +41,12 @@ public final class FailoverSupervisor {
     Nodes query(Path socket, String array) throws IOException, InterruptedException;
   }
 
+  /** Returns this host's enrollment for an array, without contacting a node. */
+  public interface Identity {
+    Enrollment enrollment(FailoverConfig config) throws IOException;
+  }
+
+  private final Identity identity;
   private final AttachmentService attachments;
   private final Discovery discovery;
   private final Env env;
@@ -50,15 +56,18 @@ public final class FailoverSupervisor {
   /** The leases that are renewed together, by the control socket or the nodes that they use. */
   private final Map<Object, LeaseGroup> groups = new HashMap<>();
 
-  private FailoverSupervisor(AttachmentService attachments, Discovery discovery, Env env) {
+  private FailoverSupervisor(
+      AttachmentService attachments, Discovery discovery, Identity identity, Env env) {
+    this.identity = identity;
     this.attachments = attachments;
     this.discovery = discovery;
     this.env = env;
   }
 
   /** Resumes the renewals of this host's leases, and watches for requests from then on. */
-  public static void start(AttachmentService attachments, Discovery discovery, Env env) {
-    var supervisor = new FailoverSupervisor(attachments, discovery, env);
+  public static void start(
+      AttachmentService attachments, Discovery discovery, Identity identity, Env env) {
+    var supervisor = new FailoverSupervisor(attachments, discovery, identity, env);
     attachments.stayRunningWhile(FailoverSupervisor::isNeeded);
     supervisor.scan();
     var _ = env.repeat("check for failover requests", POLL_INTERVAL, supervisor::scan);
@@ -190,7 +199,7 @@ public final class FailoverSupervisor {
       group = groups.computeIfAbsent(source, _ -> new LeaseGroup(nodes));
       var device = new SupervisedDevice(config, () -> nodes, attachments, env);
       candidate = new FailoverCandidate(config, files, device, Systemd.LOCAL, group.clock, env);
-      candidate.start(group.leases, HostName.local(), hostId());
+      candidate.start(group.leases, identity.enrollment(config), hostId());
       discoveries =
           env.repeat("discover the nodes of " + array, DISCOVERY_INTERVAL, this::discover);
       env.ioWhenPossible(this::discover);

@@ -112,7 +112,16 @@ final class GuardedServices {
     List<String> names = new ArrayList<>(config.boundUnits());
     names.add(guard());
     names.add(config.mountUnit());
-    List<SystemdUnit> units = systemd.show(names, "TasksCurrent", "TriggeredBy");
+    List<SystemdUnit> units =
+        systemd.show(
+            names,
+            "TasksCurrent",
+            "TriggeredBy",
+            "ConsistsOf",
+            "Type",
+            "RemainAfterExit",
+            "ConditionResult",
+            "ConditionTimestampMonotonic");
     int count = config.boundUnits().size();
     return new Snapshot(units.subList(0, count), units.get(count), units.get(count + 1));
   }

@@ -17,6 +17,7 @@ import io.mirrorctl.nbd.ExclusiveClientAttachLock.Client;
 import io.mirrorctl.nbd.NbdClientTls;
 import io.mirrorctl.nbd.failover.FailoverLease.Checkpoint;
 import io.mirrorctl.nbd.failover.FailoverLease.Phase;
+import io.mirrorctl.nbd.failover.InactiveUnit;
 import io.mirrorctl.node.daemon.FileSystemUsage;
 import io.mirrorctl.node.daemon.FileSystemUsage.Amount;
 import io.mirrorctl.node.host.Systemd;
@@ -58,6 +59,8 @@ class FailoverControllerTest {
   private final ModelHost host = new ModelHost();
   private final BlockingQueue<String> reports = new LinkedBlockingQueue<>();
   private volatile long now;
+  private volatile List<InactiveUnit> inactive = List.of();
+  private volatile List<InactiveUnit> inactiveAtStart = List.of();
   private FailoverDirectory files;
   private FailoverController controller;
 
@@ -189,6 +192,69 @@ class FailoverControllerTest {
 
     assertThat(host.takeEvents()).isEmpty();
     assertThat(reports).isEmpty();
+    assertThat(inactive)
+        .containsExactly(
+            new InactiveUnit(DB, InactiveUnit.State.STOPPED, List.of(DB)),
+            new InactiveUnit(WEB, InactiveUnit.State.STOPPED, List.of(WEB)));
+    host.set("running", DB, WEB);
+    until(() -> inactive.isEmpty());
+  }
+
+  /** Returns the states that a restarted supervisor reports when the first service is as given. */
+  private List<InactiveUnit.State> statesWith(String... properties) throws Exception {
+    host.properties.put(DB, String.join("\n", properties) + "\n");
+    var _ = start();
+    host.properties.remove(DB);
+    return inactiveAtStart.stream().map(InactiveUnit::state).toList();
+  }
+
+  @Test
+  void onlyActiveUnitsCountAsRunning() throws Exception {
+    var _ = start();
+    String dead = "ActiveState=inactive\nSubState=dead";
+
+    assertThat(statesWith("SubState=exited")).isEmpty();
+    assertThat(statesWith("SubState=waiting")).isEmpty();
+    assertThat(statesWith("SubState=listening")).isEmpty();
+    assertThat(statesWith(dead, "ConditionResult=no", "ConditionTimestampMonotonic=7"))
+        .containsExactly(InactiveUnit.State.SKIPPED);
+    assertThat(statesWith(dead, "Type=oneshot", "RemainAfterExit=no"))
+        .containsExactly(InactiveUnit.State.EXITED);
+  }
+
+  @Test
+  void aRestartIsReportedOnlyIfItTakesLong() throws Exception {
+    var _ = start();
+    host.set("auto-restart", DB);
+    var _ = start();
+    assertThat(inactive).isEmpty();
+
+    now = InactiveUnitFinder.TRANSITION_LIMIT.toNanos();
+    var _ = start();
+    assertThat(inactive)
+        .containsExactly(new InactiveUnit(DB, InactiveUnit.State.STARTING, List.of()));
+    host.set("dead", DB);
+  }
+
+  @Test
+  void anUmbrellaNeedsAnActivePartEvenIfSystemdHasLoadedNone() throws Exception {
+    host.unitPath = directory.resolve("absent") + " " + directory;
+    Files.writeString(
+        directory.resolve("db@.service"), "[Unit]\r\nPartOf = a.target \\\r\n " + DB + "\r\n");
+    var _ = start();
+
+    assertThat(statesWith("SubState=exited")).containsExactly(InactiveUnit.State.EMPTY);
+    assertThat(statesWith("SubState=exited", "ConsistsOf=db@1.service"))
+        .containsExactly(InactiveUnit.State.EMPTY);
+    host.set("running", "db@2.service");
+    assertThat(statesWith("SubState=exited", "ConsistsOf=db@1.service db@2.service")).isEmpty();
+  }
+
+  @Test
+  void unitsThatAShutdownHasStoppedAreNotReported() throws Exception {
+    var _ = start();
+    host.stopping = true;
+    assertThat(statesWith("ActiveState=inactive", "SubState=dead")).isEmpty();
   }
 
   @Test
@@ -302,7 +368,13 @@ class FailoverControllerTest {
   private final class Log implements FailoverController.Reports {
     @Override
     public void started() {
+      inactiveAtStart = inactive;
       reports.add("started");
+    }
+
+    @Override
+    public void inactive(List<InactiveUnit> units) {
+      inactive = units;
     }
 
     @Override

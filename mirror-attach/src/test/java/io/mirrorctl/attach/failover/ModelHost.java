@@ -18,6 +18,7 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.stream.Collectors;
 
 /**
@@ -37,6 +38,11 @@ final class ModelHost implements HostPrograms, HeldDevice {
   private boolean attached;
 
   volatile AttachmentStatus.State deviceState = AttachmentStatus.State.SERVING;
+
+  /** Further lines of {@code systemctl show}, by unit. */
+  final Map<String, String> properties = new ConcurrentHashMap<>();
+
+  volatile String unitPath = "";
   volatile boolean stopping;
   volatile int blockedProcesses;
   volatile List<FileSystemUsage> fileSystems = List.of();
@@ -91,6 +97,9 @@ final class ModelHost implements HostPrograms, HeldDevice {
         return new ExitResult(stopping ? 1 : 0, stopping ? "stopping" : "running");
       }
       case "show" -> {
+        if (arguments.contains("--property=UnitPath")) {
+          return new ExitResult(0, unitPath);
+        }
         queries++;
         return new ExitResult(0, units.stream().map(this::show).collect(Collectors.joining("\n")));
       }
@@ -118,13 +127,14 @@ final class ModelHost implements HostPrograms, HeldDevice {
   }
 
   private String show(String unit) {
-    return "Id=%s\nActiveState=%s\nSubState=%s\nJob=\nInvocationID=1\nNRestarts=%d\nTasksCurrent=%d\n"
-        .formatted(
-            unit,
-            runs(unit) ? "active" : "inactive",
-            subStates.getOrDefault(unit, "dead"),
-            restarts,
-            blockedProcesses);
+    return properties.getOrDefault(unit, "")
+        + "Id=%s\nActiveState=%s\nSubState=%s\nJob=\nInvocationID=1\nNRestarts=%d\nTasksCurrent=%d\n"
+            .formatted(
+                unit,
+                runs(unit) ? "active" : "inactive",
+                subStates.getOrDefault(unit, "dead"),
+                restarts,
+                blockedProcesses);
   }
 
   @Override

@@ -8,7 +8,9 @@ import io.mirrorctl.attach.AttachmentStateRecord;
 import io.mirrorctl.attach.failover.FailoverConfig;
 import io.mirrorctl.attach.failover.FailoverSupervisor;
 import io.mirrorctl.cli.command.base.ServerLifecycle;
+import io.mirrorctl.cli.host.HostSystem;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.env.HostName;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.CommandFailure;
 import io.mirrorctl.node.answer.ExitCode;
@@ -72,7 +74,11 @@ public final class AttachServiceMain {
 
   private static void run(Env env) throws IOException, InterruptedException {
     var service = new AttachmentService(env);
-    FailoverSupervisor.start(service, AttachServiceMain::discover, env);
+    FailoverSupervisor.start(
+        service,
+        AttachServiceMain::discover,
+        config -> new FailoverIdentity(HostSystem.local(), config, HostName.local()).enrollment(),
+        env);
     Runtime.getRuntime().addShutdownHook(new Thread(() -> onSignal(service), "mirror-shutdown"));
     SystemdNotifier manager = SystemdNotifier.ofEnvironment();
     service.run(() -> {

@@ -9,6 +9,7 @@ import io.mirrorctl.cli.host.HostSystem;
 import io.mirrorctl.cli.host.SystemdUnitEscaper;
 import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.cli.output.Console;
+import io.mirrorctl.cli.setup.SetupHostName;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.HostName;
 import io.mirrorctl.nbd.failover.FailoverRecord;
@@ -17,6 +18,8 @@ import io.mirrorctl.nbd.failover.FailoverRecord.Holder;
 import io.mirrorctl.nbd.failover.FailoverRequest;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.control.NodeClient;
 import io.mirrorctl.node.host.ExternalProgramRunner;
 import java.io.IOException;
 import java.net.NetworkInterface;
@@ -92,10 +95,13 @@ record FailoverAttach(
             options.address(),
             via,
             nodes.forFailover(),
-            socket.filter(_ -> rediscover));
+            socket.filter(_ -> rediscover),
+            Optional.of(clusterName()),
+            options.isForced());
     units.check(
         config, units.plan(config, check.mountOptions(mountOptions)), boot.installedFiles());
-    var enroll = new FailoverRequest.Enroll(config.enrollment(HostName.local()));
+    var identity = new FailoverIdentity(host, config, HostName.local());
+    var enroll = new FailoverRequest.Enroll(identity.enrollment());
     try (var cluster = new FailoverCluster(uuid, config.nodes(), env)) {
       FailoverRecord record = cluster.read();
       if (record.inUse() && !record.settings().equals(enroll.enrollment().settings())) {
@@ -113,8 +119,14 @@ record FailoverAttach(
       Files.createDirectories(directory);
       units.write(config, plan, this::note);
       units.enable();
-      awaitRole(cluster, enroll.enrollment().host());
+      awaitRole(cluster, identity);
     }
+  }
+
+  private String clusterName() throws IOException, InterruptedException {
+    return socket.isPresent()
+        ? new NodeClient(socket.get()).call(new NodeRequest.Members()).self()
+        : SetupHostName.read(host);
   }
 
   private void checkHost(SystemdMountConfig boot) throws IOException {
@@ -192,18 +204,29 @@ record FailoverAttach(
     }
   }
 
-  private void awaitRole(FailoverCluster cluster, String self)
+  private void awaitRole(FailoverCluster cluster, FailoverIdentity identity)
       throws IOException, InterruptedException {
     long deadline = env.millis() + JOIN_TIMEOUT.toMillis();
+    String enrolled = identity.enrollment().host();
     boolean starting = false;
     while (true) {
       FailoverRecord record = cluster.poll().record();
-      Optional<Holder> holder = record.holder();
       Optional<Candidate> online =
-          record.candidate(self).filter(one -> one.state() == FailoverRecord.State.ONLINE);
+          identity.currentEntry(record).filter(one -> one.state() == FailoverRecord.State.ONLINE);
+      String self = online.map(Candidate::host).orElse(enrolled);
+      if (!self.equals(enrolled) && record.candidate(enrolled).isPresent()) {
+        // The supervisor keeps the kernel's host name until it restarts.
+        var _ = cluster.run(new FailoverRequest.Withdraw(cluster.uuid(), enrolled));
+      }
+      Optional<Holder> holder = record.holder();
       Optional<FailoverRecord.Failure> failure = online.flatMap(Candidate::failure);
-      boolean holds = holder.filter(one -> one.host().equals(self)).isPresent();
+      boolean holds =
+          online.isPresent() && holder.filter(one -> one.host().equals(self)).isPresent();
       if (holds && holder.orElseThrow().running()) {
+        holder
+            .orElseThrow()
+            .inactive()
+            .forEach(unit -> note(unit.describe() + "; see mirrorctl status"));
         print(record, self, "mounted at %s; this host holds the array".formatted(directory));
         return;
       }

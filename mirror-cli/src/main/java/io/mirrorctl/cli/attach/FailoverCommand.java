@@ -8,6 +8,7 @@ import io.mirrorctl.nbd.failover.FailoverRecord;
 import io.mirrorctl.nbd.failover.FailoverRecord.Candidate;
 import io.mirrorctl.nbd.failover.FailoverRecord.Holder;
 import io.mirrorctl.nbd.failover.FailoverRequest;
+import io.mirrorctl.nbd.failover.InactiveUnit;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import java.io.IOException;
@@ -61,16 +62,17 @@ public final class FailoverCommand extends NodeSubcommand {
       if (pause || resume) {
         record = cluster.run(new FailoverRequest.Pause(cluster.uuid(), pause));
       } else if (forget.isPresent()) {
-        checkOffline(record, forget.get());
-        record = cluster.run(new FailoverRequest.Withdraw(cluster.uuid(), forget.get()));
+        record =
+            cluster.run(
+                new FailoverRequest.Withdraw(cluster.uuid(), offlineHost(record, forget.get())));
       }
       console.print(report(record));
     }
     return ExitCode.DONE;
   }
 
-  private void checkOffline(FailoverRecord record, String host) throws CommandException {
-    Optional<Candidate> candidate = record.candidate(host);
+  private String offlineHost(FailoverRecord record, String host) throws CommandException {
+    Optional<Candidate> candidate = record.resolve(host);
     if (candidate.isEmpty()) {
       throw new CommandException(
           ExitCode.FAILED,
@@ -83,6 +85,7 @@ public final class FailoverCommand extends NodeSubcommand {
           "%s is online, and would enroll again; run mirrorctl detach %s --forget there"
               .formatted(host, name));
     }
+    return candidate.get().host();
   }
 
   private static List<String> names(List<Candidate> hosts) {
@@ -96,13 +99,21 @@ public final class FailoverCommand extends NodeSubcommand {
         CommandOutputReport.builder()
             .field("name", "Name", name)
             .field("holder", "Holder", holder.orElse(null), holder.orElse("none"))
-            .data("running", record.holder().filter(Holder::running).isPresent())
+            .data(
+                "running",
+                record
+                    .holder()
+                    .filter(now -> now.running() && now.inactive().isEmpty())
+                    .isPresent())
             .field(
                 "standbys",
                 "Standbys",
                 standbys,
                 standbys.isEmpty() ? "none" : String.join(", ", standbys))
             .field("paused", "Takeovers", record.paused(), record.paused() ? "paused" : "allowed");
+    for (InactiveUnit unit : record.holder().map(Holder::inactive).orElse(List.of())) {
+      report.line(unit.describe());
+    }
     for (Candidate host : record.candidates()) {
       host.failure()
           .ifPresent(failure -> report.text("Failure on " + host.host(), failure.reason()));

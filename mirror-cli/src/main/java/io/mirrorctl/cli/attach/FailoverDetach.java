@@ -72,8 +72,12 @@ record FailoverDetach(HostSystem host, String array, Consumer<String> notes, Env
     String self = HostName.local();
     try {
       FailoverConfig config = units.config().orElseThrow();
+      var identity = new FailoverIdentity(host, config, HostName.local());
+      self = identity.enrollment().host();
       try (var cluster = new FailoverCluster(config.uuid(), config.currentNodes(), env)) {
-        var _ = cluster.run(new FailoverRequest.Withdraw(config.uuid(), self));
+        for (String entry : identity.entries(cluster.read())) {
+          var _ = cluster.run(new FailoverRequest.Withdraw(config.uuid(), entry));
+        }
       }
     } catch (IOException e) {
       String advice =

@@ -115,6 +115,17 @@ record FailoverUnits(HostSystem host, String array) {
     return files;
   }
 
+  /** Returns the mount options that were passed to {@link #plan} for the installed units. */
+  Optional<String> mountOptions(FailoverConfig config) throws IOException {
+    String prefix = "Options=_netdev,nofail,";
+    return host.read(UNIT_DIRECTORY + config.mountUnit())
+        .orElse("")
+        .lines()
+        .filter(line -> line.startsWith(prefix))
+        .map(line -> line.substring(prefix.length()).replace("%%", "%"))
+        .findFirst();
+  }
+
   private String boundTo(String unit) {
     return header() + "[Unit]\nBindsTo=%1$s\nAfter=%1$s\n".formatted(unit);
   }
@@ -141,7 +152,8 @@ record FailoverUnits(HostSystem host, String array) {
   }
 
   private static boolean hasSameSettings(FailoverConfig a, FailoverConfig b) {
-    return a.enrollment("host").equals(b.enrollment("host"))
+    return a.uuid().equals(b.uuid())
+        && a.settings().equals(b.settings())
         && a.via().equals(b.via())
         && a.socket().equals(b.socket())
         && (a.socket().isPresent() || a.nodes().equals(b.nodes()));

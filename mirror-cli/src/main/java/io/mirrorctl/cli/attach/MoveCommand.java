@@ -9,6 +9,7 @@ import io.mirrorctl.nbd.failover.FailoverRecord.Candidate;
 import io.mirrorctl.nbd.failover.FailoverRecord.Holder;
 import io.mirrorctl.nbd.failover.FailoverRequest;
 import io.mirrorctl.nbd.failover.FailoverView;
+import io.mirrorctl.nbd.failover.InactiveUnit;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.control.CommandWork;
@@ -102,6 +103,14 @@ public final class MoveCommand extends NodeSubcommand {
       throw failed(now, "%s has taken the array, but no longer responds".formatted(to));
     }
     if (holder.filter(Holder::running).isPresent()) {
+      for (InactiveUnit unit : holder.get().inactive()) {
+        if (unit.state() != InactiveUnit.State.EXITED) {
+          throw new CommandException(
+              ExitCode.FAILED,
+              "%s has moved to %s, but %s; see mirrorctl status"
+                  .formatted(now.name(), to, unit.describe()));
+        }
+      }
       return true;
     }
     Optional<FailoverRecord.Failure> failure =

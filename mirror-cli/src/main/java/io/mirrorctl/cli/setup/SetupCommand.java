@@ -350,6 +350,9 @@ public final class SetupCommand extends Subcommand {
       lines.add("  mirrorctl create NAME --size 10G");
       lines.add("  mirrorctl create NAME DISK DISK --checksums --start");
     }
+    if (options.join.isPresent() && majority && !dryRun.isGiven()) {
+      lines.addAll(StandbyAdvice.lines(node(), settings.name()));
+    }
     return lines;
   }
 }

@@ -10,6 +10,7 @@ import io.mirrorctl.cli.host.FakeSystemd;
 import io.mirrorctl.cli.host.SystemdUnitEscaper;
 import io.mirrorctl.nbd.NbdClientTls;
 import io.mirrorctl.nbd.NbdUri;
+import io.mirrorctl.nbd.failover.HostProfile;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import java.io.IOException;
@@ -74,6 +75,21 @@ class FailoverUnitsTest {
     assertThat(other.otherArrayWith(InetAddress.ofLiteral("192.0.2.50"))).isPresent();
     assertThat(units.otherArrayWith(InetAddress.ofLiteral("192.0.2.50"))).isEmpty();
     assertThat(system.files()).isEqualTo(installed);
+  }
+
+  @Test
+  void aHostKeepsItsStoredNameAndReportsItsOwnOptions() throws IOException {
+    FailoverConfig old = config("vol", "/data");
+    install(units, old);
+    FailoverConfig named = FailoverConfig.decode("vol", old.encode() + "host=h1\nforce=true\n");
+
+    var enrollment = new FailoverIdentity(system.host, named, "db1").enrollment();
+
+    assertThat(enrollment.host()).isEqualTo("h1");
+    assertThat(enrollment.profile())
+        .contains(
+            new HostProfile(Optional.of("db1"), List.of("--mount-options", "noatime", "--force")));
+    assertThat(new FailoverIdentity(system.host, old, "db1").enrollment().host()).isEqualTo("db1");
   }
 
   @Test

@@ -136,6 +136,12 @@ public enum ProblemCode {
       null,
       "No host runs the services of an array that uses failover.",
       "Start a host that has attached the array with --failover. It takes over automatically."),
+  FAILOVER_NOT_RUNNING(
+      Severity.CRITICAL,
+      Scope.ARRAY,
+      null,
+      "The mount or a listed unit does not run on the holder. It has not failed, so nothing moves.",
+      "Start the unit on the holder with systemctl."),
   FAILOVER_FAILED(
       Severity.CRITICAL,
       Scope.ARRAY,
@@ -304,6 +310,12 @@ public enum ProblemCode {
       null,
       "No other host could take over the services of an array.",
       "Run the same `attach --failover` command on another host."),
+  FAILOVER_HOST_MISSING(
+      Severity.WARNING,
+      Scope.ARRAY,
+      null,
+      "A failover host does not stand by, for example because it was reinstalled.",
+      "Run the `attach --failover` command that `status` prints on that host."),
   FAILOVER_PAUSED(
       Severity.WARNING,
       Scope.ARRAY,

@@ -82,6 +82,12 @@ public record Systemd(HostPrograms programs) {
     return hostState().equals("stopping");
   }
 
+  /** Returns the directories in which systemd searches for unit files. They need not exist. */
+  public List<Path> unitDirectories() throws IOException {
+    String paths = programs.query(systemctl("show", "--value", "--property=UnitPath"));
+    return Splitter.on(' ').omitEmptyStrings().splitToStream(paths.strip()).map(Path::of).toList();
+  }
+
   /** Returns a property of a unit, or an empty string if systemctl fails. */
   public String property(String unit, String name) throws IOException {
     try {

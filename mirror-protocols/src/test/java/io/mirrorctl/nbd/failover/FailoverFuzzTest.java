@@ -2,6 +2,7 @@ package io.mirrorctl.nbd.failover;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatIOException;
 
 import io.mirrorctl.core.fuzz.FuzzTests;
 import io.mirrorctl.nbd.failover.FailoverRecord.Cause;
@@ -36,6 +37,11 @@ class FailoverFuzzTest {
 
     assertThat(record.lastMove().orElseThrow().reason().cause()).isEqualTo(Cause.SILENCE);
     assertThat(FailoverCodec.encode(record)).isEqualTo(STORED);
+    for (String required : List.of("\"term\":2,", "\"name\":\"vol\",")) {
+      assertThatIOException()
+          .isThrownBy(
+              () -> FailoverCodec.decode(STORED.replace(required, ""), FailoverRecord.class));
+    }
   }
 
   @Tag("slow")

@@ -33,6 +33,13 @@ final class ArrayHolderFormatter {
                 failover.unavailable().isEmpty()
                     ? ""
                     : "; unavailable: " + String.join(", ", failover.unavailable())));
+    List<String> resources = new ArrayList<>();
+    failover.directory().ifPresent(directory -> resources.add("mount " + directory));
+    failover.address().ifPresent(address -> resources.add("address " + address));
+    failover.services().forEach(service -> resources.add(service.unit() + " " + service.state()));
+    if (!resources.isEmpty()) {
+      lines.add("    " + String.join("; ", resources));
+    }
     failover
         .lastMove()
         .ifPresent(move ->
@@ -61,7 +68,17 @@ final class ArrayHolderFormatter {
         .data("paused", failover.paused())
         .data("standbys", failover.standbys())
         .data("unavailable", failover.unavailable())
+        .data("directory", failover.directory())
+        .data("address", failover.address())
+        .items("services", failover.services().stream().map(ArrayHolderFormatter::data).toList())
         .group("lastMove", failover.lastMove().map(ArrayHolderFormatter::data))
+        .build();
+  }
+
+  private static CommandOutputReport data(ArrayHolder.Service service) {
+    return CommandOutputReport.builder()
+        .data("unit", service.unit())
+        .data("state", service.state())
         .build();
   }
 

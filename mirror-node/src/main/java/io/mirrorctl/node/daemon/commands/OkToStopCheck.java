@@ -97,7 +97,7 @@ final class OkToStopCheck {
         checkNodes(array.get()).ifPresent(reasons::add);
         holders
             .failoverOf(array.get())
-            .ifPresent(view -> checkFailover(name, view, reasons, notes));
+            .ifPresent(view -> checkFailover(name, slots.self(), view, reasons, notes));
       }
     }
     return new HostShutdownReadiness(reasons, notes);
@@ -124,16 +124,21 @@ final class OkToStopCheck {
   }
 
   static void checkFailover(
-      String array, FailoverView view, List<Reason> reasons, List<String> notes) {
-    String self = HostName.local();
+      String array, String node, FailoverView view, List<Reason> reasons, List<String> notes) {
     FailoverRecord record = view.record();
+    String self =
+        record
+            .candidate(node)
+            .or(() -> record.resolve(HostName.local()))
+            .map(FailoverRecord.Candidate::host)
+            .orElse(node);
     Optional<FailoverRecord.Holder> holder = record.holder().filter(_ -> !view.holderSilent());
     boolean isHolder = holder.filter(now -> now.host().equals(self)).isPresent();
     boolean hasOtherStandby =
         record.standbys().stream().anyMatch(host -> !host.host().equals(self));
     // Without a holder, the last standby is the only host that can start the services.
     boolean isNeeded =
-        isHolder || (holder.isEmpty() && !record.paused() && !record.standbys().isEmpty());
+        isHolder || (holder.isEmpty() && !record.paused() && !record.successors().isEmpty());
     if (isNeeded && !hasOtherStandby) {
       reasons.add(
           new Reason(

@@ -1,32 +1,90 @@
 package io.mirrorctl.node.daemon.health;
 
+import io.mirrorctl.core.block.ShellQuoter;
 import io.mirrorctl.nbd.failover.FailoverRecord;
 import io.mirrorctl.nbd.failover.FailoverRecord.Candidate;
 import io.mirrorctl.nbd.failover.FailoverRecord.Cause;
+import io.mirrorctl.nbd.failover.FailoverRecord.Holder;
+import io.mirrorctl.nbd.failover.FailoverRecord.State;
 import io.mirrorctl.nbd.failover.FailoverView;
+import io.mirrorctl.nbd.failover.InactiveUnit;
+import io.mirrorctl.node.cluster.ClusterSnapshot;
+import io.mirrorctl.node.cluster.OfflineNode;
 import io.mirrorctl.node.daemon.ProblemCode;
 import io.mirrorctl.node.daemon.Severity;
+import java.time.Duration;
 import java.util.ArrayList;
+import java.util.Comparator;
+import java.util.HashMap;
 import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.stream.Stream;
 
-/** Finds the problems of an array that uses automatic failover. */
+/**
+ * Finds the problems of an array that uses automatic failover.
+ *
+ * <p>Threading: one thread at a time.
+ */
 final class FailoverHealthCheck {
-  private FailoverHealthCheck() {}
+  /** During a reboot, a host's node runs for a while before and after the host stands by. */
+  static final Duration REBOOT_MARGIN = Duration.ofSeconds(30);
 
   /**
-   * Returns the problems that a failover record shows.
+   * The nodes of the cluster, which tell whether the host of a candidate is running.
    *
-   * @param hasLostNode whether a node is down without having announced it; otherwise, a standby
-   *     that is offline is probably rebooting
+   * @param running the names of the nodes that respond
+   * @param stopped those that have left in an orderly way, as for a reboot
+   * @param lost the others
    */
-  static List<HealthFinding> findProblems(String array, FailoverView view, boolean hasLostNode) {
+  record Nodes(List<String> running, List<String> stopped, List<String> lost) {
+    static Nodes of(String self, List<ClusterSnapshot.Peer> peers, List<OfflineNode> offline) {
+      var nodes = new Nodes(new ArrayList<>(List.of(self)), new ArrayList<>(), new ArrayList<>());
+      peers.forEach(peer -> (peer.isSilent() ? nodes.lost : nodes.running).add(peer.name()));
+      offline.forEach(node -> (node.lost() ? nodes.lost : nodes.stopped).add(node.name()));
+      return nodes;
+    }
+  }
+
+  /** The time since which each host has been unavailable although its node was not down. */
+  private final Map<String, Long> absentSince = new HashMap<>();
+
+  /** Returns the problems that a failover record shows. */
+  List<HealthFinding> findProblems(String array, FailoverView view, Nodes nodes, long nowMillis) {
     FailoverRecord record = view.record();
     List<HealthFinding> found = new ArrayList<>();
-    boolean hasHolder = record.holder().isPresent() && !view.holderSilent();
-    if (!hasHolder) {
-      found.add(noHolder(array, record));
-    } else if (record.standbys().isEmpty()) {
-      found.add(noStandby(array, record, hasLostNode));
+    Optional<Holder> holder = record.holder().filter(_ -> !view.holderSilent());
+    List<Candidate> others =
+        record.candidates().stream()
+            .filter(host -> !holder.map(Holder::host).equals(Optional.of(host.host())))
+            .toList();
+    Map<String, Long> earlier = new HashMap<>(absentSince);
+    absentSince.clear();
+    boolean expectsStandby = false;
+    for (Candidate host : others) {
+      if (host.state() == State.ONLINE && host.served()) {
+        continue;
+      }
+      Optional<String> node = nodeOf(host, record, nodes.running());
+      if (node.isEmpty() && nodeOf(host, record, nodes.stopped()).isPresent()) {
+        expectsStandby = true;
+      } else if (node.isPresent() || nodeOf(host, record, nodes.lost()).isEmpty()) {
+        long since = earlier.getOrDefault(host.host(), nowMillis);
+        absentSince.put(host.host(), since);
+        boolean mayBeRebooting = nowMillis - since < REBOOT_MARGIN.toMillis();
+        expectsStandby |= mayBeRebooting;
+        if (host.state() == State.OFFLINE) {
+          found.add(missing(array, record, host, node, mayBeRebooting || node.isEmpty()));
+        }
+      }
+    }
+    if (holder.isEmpty()) {
+      found.add(noHolder(array, record, nodes));
+    } else {
+      notRunning(array, record, holder.get()).ifPresent(found::add);
+      if (record.standbys().isEmpty()) {
+        found.add(noStandby(array, record, others, nodes).planned(expectsStandby));
+      }
     }
     for (Candidate host : record.candidates()) {
       host.failure().ifPresent(failure -> found.add(failed(array, record, host, failure.reason())));
@@ -45,7 +103,113 @@ final class FailoverHealthCheck {
     return found;
   }
 
-  private static HealthFinding noHolder(String array, FailoverRecord record) {
+  private static Optional<String> nodeOf(
+      Candidate host, FailoverRecord record, List<String> nodes) {
+    return nodes.stream()
+        .filter(node ->
+            host.kernelName().isPresent()
+                ? node.equals(host.host())
+                : record.resolve(node).equals(Optional.of(host)))
+        .findFirst();
+  }
+
+  private static HealthFinding missing(
+      String array,
+      FailoverRecord record,
+      Candidate host,
+      Optional<String> node,
+      boolean mayBeRebooting) {
+    String name = node.orElse(host.host());
+    var finding =
+        new HealthFinding(
+                ProblemCode.FAILOVER_HOST_MISSING,
+                array,
+                host.host(),
+                "%s does not stand by for %s".formatted(name, array))
+            .detail(
+                "If it should no longer be a standby, mirrorctl failover %s --forget %s withdraws it"
+                    .formatted(array, ShellQuoter.quote(host.host())))
+            .advice(
+                (mayBeRebooting
+                        ? "After a reboot, it stands by automatically. If it was reinstalled or has detached the array, make"
+                        : "It may have been reinstalled, or have detached the array. Make")
+                    + " sure that its services are installed, and run:")
+            .planned(mayBeRebooting);
+    return withAttachCommand(finding, array, record.attachArguments(host.host())).host(name);
+  }
+
+  private static HealthFinding withAttachCommand(
+      HealthFinding finding, String array, List<String> arguments) {
+    return finding.command(
+        "mirrorctl attach %s" + " %s".repeat(arguments.size()),
+        Stream.concat(Stream.of(array), arguments.stream()).toArray(String[]::new));
+  }
+
+  private static Optional<HealthFinding> notRunning(
+      String array, FailoverRecord record, Holder holder) {
+    String host = holder.host();
+    if (record.candidate(host).flatMap(Candidate::failure).isPresent()) {
+      return Optional.empty();
+    }
+    if (!holder.running()) {
+      return Optional.of(
+          new HealthFinding(
+                  ProblemCode.FAILOVER_NOT_RUNNING,
+                  array,
+                  array,
+                  "The services of %s are not running on %s".formatted(array, host))
+              .automatic(
+                  record
+                      .move()
+                      .map(move -> "They are moving to " + move.to())
+                      .orElse("%s is starting or stopping them".formatted(host)))
+              .planned(true));
+    }
+    List<InactiveUnit> units = holder.inactive();
+    if (units.isEmpty()) {
+      return Optional.empty();
+    }
+    String names = String.join(", ", units.stream().map(InactiveUnit::unit).toList());
+    var finding =
+        new HealthFinding(
+            ProblemCode.FAILOVER_NOT_RUNNING,
+            array,
+            array,
+            "%s of %s %s not running on %s"
+                .formatted(names, array, units.size() == 1 ? "is" : "are", host));
+    units.forEach(unit -> finding.detail(unit.describe()));
+    if (units.stream().allMatch(unit -> unit.state() == InactiveUnit.State.EXITED)) {
+      finding.severity(Severity.WARNING);
+    }
+    String advice =
+        String.join(" ", units.stream().map(FailoverHealthCheck::advice).distinct().toList());
+    String[] toStart =
+        units.stream().flatMap(unit -> unit.toStart().stream()).distinct().toArray(String[]::new);
+    return Optional.of(
+        toStart.length == 0
+            ? finding.advice(advice)
+            : finding
+                .advice(advice + " To restore the service, run:")
+                .command("systemctl start" + " %s".repeat(toStart.length), toStart)
+                .host(host));
+  }
+
+  private static String advice(InactiveUnit unit) {
+    String journal = "journalctl -u " + ShellQuoter.quote(unit.unit());
+    return switch (unit.state()) {
+      case STOPPED -> "Failover neither restarts nor moves a unit that has not failed.";
+      case SKIPPED -> "Meet the condition that %s shows.".formatted(journal);
+      case EMPTY ->
+          "Failover starts only the listed units, so --start should name the parts of %s."
+              .formatted(unit.unit());
+      case EXITED ->
+          "If %s needs to run only once, give it RemainAfterExit=yes on all hosts, and start it again."
+              .formatted(unit.unit());
+      case STARTING, STOPPING -> "If this continues, see %s on that host.".formatted(journal);
+    };
+  }
+
+  private static HealthFinding noHolder(String array, FailoverRecord record, Nodes nodes) {
     String reason =
         record
             .holder()
@@ -59,44 +223,67 @@ final class FailoverHealthCheck {
                 .map(vacancy -> vacancy.reason().cause())
                 .map(cause -> cause == Cause.REQUEST || cause == Cause.STOP)
                 .orElse(true);
-    boolean hasSuccessor = !record.standbys().isEmpty();
+    boolean hasSuccessor =
+        record.candidates().stream().anyMatch(host -> host.state() == State.ONLINE);
     var finding =
         new HealthFinding(
                 ProblemCode.FAILOVER_NO_HOLDER,
                 array,
                 array,
-                "No host runs the services of %s: %s".formatted(array, reason))
+                "No host runs the services of %s".formatted(array))
+            .detail("Cause: " + reason)
             .planned(released && (hasSuccessor || record.paused() || record.term() == 0));
     if (record.paused()) {
       return finding
           .advice("Failover is paused. To let a standby take over, run:")
           .command("mirrorctl failover %s --resume", array);
     }
-    return hasSuccessor ? finding.advice("A standby takes over automatically.") : finding;
+    return hasSuccessor
+        ? finding.automatic("A standby takes over automatically")
+        : finding.advice(adviceForAbsent(record.candidates(), record, nodes));
   }
 
-  private static HealthFinding noStandby(String array, FailoverRecord record, boolean hasLostNode) {
-    String holder = record.holder().orElseThrow().host();
-    List<Candidate> others =
-        record.candidates().stream().filter(host -> !host.host().equals(holder)).toList();
+  private static HealthFinding noStandby(
+      String array, FailoverRecord record, List<Candidate> others, Nodes nodes) {
     var finding =
         new HealthFinding(
-                ProblemCode.FAILOVER_NO_STANDBY,
-                array,
-                array,
-                "No host could take over %s from %s".formatted(array, holder))
-            .planned(!hasLostNode && others.stream().anyMatch(host -> !host.abstains()));
-    if (!others.isEmpty() && others.stream().allMatch(Candidate::abstains)) {
+            ProblemCode.FAILOVER_NO_STANDBY,
+            array,
+            array,
+            "The services of %s on %s have no available standby"
+                .formatted(array, record.holder().orElseThrow().host()));
+    if (!record.successors().isEmpty()) {
       return finding
-          .advice("The services have failed on every other host. Fix the cause, and then run:")
+          .advice(
+              "The services have recently failed on the other hosts, which now take over only if the holder is lost. Fix the cause, and then run:")
           .command("mirrorctl failover %s --resume", array);
     }
-    return others.isEmpty()
-        ? finding
-        : finding.advice(
-            "Start %s. If it is running, check there with systemctl status mirrorctl-failover@%s mirrorctl-attachments why it does not stand by."
-                .formatted(
-                    String.join(" or ", others.stream().map(Candidate::host).toList()), array));
+    if (!others.isEmpty()) {
+      return finding.advice(adviceForAbsent(others, record, nodes));
+    }
+    return nodes.running().stream()
+        .filter(node -> record.resolve(node).isEmpty())
+        .min(Comparator.naturalOrder())
+        .map(node ->
+            withAttachCommand(finding, array, record.attachArguments(node))
+                .host(node)
+                .advice(
+                    "Install the services on another host, such as %s, and run:".formatted(node)))
+        .orElse(finding);
+  }
+
+  private static String adviceForAbsent(List<Candidate> hosts, FailoverRecord record, Nodes nodes) {
+    List<String> sentences = new ArrayList<>();
+    for (Candidate host : hosts) {
+      if (host.state() == State.ONLINE) {
+        sentences.add(host.host() + " stands by as soon as its node serves the array.");
+      } else if (nodeOf(host, record, nodes.running()).isPresent()) {
+        sentences.add(host.host() + " is running, but does not stand by.");
+      } else {
+        sentences.add(host.host() + " is offline, and stands by when it returns.");
+      }
+    }
+    return String.join(" ", sentences);
   }
 
   private static HealthFinding failed(
@@ -106,7 +293,8 @@ final class FailoverHealthCheck {
             ProblemCode.FAILOVER_FAILED,
             array,
             host.host(),
-            "The services of %s have failed on %s: %s".formatted(array, host.host(), reason))
+            "The services of %s have failed on %s".formatted(array, host.host()))
+        .detail("Cause: " + reason)
         .severity(isHolder ? Severity.CRITICAL : Severity.WARNING)
         .advice("Read the journal of %s and fix the cause. Then run:".formatted(host.host()))
         .command("mirrorctl failover %s --resume", array);

@@ -8,6 +8,7 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.reconcile.ArrayReconciler;
 import io.mirrorctl.dlm.reconcile.ArrayState;
 import io.mirrorctl.dlm.zookeeper.ZooKeeperOptions;
+import io.mirrorctl.nbd.failover.FailoverView;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.node.cluster.ClusterConfig;
 import io.mirrorctl.node.cluster.ClusterMembership;
@@ -100,6 +101,7 @@ public final class NodeHealthMonitor implements AutoCloseable {
   private final AsyncProbeResultCache<ShortDiskNames> diskNames;
   private final AsyncProbeResultCache<PoolOverview> pools;
   private final VersionMonitor versions;
+  private final Map<RunningArray, FailoverHealthCheck> failoverChecks = new ConcurrentHashMap<>();
   private final FileSystemMonitor fileSystems;
   private volatile Await.Task<NodeVolumes.Report> poolQuery = () -> NodeVolumes.Report.EMPTY;
   private volatile Await.Task<List<Problem>> attachmentQuery = List::of;
@@ -488,6 +490,15 @@ public final class NodeHealthMonitor implements AutoCloseable {
         .map(snapshot -> new ClusterHealthCheck(name, snapshot, offlineNodes(), hasSharedArrays));
   }
 
+  private List<HealthFinding> failoverProblems(RunningArray array, FailoverView view) {
+    var nodes =
+        FailoverHealthCheck.Nodes.of(
+            name, cluster().map(ClusterSnapshot::peers).orElse(List.of()), offlineNodes());
+    return failoverChecks
+        .computeIfAbsent(array, _ -> new FailoverHealthCheck())
+        .findProblems(array.name(), view, nodes, env.millis());
+  }
+
   private ArrayHealthChecker checkerFor(RunningArray array) {
     return arrayCheckers.computeIfAbsent(
         array,
@@ -508,18 +519,14 @@ public final class NodeHealthMonitor implements AutoCloseable {
     boolean halted = membership.flatMap(check -> check.cluster().out()).isPresent();
     List<DiskSpaceAndCertExpiryCheck.Source> hosts = new ArrayList<>();
     hosts.add(new DiskSpaceAndCertExpiryCheck.Source("", name, "node " + name, resources.latest()));
+    failoverChecks.keySet().removeIf(RunningArray::isStoppedOrLost);
     arrayCheckers.keySet().removeIf(RunningArray::isStoppedOrLost);
     for (RunningArray array : arrays.all()) {
       if (!halted || array.shared().isEmpty()) {
         ArrayHealthChecker check = checkerFor(array);
         check.findProblems(membership.flatMap(ClusterHealthCheck::ioDelayReason), found::add);
         check.members().resources().forEach(hosts::add);
-        holders
-            .failoverOf(array)
-            .ifPresent(view ->
-                found.addAll(
-                    FailoverHealthCheck.findProblems(
-                        array.name(), view, offlineNodes().stream().anyMatch(OfflineNode::lost))));
+        holders.failoverOf(array).ifPresent(view -> found.addAll(failoverProblems(array, view)));
       }
     }
     arrays.notRunningArrays().stream()

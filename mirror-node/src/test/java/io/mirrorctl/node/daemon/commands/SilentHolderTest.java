@@ -42,7 +42,7 @@ class SilentHolderTest {
   private static List<String> reasonsNotToStop(boolean silent) {
     List<Reason> reasons = new ArrayList<>();
     OkToStopCheck.checkFailover(
-        "vol", new FailoverView(record(false), silent), reasons, new ArrayList<>());
+        "vol", "n1", new FailoverView(record(false), silent), reasons, new ArrayList<>());
     return reasons.stream().map(Reason::kind).toList();
   }
 

@@ -344,7 +344,7 @@ public final class FailoverSimulation implements VolumeClients {
         simulation.after(time, () -> diskDelay = replyDelay = Duration.ZERO);
       }
       case 12 -> {
-        var left = host.lease.leave(false, true);
+        var left = host.lease.handOver();
         SimulatedNode kernel = host.kernel;
         Runnable reboot =
             () -> {

@@ -15,6 +15,7 @@ import io.mirrorctl.nbd.failover.FailoverRecord.Cause;
 import io.mirrorctl.nbd.failover.FailoverReply;
 import io.mirrorctl.nbd.failover.FailoverReply.Refusal;
 import io.mirrorctl.nbd.failover.FailoverRequest;
+import io.mirrorctl.nbd.failover.InactiveUnit;
 import io.mirrorctl.node.simulation.SimulatedPool;
 import io.mirrorctl.node.simulation.SimulatesNodes;
 import io.mirrorctl.tiers.Shard;
@@ -37,6 +38,7 @@ import org.junit.jupiter.api.Test;
 @SimulatesNodes
 class FailoverSimulationTest {
   private static final int RUNS = Integer.getInteger("failover.runs", Seeds.count(12));
+  private static final int FEW_RUNS = Math.ceilDiv(RUNS, 4);
 
   /** A scenario, which receives the host that holds the array at its start. */
   private interface Scenario extends BiConsumer<FailoverSimulation, SimulatedCandidate> {}
@@ -480,7 +482,7 @@ class FailoverSimulationTest {
   @Test
   void aServiceThatFailsEverywhereStaysOnTheLastHostUntilItIsResumed() {
     run(
-        Math.ceilDiv(RUNS, 4),
+        FEW_RUNS,
         (world, holder) -> {
           world.hosts.forEach(host -> host.serviceBroken = true);
           holder.failService();
@@ -513,10 +515,130 @@ class FailoverSimulationTest {
       assertThat(world.record().term()).as("terms").isEqualTo(2);
       third.boot();
       world.await("the third host serves", ofSeconds(20), third::serves);
-      third.powerOff();
-      world.run(ofSeconds(30));
-      assertThat(world.record().term()).as("terms").isEqualTo(3);
     });
+  }
+
+  /** Lets the service fail on all hosts, and returns the last one. */
+  private static SimulatedCandidate failEverywhere(FailoverSimulation world) {
+    world.hosts.forEach(host -> host.serviceBroken = true);
+    world.holder().failService();
+    world.run(ofSeconds(15));
+    assertThat(world.record().term()).as("terms").isEqualTo(3);
+    return world.holder();
+  }
+
+  @Test
+  void aLostHolderIsReplacedAlthoughTheServiceHasFailedEverywhere() {
+    run(
+        FEW_RUNS,
+        (world, _) -> {
+          SimulatedCandidate last = failEverywhere(world);
+          world.hosts.forEach(host -> host.serviceBroken = false);
+          last.start(last.attachment.client);
+          world.await("the repaired service runs", ofSeconds(3), last::serves);
+          last.powerOff();
+          var _ = world.awaitSuccessor(last, TAKEOVER.plusSeconds(3));
+        });
+  }
+
+  @Test
+  void eachHostGetsOneAttemptAfterTheHolderIsLost() {
+    run(
+        FEW_RUNS,
+        (world, _) -> {
+          SimulatedCandidate last = failEverywhere(world);
+          last.powerOff();
+          world.run(ofMinutes(1));
+          assertThat(world.record().term()).as("terms").isEqualTo(5);
+        });
+  }
+
+  @Test
+  void aStandbyWithoutARecentFailureComesFirst() {
+    run(
+        FEW_RUNS,
+        (world, failed) -> {
+          failed.failService();
+          var _ = world.awaitSuccessor(failed, ofSeconds(5));
+          SimulatedCandidate second = world.holder();
+          SimulatedCandidate third =
+              world.others(failed).stream()
+                  .filter(host -> !host.equals(second))
+                  .findAny()
+                  .orElseThrow();
+          world.pause(third.supervisor, ofSeconds(4));
+          var _ = second.lease.leave(false, true);
+          var _ = world.awaitSuccessor(second, ofSeconds(8));
+          assertThat(world.holder()).as("the successor").isEqualTo(third);
+        });
+  }
+
+  @Test
+  void aStoppedUnitIsRecordedAndMovesNothing() {
+    run(
+        1,
+        (world, holder) -> {
+          var stopped =
+              List.of(new InactiveUnit("db.service", InactiveUnit.State.STOPPED, List.of()));
+          holder.lease.inactive(stopped);
+          assertUndisturbed(world, holder);
+          assertThat(world.record().holder().orElseThrow().inactive()).isEqualTo(stopped);
+        });
+  }
+
+  @Test
+  void aShutdownWaitsForTheSuccessorButNotForLong() {
+    run(
+        FEW_RUNS,
+        (world, holder) -> {
+          world.hosts.forEach(host -> host.attachDelay = ofSeconds(3));
+          world.await("the holder leaves", ofSeconds(8), holder.lease.handOver()::isDone);
+          assertThat(world.others(holder))
+              .as("the hosts after the handover")
+              .anyMatch(SimulatedCandidate::serves);
+          world.hosts.forEach(host -> host.attachDelay = ofSeconds(50));
+          world.await(
+              "the second host leaves",
+              Timeouts.FAILOVER_HANDOVER.plusSeconds(3),
+              world.holder().lease.handOver()::isDone);
+          world.await(
+              "the last host leaves", ofSeconds(2), world.holder().lease.handOver()::isDone);
+        });
+  }
+
+  @Test
+  void upgradedSupervisorsRenameTheirEntriesWithoutAMove() {
+    run(
+        FEW_RUNS,
+        (world, _) -> {
+          world.detach();
+          for (SimulatedCandidate host : world.hosts) {
+            host.kernelName = host.name + ".example.com";
+            host.hasOldSupervisor = true;
+            host.shuttingDown = false;
+            host.supervisor.kill();
+          }
+          world.awaitCalm(ofSeconds(10));
+          SimulatedCandidate to =
+              world.hosts.stream().filter(host -> !host.serves()).findFirst().orElseThrow();
+          accept(world, world.move(Optional.of(to.name), false));
+          world.await("the destination serves", ofSeconds(5), to::serves);
+          long term = world.record().term();
+          for (SimulatedCandidate host : world.hosts) {
+            host.hasOldSupervisor = false;
+            host.supervisor.kill();
+            world.run(ofSeconds(4));
+          }
+          assertThat(world.record().candidates())
+              .as("the candidates")
+              .extracting(FailoverRecord.Candidate::host)
+              .containsExactly("h1", "h2", "h3");
+          assertThat(world.record().term()).as("terms").isEqualTo(term);
+          assertThat(world.holder()).isEqualTo(to);
+          assertRefused(
+              world.execute(to, world.move(Optional.of(to.kernelName), false)),
+              Refusal.ALREADY_THERE);
+        });
   }
 
   @Test

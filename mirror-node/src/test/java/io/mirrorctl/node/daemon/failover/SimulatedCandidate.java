@@ -9,6 +9,7 @@ import io.mirrorctl.nbd.failover.FailoverLease;
 import io.mirrorctl.nbd.failover.FailoverLease.Checkpoint;
 import io.mirrorctl.nbd.failover.FailoverLeases;
 import io.mirrorctl.nbd.failover.FailoverRequest.Enrollment;
+import io.mirrorctl.nbd.failover.HostProfile;
 import io.mirrorctl.node.simulation.SimulatedNodeProcess;
 import java.io.IOException;
 import java.time.Duration;
@@ -27,6 +28,11 @@ final class SimulatedCandidate implements FailoverHost {
   private static final Duration STEP = Duration.ofMillis(100);
 
   final String name;
+  String kernelName = "localhost";
+
+  /** Whether the next supervisor identifies the host by its kernel name. */
+  boolean hasOldSupervisor;
+
   SimulatedNode kernel;
   SimulatedNode supervisor;
   FailoverLease lease;
@@ -129,7 +135,7 @@ final class SimulatedCandidate implements FailoverHost {
     try {
       lease =
           leases.add(
-              new Enrollment(world.array, world.volume, name, settings),
+              enrollment(),
               number,
               saved.isPresent() ? Optional.of(Checkpoint.decode(saved.get())) : Optional.empty(),
               this);
@@ -137,6 +143,17 @@ final class SimulatedCandidate implements FailoverHost {
       throw new AssertionError(e);
     }
     reportAttachment();
+  }
+
+  private Enrollment enrollment() {
+    return hasOldSupervisor
+        ? new Enrollment(world.array, world.volume, kernelName, settings)
+        : new Enrollment(
+            world.array,
+            world.volume,
+            name,
+            settings,
+            Optional.of(new HostProfile(Optional.of(kernelName), List.of())));
   }
 
   private List<SimulatedNode> processes() {
@@ -248,7 +265,8 @@ final class SimulatedCandidate implements FailoverHost {
           if (attachment == null) {
             attachment = new SimulatedAttachment(world, this, client);
           }
-          world.check(attachment.client.equals(client), "%s still has an old attachment", name);
+          world.check(
+              attachment.client.id().equals(client.id()), "%s still has an old attachment", name);
           startServices();
         });
   }

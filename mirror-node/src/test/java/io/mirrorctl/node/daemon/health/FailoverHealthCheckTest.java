@@ -1,0 +1,113 @@
+package io.mirrorctl.node.daemon.health;
+
+import static org.assertj.core.api.Assertions.assertThat;
+
+import io.mirrorctl.nbd.failover.FailoverRecord;
+import io.mirrorctl.nbd.failover.FailoverRecord.Candidate;
+import io.mirrorctl.nbd.failover.FailoverRecord.Holder;
+import io.mirrorctl.nbd.failover.FailoverRecord.State;
+import io.mirrorctl.nbd.failover.FailoverView;
+import io.mirrorctl.nbd.failover.HostProfile;
+import io.mirrorctl.nbd.failover.InactiveUnit;
+import io.mirrorctl.node.daemon.ArrayHolder;
+import io.mirrorctl.node.daemon.Problem;
+import io.mirrorctl.node.daemon.health.FailoverHealthCheck.Nodes;
+import java.time.Instant;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.UUID;
+import org.junit.jupiter.api.Test;
+
+class FailoverHealthCheckTest {
+  private static final Nodes BOTH_RUN = new Nodes(List.of("h1", "h2"), List.of(), List.of());
+  private static final long MARGIN = FailoverHealthCheck.REBOOT_MARGIN.toMillis();
+
+  private final FailoverHealthCheck check = new FailoverHealthCheck();
+
+  /** Returns a record in which h1 is the holder, and h2 has an entry of an earlier release. */
+  private static FailoverView view(State standby, InactiveUnit... inactive) {
+    var profile = new HostProfile(Optional.of("localhost"), List.of("--mount-options", "noatime"));
+    return new FailoverView(
+        new FailoverRecord(
+            "vol",
+            Map.of(
+                "--at",
+                "/srv/my 5%",
+                "--start",
+                "db.service web.socket",
+                "--address",
+                "192.0.2.50/24"),
+            1,
+            1,
+            Optional.of(new Holder(new UUID(1, 1), "h1", 15_000, true, true, List.of(inactive))),
+            Optional.empty(),
+            List.of(
+                new Candidate(
+                    "h1", State.ONLINE, true, Optional.empty(), 1, 1, Optional.of(profile)),
+                new Candidate("h2.example.com", standby, true, Optional.empty(), 2, 1)),
+            false,
+            Optional.empty(),
+            Optional.empty(),
+            Optional.empty()),
+        false);
+  }
+
+  private List<Problem> problems(FailoverView view, Nodes nodes, long millis) {
+    return check.findProblems("vol", view, nodes, millis).stream()
+        .map(one -> one.toProblem("h1", Instant.EPOCH, one.isPlanned()))
+        .toList();
+  }
+
+  private static List<String> codes(List<Problem> problems) {
+    return problems.stream().map(one -> one.code() + " " + one.severity()).toList();
+  }
+
+  @Test
+  void aReinstalledHostGetsTheWholeCommand() {
+    var _ = problems(view(State.OFFLINE), BOTH_RUN, 0);
+    List<Problem> found = problems(view(State.OFFLINE), BOTH_RUN, MARGIN);
+
+    assertThat(codes(found))
+        .containsExactly("failover-host-missing warning", "failover-no-standby warning");
+    assertThat(found.getFirst().host()).contains("h2");
+    assertThat(found.getFirst().command())
+        .contains(
+            "mirrorctl attach vol --at '/srv/my 5%' --failover --start db.service --start web.socket --address 192.0.2.50/24 --mount-options noatime");
+  }
+
+  @Test
+  void aRebootOfTheOnlyStandbyIsNoWarningButItsLossIs() {
+    var stopped = new Nodes(List.of("h1"), List.of("h2"), List.of());
+    var lost = new Nodes(List.of("h1"), List.of(), List.of("h2"));
+    FailoverView offline = view(State.OFFLINE);
+
+    assertThat(codes(problems(offline, BOTH_RUN, 0))).allMatch(code -> code.endsWith(" info"));
+    assertThat(codes(problems(offline, stopped, MARGIN)))
+        .containsExactly("failover-no-standby info");
+    assertThat(codes(problems(offline, BOTH_RUN, 3 * MARGIN)))
+        .allMatch(code -> code.endsWith(" info"));
+    assertThat(problems(view(State.ONLINE), BOTH_RUN, 4 * MARGIN)).isEmpty();
+    assertThat(codes(problems(offline, lost, 5 * MARGIN)))
+        .containsExactly("failover-no-standby warning");
+  }
+
+  @Test
+  void aStoppedUnitIsCriticalAndIsNotShownAsRunning() {
+    FailoverView view =
+        view(
+            State.ONLINE,
+            new InactiveUnit("db.service", InactiveUnit.State.STOPPED, List.of("db.service")));
+    List<Problem> found = problems(view, BOTH_RUN, 0);
+    var shown = ArrayHolder.of(Optional.empty(), Optional.of(view)).failover().orElseThrow();
+
+    assertThat(codes(found)).containsExactly("failover-not-running critical");
+    assertThat(found.getFirst().command()).contains("systemctl start db.service");
+    assertThat(found.getFirst().host()).contains("h1");
+    assertThat(shown.servicesRun()).isFalse();
+    assertThat(shown.services())
+        .containsExactly(
+            new ArrayHolder.Service("db.service", "stopped"),
+            new ArrayHolder.Service("web.socket", "running"));
+  }
+}
