@@ -323,6 +323,15 @@ class AutomaticReAddTest {
   }
 
   @Test
+  void noReAddIsPromisedThatAnotherNodePrevents() {
+    last.actAsEarlierRelease(true);
+    restart(last);
+    unplug();
+    simulation.run(LONG_ENOUGH);
+    assertThat(remedy()).isEqualTo(DiskRemedy.FIX_CONNECTION);
+  }
+
+  @Test
   void anUnstableLinkOfOneNodeDelaysTheReAdd() {
     unplug();
     disk.heal();

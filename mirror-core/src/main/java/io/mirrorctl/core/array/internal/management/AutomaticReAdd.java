@@ -63,6 +63,9 @@ public final class AutomaticReAdd {
    */
   private static final Duration PEER_GRACE_PERIOD = Duration.ofSeconds(10);
 
+  private static final String PREVENTED_BY_PEER =
+      "a node runs an earlier release or has auto-re-add off";
+
   private record FailureKey(UUID device, long events) {
     static FailureKey of(DiskFailureHistory history) {
       return new FailureKey(history.disk().uuid(), history.failure().before());
@@ -91,6 +94,7 @@ public final class AutomaticReAdd {
   private volatile boolean enabled;
   private volatile SyncSpace space = SyncSpace.UNLIMITED;
   private long reconciledEvents = -1;
+  private long lastAgreedMillis;
   private boolean lackedData;
   private String lastProblem = "";
 
@@ -124,6 +128,7 @@ public final class AutomaticReAdd {
    */
   public void start(DiskLocator locator, boolean enabled) {
     this.enabled = enabled;
+    lastAgreedMillis = env.millis();
     members
         .spareAssigner()
         .setPolicy(
@@ -270,6 +275,9 @@ public final class AutomaticReAdd {
   private void reconcile(DiskLocator locator) throws IOException {
     if (enabled) {
       consensus.register();
+    }
+    if (isActive()) {
+      lastAgreedMillis = env.millis();
     }
     spares.refreshSuperblocks();
     MemberSet set = members.current();
@@ -430,7 +438,10 @@ public final class AutomaticReAdd {
     boolean ready = monitor.isStableFor(seen.requiredStableTime()) && hasRebuildSource();
     DiskFailureHistory history = consensus.setReady(seen, ready);
     if (found.isEmpty()) {
-      return waiting("it responds again");
+      // A node that has just started the array needs a moment to register.
+      return isActive() || env.millis() - lastAgreedMillis < PEER_GRACE_PERIOD.toMillis()
+          ? waiting("it responds again")
+          : manual(PREVENTED_BY_PEER, DiskRemedy.FIX_CONNECTION);
     }
     if (!hasRebuildSource()) {
       return waiting("an in-sync disk is available to rebuild it from");
@@ -439,7 +450,7 @@ public final class AutomaticReAdd {
         && monitor.isStableFor(history.requiredStableTime().plus(PEER_GRACE_PERIOD))) {
       return isActive()
           ? waiting("all nodes reach it")
-          : manual("a node runs an earlier release or has auto-re-add off", DiskRemedy.RE_ADD);
+          : manual(PREVENTED_BY_PEER, DiskRemedy.RE_ADD);
     }
     if (ready && isAllowed(history) && consensus.isInitiator() && monitor.isAttemptDue()) {
       try {
