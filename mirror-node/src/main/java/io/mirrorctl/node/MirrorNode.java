@@ -455,8 +455,8 @@ public final class MirrorNode implements Closeable {
   /**
    * Waits until every member is in sync.
    *
-   * @throws IOException if the timeout expires, or if a disk is missing so that the array cannot
-   *     get in sync
+   * @throws IOException if the timeout expires, or if a disk is missing that will not be re-added
+   *     automatically
    */
   public ArrayDetail awaitInSync(String array, Duration timeout) throws IOException {
     return node.execute(

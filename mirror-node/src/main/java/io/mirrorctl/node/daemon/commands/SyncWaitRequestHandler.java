@@ -109,11 +109,21 @@ record SyncWaitRequestHandler(
             ? env.millis() + request.timeoutMillis().getAsLong()
             : Long.MAX_VALUE;
     try (EventFeed.Subscription changes = events.subscribe()) {
+      var missingDisk = new MissingDiskWait(array, env);
       while (!hasReachedStably(array, request.until())) {
+        boolean lacksDisk =
+            request.until() != NodeRequest.Wait.Until.IDLE
+                && isIdle(array)
+                && array.status().degraded();
+        if (lacksDisk) {
+          missingDisk.check(request.timeoutMillis().isPresent());
+        } else {
+          missingDisk.restart();
+        }
         long remainingMillis = deadline - env.millis();
         if (remainingMillis <= 0) {
           throw new IOException(
-              "%s is not %s after %d ms"
+              "%s is not %s after %d ms%s"
                   .formatted(
                       array.name(),
                       switch (request.until()) {
@@ -121,7 +131,8 @@ record SyncWaitRequestHandler(
                         case IN_SYNC -> "in sync";
                         case CHECKSUMS -> "covered by checksums";
                       },
-                      request.timeoutMillis().orElse(0)));
+                      request.timeoutMillis().orElse(0),
+                      lacksDisk ? ", because a disk is still missing; see mirrorctl status" : ""));
         }
         reportProgress(array, listener);
         changes.next(Math.min(POLL_INTERVAL_MILLIS, remainingMillis));
@@ -151,7 +162,7 @@ record SyncWaitRequestHandler(
     if (arrays.find(array.name()) != array) {
       throw ArrayException.failed(array.name() + " was stopped during the wait");
     }
-    boolean idle = array.sync().isSettled() && slots.areOthersIdle(array);
+    boolean idle = isIdle(array);
     ArrayStatus status = array.status();
     if (until == NodeRequest.Wait.Until.IDLE || !idle) {
       return idle;
@@ -159,11 +170,11 @@ record SyncWaitRequestHandler(
     if (until == NodeRequest.Wait.Until.CHECKSUMS && hasCompleteChecksums(array, status)) {
       return true;
     }
-    if (status.degraded()) {
-      throw ArrayException.failed(
-          array.name() + " is degraded and no rebuild is in progress; add a disk");
-    }
-    return until == NodeRequest.Wait.Until.IN_SYNC;
+    return !status.degraded() && until == NodeRequest.Wait.Until.IN_SYNC;
+  }
+
+  private boolean isIdle(RunningArray array) throws IOException {
+    return array.sync().isSettled() && slots.areOthersIdle(array);
   }
 
   private static boolean hasCompleteChecksums(RunningArray array, ArrayStatus status)
