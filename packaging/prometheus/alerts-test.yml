@@ -107,7 +107,7 @@ tests:
           - exp_labels: {severity: warning, cluster: c, node: n3}
             exp_annotations:
               summary: Node n3 of cluster c died and has not rejoined
-              description: "Restart the node. If it will not return, run mirrorctl eject n3"
+              description: "Unless its host is booting, check its power, network and log. If it will not return, run mirrorctl eject n3"
       - {eval_time: 8m, alertname: MirrorNodeDown}
       - eval_time: 3m
         alertname: MirrorNodeSilent
@@ -306,3 +306,35 @@ tests:
             exp_annotations:
               summary: The file system of v2 at /v2 is out of space or inodes
               description: Delete files, or enlarge it with the command that mirrorctl status shows.
+
+  - name: a slow boot is not critical, but one that does not end is
+    interval: 1m
+    input_series:
+      - {series: 'up{job="mirrorctl", instance="a"}', values: 0 1x10}
+      - {series: 'mirrorctl_problem{instance="a", subject="h1", code="node-not-ready", severity="critical"}', values: _ 1x10}
+      - {series: 'mirrorctl_array_state{instance="a", array="vol", state="waiting"}', values: _ 1x10}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: MirrorProblemCritical}
+      - {eval_time: 4m, alertname: MirrorArrayNotInUse}
+      - {eval_time: 4m, alertname: MirrorNodeNotReady}
+      - eval_time: 7m
+        alertname: MirrorNodeNotReady
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: a}
+            exp_annotations: {summary: a does not finish starting or stopping}
+
+  - name: read errors count only while the node blames the disk
+    interval: 1m
+    input_series:
+      - {series: 'mirrorctl_health_status{instance="a"}', values: 1x10}
+      - {series: 'mirrorctl_disk_read_errors_total{instance="a", array="vol", disk="/a"}', values: 0 1x10}
+      - {series: 'mirrorctl_problem{instance="a", array="vol", subject="/a", code="disk-errors", severity="warning"}', values: _ 1x2 stale}
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: MirrorDiskReadErrors
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a, array: vol, disk: /a}
+            exp_annotations:
+              summary: /a of vol has read errors
+              description: The sectors were repaired from another disk. If the errors continue, run mirrorctl replace vol /a --with DISK
+      - {eval_time: 6m, alertname: MirrorDiskReadErrors}

@@ -18,8 +18,18 @@ groups:
           summary: "A disk of {{ $labels.array }} would not survive a restart"
           description: "Do not restart anything yet. mirrorctl detail {{ $labels.array }} shows how to save the data."
 
+      - alert: MirrorNodeNotReady
+        expr: max without (code, severity, array, subject) (mirrorctl_problem{code="node-not-ready"})
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} does not finish starting or stopping"
+
+      # A node that has just booted gets three more minutes.
       - alert: MirrorArrayNotInUse
-        expr: mirrorctl_array_state{state=~"waiting|halted|path-lost"} == 1
+        expr: |
+          mirrorctl_array_state{state=~"halted|path-lost"} == 1
+          or (mirrorctl_array_state{state="waiting"} == 1 unless on (instance) min_over_time(up{job="mirrorctl"}[3m]) == 0)
         for: 2m
         labels: {severity: critical}
         annotations:
@@ -72,7 +82,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Node {{ $labels.node }} of cluster {{ $labels.cluster }} died and has not rejoined"
-          description: "Restart the node. If it will not return, run mirrorctl eject {{ $labels.node }}"
+          description: "Unless its host is booting, check its power, network and log. If it will not return, run mirrorctl eject {{ $labels.node }}"
 
       - alert: MirrorOnePath
         expr: max by (cluster) (mirrorctl_cluster_heads_without_address) > 0
@@ -136,7 +146,10 @@ groups:
           description: "Delete files, or enlarge it with the command that mirrorctl status shows."
 
       - alert: MirrorDiskReadErrors
-        expr: increase(mirrorctl_disk_read_errors_total[1h]) > 0
+        expr: |
+          (increase(mirrorctl_disk_read_errors_total[1h]) > 0
+            and on (instance, array, disk) label_replace(mirrorctl_problem{code="disk-errors"}, "disk", "$1", "subject", "(.*)"))
+          or (increase(mirrorctl_disk_read_errors_total[1h]) > 0 unless on (instance) mirrorctl_health_status)
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.disk }} of {{ $labels.array }} has read errors"
@@ -169,7 +182,7 @@ groups:
       # This rule covers the problems that have no rule of their own, including those of later releases.
       - alert: MirrorProblemCritical
         expr: |
-          mirrorctl_problem{severity="critical", code!="file-system-full",
+          mirrorctl_problem{severity="critical", code!~"file-system-full|node-not-ready",
             code!~"array-failed|array-overruled|member-at-risk|array-waiting|path-lost|io-stalled|node-halted|lease-expired|data-damaged"}
         for: 15s
         labels: {severity: critical}

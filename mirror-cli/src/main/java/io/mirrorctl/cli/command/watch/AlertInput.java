@@ -93,8 +93,12 @@ final class AlertInput {
    * @param view the view that the node supplied after those events, or empty if it did not respond
    */
   void step(List<NodeEvent> events, Optional<AlertView> view) throws InterruptedException {
+    boolean hasAppeared =
+        steps > 0
+            && latest.node().isEmpty()
+            && view.filter(one -> !one.node().isEmpty()).isPresent();
     view.ifPresent(fresh -> latest = fresh);
-    if (view.filter(AlertView::starting).isPresent()) {
+    if (hasAppeared || view.filter(AlertView::starting).isPresent()) {
       tracker.onTransition();
     }
     events.forEach(event -> accept(event, view.isPresent()));
@@ -120,7 +124,12 @@ final class AlertInput {
       unreachable = Optional.of(finding(key, event));
       add(key, event, isKnown ? State.PENDING : State.TENTATIVE, false);
     } else if (latest.node().isEmpty()) {
-      add(noticeKey(event), event, State.PENDING, true);
+      // A booting node may send its state before it supplies its first view.
+      add(
+          noticeKey(event),
+          event,
+          event.state() && !hasView ? State.TENTATIVE : State.PENDING,
+          true);
     } else if (event.state() || REPEAT_A_PROBLEM.contains(event.event())) {
       if (!hasView) {
         add(noticeKey(event), event, State.TENTATIVE, true);

@@ -147,7 +147,7 @@ final class IncidentTracker {
     boolean sends = isDue && !isClaimed() && now >= retryMillis;
     boolean isSaved = record.isPresent() && save(record.get(), sends);
     if (isSaved ? sends : isAlone && isDue && now >= retryMillis) {
-      send(current, view.isPresent());
+      send(current, view);
     }
   }
 
@@ -266,9 +266,14 @@ final class IncidentTracker {
     return true;
   }
 
-  private void send(Map<String, Finding> current, boolean hasView) throws InterruptedException {
+  private void send(Map<String, Finding> current, Optional<AlertView> view)
+      throws InterruptedException {
     boolean isAlert = !unsent.all().isEmpty();
-    Message message = isAlert ? alert(current, hasView) : new AllClear(own.opening());
+    Message message =
+        isAlert
+            ? ContinuedFindings.fold(
+                alert(current, view.isPresent()), view.map(AlertView::pools).orElse(Map.of()))
+            : new AllClear(own.opening());
     boolean delivered = port.deliver(message);
     Map<String, Entry> entries = new TreeMap<>(own.entries());
     String opening = delivered && !isAlert ? "" : own.opening();

@@ -1,5 +1,6 @@
 package io.mirrorctl.cli.command.watch;
 
+import io.mirrorctl.cli.command.base.NodeServiceState;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
@@ -15,6 +16,7 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Future;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.Consumer;
+import java.util.function.Supplier;
 
 /**
  * A watchdog that reports when the monitored node has died or is hung, because the node cannot
@@ -28,6 +30,7 @@ final class NodeWatchdog implements AutoCloseable {
 
   private final NodeClient node;
   private final Consumer<NodeEvent> events;
+  private final Supplier<NodeServiceState> service;
   private final Env env;
   private final AtomicBoolean pinging = new AtomicBoolean();
   private volatile Future<?> timer = CompletableFuture.completedFuture(null);
@@ -36,8 +39,16 @@ final class NodeWatchdog implements AutoCloseable {
   private boolean announcesStops;
   private boolean stopAnnounced;
   private boolean reported;
+  private volatile boolean hasResponded;
+  private volatile boolean booting;
 
   NodeWatchdog(NodeClient node, Consumer<NodeEvent> events, Env env) {
+    this(node, () -> NodeServiceState.at(node.socket()), events, env);
+  }
+
+  NodeWatchdog(
+      NodeClient node, Supplier<NodeServiceState> service, Consumer<NodeEvent> events, Env env) {
+    this.service = service;
     this.node = node;
     this.events = events;
     this.env = env;
@@ -64,12 +75,16 @@ final class NodeWatchdog implements AutoCloseable {
   }
 
   private void ping() {
+    // Ask first, because the start may end just after the ping has failed.
+    boolean starting = !hasResponded && service.get() == NodeServiceState.STARTING;
     try {
       var _ = node.call(new NodeRequest.Problems());
       onResponse(true);
     } catch (IOException e) {
       if (e instanceof CommandException refusal && refusal.code() != ExitCode.NO_NODE) {
         onResponse(false); // The node is busy or runs an earlier release.
+      } else {
+        booting = starting;
       }
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
@@ -82,6 +97,8 @@ final class NodeWatchdog implements AutoCloseable {
       stopAnnounced = false;
     }
     connected = true;
+    hasResponded = true;
+    booting = false;
     announcesStops = currentRelease;
     if (reported) {
       reported = false;
@@ -116,7 +133,7 @@ final class NodeWatchdog implements AutoCloseable {
   }
 
   private synchronized void checkSilence() {
-    Duration limit = stopAnnounced ? NodeHealthMonitor.PLANNED_WORK_LIMIT : TIMEOUT;
+    Duration limit = stopAnnounced || booting ? NodeHealthMonitor.PLANNED_WORK_LIMIT : TIMEOUT;
     if (env.millis() - lastResponseMillis >= limit.toMillis()) {
       reportUnreachable(
           stopAnnounced ? "was stopped and has not been restarted" : "does not respond");

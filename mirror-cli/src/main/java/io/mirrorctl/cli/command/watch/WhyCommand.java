@@ -10,6 +10,7 @@ import io.mirrorctl.node.daemon.BlockedOperation;
 import io.mirrorctl.node.daemon.Health;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.PoolOverview;
+import io.mirrorctl.node.daemon.Problem;
 import java.io.IOException;
 import java.util.List;
 import java.util.Optional;
@@ -33,12 +34,12 @@ public final class WhyCommand extends NodeSubcommand {
   @Override
   protected ExitCode run(Console console) throws IOException, InterruptedException {
     List<BlockedOperation> waiters = node().call(new NodeRequest.Why(name.map(this::array)));
-    CommandOutputReport.Builder report =
-        CommandOutputReport.builder().addAll(report(console, waiters));
     PoolOverview pools = sendIfSupported(new NodeRequest.Pools()).orElse(PoolOverview.NONE);
-    sendIfSupported(new NodeRequest.Problems())
-        .map(this::relevant)
-        .ifPresent(health -> report.addAll(HealthReportFormatter.of(health, pools, console)));
+    Optional<Health> health = sendIfSupported(new NodeRequest.Problems()).map(this::relevant);
+    CommandOutputReport.Builder report =
+        CommandOutputReport.builder()
+            .addAll(report(console, waiters, health.map(Health::problems).orElse(List.of())));
+    health.ifPresent(known -> report.addAll(HealthReportFormatter.of(known, pools, console)));
     console.print(report.build());
     return ExitCode.DONE;
   }
@@ -54,12 +55,19 @@ public final class WhyCommand extends NodeSubcommand {
         health.stale());
   }
 
-  private static CommandOutputReport report(Console console, List<BlockedOperation> waiters) {
+  private static CommandOutputReport report(
+      Console console, List<BlockedOperation> waiters, List<Problem> problems) {
     CommandOutputReport.Builder report = CommandOutputReport.builder();
     if (!console.isHumanReadable()) {
       return report.items("waits", waiters.stream().map(WhyCommand::waiter).toList()).build();
     }
-    if (waiters.isEmpty()) {
+    if (waiters.isEmpty() && !problems.isEmpty()) {
+      // A service that is down sends no requests, so their absence is no good news.
+      report.line(
+          problems.size() == 1
+              ? "1 problem:"
+              : problems.size() + " problems, the most severe first:");
+    } else if (waiters.isEmpty()) {
       report.line("no requests are blocked; mirrorctl status shows the health of the arrays");
     }
     waiters.forEach(

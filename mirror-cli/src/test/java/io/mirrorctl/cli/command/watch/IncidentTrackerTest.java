@@ -403,4 +403,20 @@ class IncidentTrackerTest {
       assertThat(Incident.decode(other)).isEmpty();
     }
   }
+
+  @Test
+  void aFailureThatIsNoLongerCriticalIsListedOnlyAsCurrent() {
+    for (int reportedAfter : List.of(0, LONG)) {
+      var sim = new SimulatedMonitors(1);
+      sim.begin("failover-failed", "h1", WARNING);
+      sim.run(reportedAfter);
+      sim.worsenFor(10, "failover-failed", "h1");
+      sim.run(LONG);
+      assertThat(sim.mails.getLast().message())
+          .containsOnlyOnce("[failover-failed]")
+          .doesNotContain("ended");
+      assertThat(sim.mails.getLast().event())
+          .isEqualTo(reportedAfter == 0 ? ALERT : CRITICAL_ALERT);
+    }
+  }
 }

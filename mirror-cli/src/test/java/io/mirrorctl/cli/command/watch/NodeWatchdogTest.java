@@ -5,13 +5,16 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import com.google.common.base.Ticker;
 import io.mirrorctl.cli.command.NodeRig;
+import io.mirrorctl.cli.command.base.NodeServiceState;
 import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.daemon.NodeEvent;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.control.NodeClient;
 import io.mirrorctl.node.daemon.health.NodeHealthMonitor;
+import io.mirrorctl.node.host.Systemd;
 import java.io.IOException;
 import java.nio.file.Path;
 import java.time.Duration;
@@ -26,6 +29,8 @@ import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
 
 class NodeWatchdogTest {
   @TempDir Path directory;
@@ -110,5 +115,32 @@ class NodeWatchdogTest {
     assertThat(events).isEmpty();
     checkAfter(NodeHealthMonitor.PLANNED_WORK_LIMIT);
     assertThat(events).containsExactly("node-unreachable");
+  }
+
+  @ParameterizedTest
+  @CsvSource({
+    "ActiveState=activating SubState=start, true, true",
+    "ActiveState=inactive Job=7, true, true",
+    "ActiveState=activating SubState=start NRestarts=1, false, true",
+    "ActiveState=activating SubState=auto-restart, false, true",
+    "ActiveState=failed, false, false"
+  })
+  void aBootingNodeGetsTimeAndNobodyIsToldToStartIt(
+      String unit, boolean booting, boolean startsByItself) {
+    var state = NodeServiceState.of(new Systemd(_ -> ("Id=node " + unit).replace(' ', '\n')));
+    var absent = new NodeClient(directory.resolve("absent"));
+    watchdog = new NodeWatchdog(absent, () -> state, event -> events.add(event.event()), env);
+    watchdog.check();
+
+    checkAfter(Duration.ofMinutes(5));
+    assertThat(events.isEmpty()).isEqualTo(booting);
+    checkAfter(NodeHealthMonitor.PLANNED_WORK_LIMIT);
+    assertThat(events).containsExactly("node-unreachable");
+    assertThatThrownBy(absent::status)
+        .isInstanceOfSatisfying(
+            CommandException.class,
+            failure ->
+                assertThat(state.explain(failure).getMessage().contains("systemctl start"))
+                    .isNotEqualTo(startsByItself));
   }
 }

@@ -49,4 +49,19 @@ class PoolAlertTest {
 
     assertThat(cluster.mails.getFirst().array()).isEqualTo("v0");
   }
+
+  @Test
+  void aFailureThatContinuesAsThatOfItsPoolHasNotEnded() {
+    failMember(0);
+    cluster.begin("disk-unresponsive", "h2:sdb", Severity.WARNING);
+    cluster.begin("disk-unresponsive", "h2:sdb2", Severity.WARNING);
+    cluster.run(20);
+    cluster.end("disk-unresponsive", "h2:sdb");
+    cluster.end("disk-unresponsive", "h2:sdb2");
+    cluster.begin("pool-degraded", "h2:sdb", Severity.WARNING);
+    cluster.run(120);
+
+    assertThat(cluster.mails.getFirst().message())
+        .isEqualTo("[pool-degraded] h2:sdb Already ended: [disk-unresponsive] h2:sdb2");
+  }
 }

@@ -50,6 +50,15 @@ final class SimulatedMonitors {
     problems.put(finding.key(), finding);
   }
 
+  /** Makes a current problem critical for some time. */
+  void worsenFor(int seconds, String code, String subject) {
+    Finding base = finding(code, subject, Severity.CRITICAL);
+    String key = base.key() + "|critical";
+    problems.put(key, new Finding(key, base.severity(), base.array(), base.text()));
+    run(seconds);
+    problems.remove(key);
+  }
+
   void end(String code, String subject) {
     problems.remove(finding(code, subject, Severity.WARNING).key());
   }

@@ -70,4 +70,11 @@ class WhyCommandTest {
     Awaitility.await() // A request to clear bits may still be in flight on a slow disk.
         .untilAsserted(() -> assertThat(rig.run("why").out()).isEqualTo(NOTHING_BLOCKED));
   }
+
+  @Test
+  void aProblemIsNotPrecededByGoodNews() throws IOException {
+    rig.run("fail", "m", rig.mirror().getLast());
+
+    assertThat(rig.run("why").out()).contains("[array-degraded]").doesNotContain(NOTHING_BLOCKED);
+  }
 }

@@ -3,6 +3,7 @@ package io.mirrorctl.cli.command.base;
 import com.google.errorprone.annotations.FormatMethod;
 import com.google.errorprone.annotations.FormatString;
 import io.mirrorctl.cli.output.Console;
+import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.ArrayNameValidator;
 import io.mirrorctl.node.daemon.control.ControlSocketFile;
@@ -46,10 +47,18 @@ public abstract class Subcommand implements Callable<Integer> {
     try (var _ = reportWorkOnSignal(console)) {
       code = run(console);
     } catch (IOException e) {
-      throw work.onFailure(e);
+      throw work.onFailure(withServiceState(e));
     }
     console.checkOutputWritten();
     return code.code();
+  }
+
+  private IOException withServiceState(IOException failure) {
+    return failure instanceof CommandException refusal
+            && refusal.code() == ExitCode.NO_NODE
+            && !(failure instanceof NodeClient.NodeDisconnectedException)
+        ? NodeServiceState.at(node().socket()).explain(refusal)
+        : failure;
   }
 
   private ShutdownHook reportWorkOnSignal(Console console) throws InterruptedException {
