@@ -73,6 +73,11 @@ public final class AttachmentProblemFinder {
         attachment.state() == AttachmentStatus.State.RELOAD_FAILED
             ? ProblemCode.ATTACHMENT_OUTDATED
             : ProblemCode.ATTACHMENT_STALLED;
+    String headline =
+        "The attachment of %s on the host of node %s %s."
+            .formatted(attachment.array(), node, fault);
+    List<String> details =
+        attachment.detail().isEmpty() ? List.of() : List.of("Cause: " + attachment.detail() + ".");
     String remedy = attachment.remedy();
     return Optional.of(
         new Problem(
@@ -82,13 +87,12 @@ public final class AttachmentProblemFinder {
             attachment.array(),
             List.of(node),
             attachment.since(),
-            "The attachment of %s on the host of node %s %s%s."
-                .formatted(
-                    attachment.array(),
-                    node,
-                    fault,
-                    attachment.detail().isEmpty() ? "" : ": " + attachment.detail()),
+            (headline + " " + String.join(" ", details)).strip(),
             Ascii.toUpperCase(remedy.substring(0, 1)) + remedy.substring(1) + ".",
-            Optional.empty()));
+            Optional.empty(),
+            headline,
+            Optional.empty(),
+            Optional.empty(),
+            details));
   }
 }

@@ -55,7 +55,7 @@ public record AttachmentStatus(String array, State state, Instant since, String 
       case RELOAD_FAILED ->
           "repair the installation, then run systemctl reload mirrorctl-attach@" + array;
       case WAITING_FOR_NODE ->
-          "if a node refuses the attachment, correct the cause that it names; otherwise, start a node that serves "
+          "if a node refuses the attachment, correct the cause that it names; otherwise, it reconnects automatically when it can reach a node that serves "
               + array;
       case WAITING_FOR_SPACE -> "free space in the file systems that hold the members of " + array;
       case RESTARTING ->

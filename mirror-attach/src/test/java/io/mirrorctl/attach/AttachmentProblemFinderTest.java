@@ -29,7 +29,7 @@ class AttachmentProblemFinderTest {
         .extracting(Problem::message)
         .containsExactly(
             "The attachment of own on the host of node n1 fails every request.",
-            "The attachment of stopped on the host of node n1 is waiting for a node: refused.");
+            "The attachment of stopped on the host of node n1 is waiting for a node. Cause: refused.");
     assertThat(reportedAt("/run/second.sock")).extracting(Problem::array).containsExactly("own");
   }
 }

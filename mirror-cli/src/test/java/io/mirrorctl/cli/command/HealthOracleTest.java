@@ -131,7 +131,7 @@ class HealthOracleTest {
     hang(disks.get(1));
     Future<Boolean> write = stalledWrite(node);
     assertCritical(node, disks.get(1));
-    node.applyRemedy(ProblemCode.DISK_UNRESPONSIVE, disks.get(1));
+    node.applyFallback(ProblemCode.DISK_UNRESPONSIVE, disks.get(1));
     assertThat(write.get(TestTimeout.SECONDS, TimeUnit.SECONDS)).isTrue();
 
     disks.get(0).failRequests();
@@ -145,7 +145,7 @@ class HealthOracleTest {
     // The read errors of the last copy make the remedy a new disk instead of a re-add.
     node.applyRemedy(ProblemCode.ARRAY_DEGRADED, disks.get(1));
     node.applyRemedy(ProblemCode.DISK_FAILED, disks.get(1));
-    node.applyRemedy(ProblemCode.DISK_ERRORS, disks.get(0));
+    node.applyFallback(ProblemCode.DISK_ERRORS, disks.get(0));
     node.applyRemedy(ProblemCode.DISK_FAILED, disks.get(0));
     node.awaitHealthy();
   }
@@ -167,7 +167,7 @@ class HealthOracleTest {
     node.succeed("stop", "m");
     node.succeed("assemble", "m", disks.get(0), "--run");
     node.applyRemedy(
-        ProblemCode.ARRAY_DEGRADED, disks.get(1) + " is missing (it reported I/O errors)");
+        ProblemCode.ARRAY_DEGRADED, disks.get(1) + " is out of service (it reported I/O errors)");
     node.awaitHealthy();
   }
 
@@ -278,7 +278,8 @@ class HealthOracleTest {
     one.awaitProblem(ProblemCode.TAKEOVER_BLOCKED, "n2");
     assertCritical(one, "n2");
     one.applyRemedy(ProblemCode.TAKEOVER_BLOCKED, "n2");
-    one.applyRemedy(ProblemCode.ISCSI_PATH_DOWN, "n2");
+    one.awaitProblem(ProblemCode.ISCSI_PATH_DOWN, "n2");
+    one.succeed("ha", "forget", "n2");
     one.awaitHealthy();
   }
 
@@ -287,7 +288,7 @@ class HealthOracleTest {
     String zookeeper = zookeeper();
     HealthRig one = start(NodeConfig.of(ClusterConfig.of("c", "n1", zookeeper)));
     start(NodeConfig.of(ClusterConfig.of("c", "n2", zookeeper))).node().kill();
-    one.applyRemedy(ProblemCode.NODE_DOWN, "n2");
+    one.applyFallback(ProblemCode.NODE_DOWN, "n2");
     one.awaitHealthy();
   }
 

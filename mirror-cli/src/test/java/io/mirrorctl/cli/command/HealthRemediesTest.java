@@ -5,6 +5,7 @@ import static org.awaitility.Awaitility.await;
 
 import io.mirrorctl.core.Manual;
 import io.mirrorctl.core.TestTimeout;
+import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.nbd.Certificates;
@@ -25,6 +26,8 @@ import java.time.Instant;
 import java.util.List;
 import java.util.Optional;
 import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.concurrent.Future;
+import java.util.concurrent.TimeUnit;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Tag;
@@ -91,7 +94,7 @@ class HealthRemediesTest {
     }
     node.awaitProblem(ProblemCode.SPARE_UNAVAILABLE, "spare.sock");
     node.succeed("status", "--test"); // The array is not degraded.
-    node.applyRemedy(ProblemCode.SPARE_UNAVAILABLE, "spare.sock");
+    node.applyFallback(ProblemCode.SPARE_UNAVAILABLE, "spare.sock");
     node.awaitHealthy();
   }
 
@@ -186,8 +189,10 @@ class HealthRemediesTest {
             assertThat(node.awaitProblem(ProblemCode.ARRAY_DEGRADED, "shutdown").advice())
                 .contains("re-added automatically when it responds again"));
     assertThat(node.health().status()).isEqualTo("ok");
-    node.applyRemedy(ProblemCode.ARRAY_DEGRADED, "served.sock");
-    node.applyRemedy(ProblemCode.DISK_FAILED, "served.sock");
+    assertThat(node.run("status").out()).doesNotContain("mirrorctl add");
+    node.succeed("add", "m", node.emptyDisk());
+    node.awaitProblem(ProblemCode.DISK_FAILED, "served.sock");
+    node.succeed("remove", "m", servedUrl());
     node.awaitHealthy();
   }
 
@@ -234,10 +239,33 @@ class HealthRemediesTest {
             assertThat(withoutDetails(node.run("status").out())).startsWith(withoutDetails(shown)));
   }
 
+  @Tag("slow")
+  @Test
+  void waitOutlastsTheAbsenceOfADiskThatReturnsByItself() throws Exception {
+    node.succeed("stop", "m");
+    try (var _ = serve(disks.get(1))) {
+      node.succeed("assemble", "m", disks.get(0), servedUrl());
+    }
+    rig.node().device("m").write(0, ByteBuffer.allocate(4096));
+    assertThat(node.awaitProblem(ProblemCode.ARRAY_DEGRADED, "it became unreachable").command())
+        .isEmpty();
+    Future<Cli.Run> patient =
+        Await.start(
+            Env.system().io(), () -> node.run("wait", "m", "--for", "in-sync", "--timeout", "1h"));
+
+    Cli.Run impatient = node.run("wait", "m", "--for", "in-sync");
+
+    assertThat(impatient.code()).isOne();
+    assertThat(impatient.err()).contains("--timeout").doesNotContain("add a disk");
+    try (var _ = serve(disks.get(1))) {
+      assertThat(patient.get(TestTimeout.SECONDS, TimeUnit.SECONDS).code()).isZero();
+    }
+  }
+
   /** Masks the size, the time, and the error message of the operating system. */
   private static String withoutDetails(String status) {
     return status
-        .replaceAll("\\S+ MiB \\[2|since .*|faulty \\(.*", "_")
+        .replaceAll("\\S+ MiB \\[2|since .*|(?<=sock: ).*", "_")
         .replaceAll("(?m)]  .*", "]");
   }
 }

@@ -76,7 +76,18 @@ record HealthRig(NodeDaemon node, Path directory) {
 
   /** Runs the printed command of a problem, and waits for the problem to end. */
   void applyRemedy(ProblemCode code, Object cause) throws IOException {
-    String command = awaitProblem(code, cause).command().orElseThrow();
+    resolveWith(awaitProblem(code, cause).command().orElseThrow(), code);
+  }
+
+  /** Works like {@link #applyRemedy} for the optional command with which the advice ends. */
+  void applyFallback(ProblemCode code, Object cause) throws IOException {
+    Problem problem = awaitProblem(code, cause);
+    assertThat(problem.command()).isEmpty();
+    String advice = problem.advice().replaceFirst("  # on .*", "");
+    resolveWith(advice.substring(advice.lastIndexOf("mirrorctl ")), code);
+  }
+
+  private void resolveWith(String command, ProblemCode code) throws IOException {
     String empty = emptyDisk().toString();
     succeed(
         SHELL_WORD

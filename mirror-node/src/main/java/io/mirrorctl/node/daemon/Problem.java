@@ -82,13 +82,6 @@ public record Problem(
         List.of());
   }
 
-  /** Returns a copy that the given nodes have reported since the given time. */
-  public Problem reportedBy(List<String> reporters, Instant start) {
-    return new Problem(
-        code, severity, array, subject, reporters, start, message, advice, command, headline,
-        automatic, host, details);
-  }
-
   /** Returns the command as a line for a shell, with its host in a comment. */
   public Optional<String> commandLine() {
     return command.map(text -> text + host.map("  # on "::concat).orElse(""));

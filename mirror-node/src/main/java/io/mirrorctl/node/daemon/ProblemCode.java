@@ -188,7 +188,7 @@ public enum ProblemCode {
       Severity.WARNING,
       Scope.NODE,
       null,
-      "A disk has bad blocks, or has returned read errors or corrupt data in the last hour.",
+      "A disk has bad blocks, or has returned read errors or corrupt data in the last hour. Read errors that belong to an outage of the whole disk or its pool do not count.",
       "If the errors continue, replace the disk with `replace`."),
   SPARE_UNAVAILABLE(
       Severity.WARNING,
@@ -207,7 +207,7 @@ public enum ProblemCode {
       Scope.CLUSTER,
       EventKind.NODE_DOWN,
       "A node has died and has not rejoined.",
-      "Start it, or remove it with `eject`."),
+      "It rejoins automatically when it runs and reaches ZooKeeper. If it will not return, remove it with `eject`."),
   ZOOKEEPER_UNREACHABLE(
       Severity.WARNING,
       Scope.NODE,
@@ -219,7 +219,7 @@ public enum ProblemCode {
       Scope.NODE,
       null,
       "One of several ZooKeeper servers is down, hangs or is not part of the majority.",
-      "Start the server. If its host has a new address, get instructions there with mirrorctl setup. Shared arrays stop if no majority of the servers is left."),
+      "Unless its host is booting, check the host and the server's log. If the host has a new address, get instructions there with mirrorctl setup. Shared arrays stop if no majority of the servers is left."),
   ZOOKEEPER_SERVER_NOT_STORING(
       Severity.WARNING,
       Scope.NODE,
@@ -231,7 +231,7 @@ public enum ProblemCode {
       Scope.CLUSTER,
       null,
       "One of the nodes that serve iSCSI targets together is down.",
-      "Start the node, or remove its path with `ha forget`."),
+      "The path returns with its node. If the node will not return, remove the path with `ha forget`."),
   ISCSI_PATH_HIDDEN(
       Severity.WARNING,
       Scope.CLUSTER,

@@ -61,22 +61,19 @@ public final class HealthReportFormatter {
       report
           .line("")
           .line(
-              "%-10s%s".formatted(problem.severity().name(), problem.message()),
+              "%-10s%s".formatted(problem.severity().name(), problem.headline()),
               outputSeverity(problem.severity()))
-          .line(
-              "%s[%s] since %s (%s)%s"
-                  .formatted(
-                      INDENT,
-                      problem.code(),
-                      TIME.format(problem.since()),
-                      DurationFormatter.text(age),
-                      reporters))
           .line(INDENT + problem.advice());
-      String where =
-          problem.nodes().contains(health.node())
-              ? ""
-              : "  # on node " + String.join(" or ", problem.nodes());
-      problem.command().ifPresent(command -> report.line(INDENT + "  " + command + where));
+      problem.commandLine().ifPresent(command -> report.line(INDENT + "  " + command));
+      report.line(
+          "%s[%s] since %s (%s)%s"
+              .formatted(
+                  INDENT,
+                  problem.code(),
+                  TIME.format(problem.since()),
+                  DurationFormatter.text(age),
+                  reporters));
+      problem.details().forEach(detail -> report.line(INDENT + detail));
       if (group.size() > 1) {
         report.line(
             "%sThis problem affects %s. Add --json to see each volume's details."

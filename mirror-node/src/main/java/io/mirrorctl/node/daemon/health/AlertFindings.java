@@ -22,15 +22,19 @@ final class AlertFindings {
   /** How long after the loss of a host the nodes may notice that its ZooKeeper server is down. */
   private static final Duration SAME_CAUSE_WINDOW = Duration.ofMinutes(3);
 
+  /** How long a booting node may take to start an array. */
+  private static final Duration START_TIME = Duration.ofMinutes(5);
+
   private AlertFindings() {}
 
-  static List<Finding> of(List<NodeReport> reports) {
+  static List<Finding> of(List<NodeReport> reports, Instant now) {
     boolean serversWentWithNodes = serversWentWithNodes(reports);
     Map<String, Finding> findings = new LinkedHashMap<>();
     for (NodeReport report : reports) {
       for (Problem problem : report.problems()) {
         // An unreachable ZooKeeper has no effect until the lease expires, which is a problem too.
         if (problem.severity() == Severity.INFO
+            || isSlowStart(problem, report, reports, now)
             || ProblemCode.ZOOKEEPER_UNREACHABLE.matches(problem)
             || (serversWentWithNodes && ProblemCode.ZOOKEEPER_SERVER_DOWN.matches(problem))) {
           continue;
@@ -52,6 +56,18 @@ final class AlertFindings {
       }
     }
     return List.copyOf(findings.values());
+  }
+
+  /**
+   * Returns whether a node is only late in starting an array: nothing has failed, or others serve
+   * it.
+   */
+  private static boolean isSlowStart(
+      Problem problem, NodeReport source, List<NodeReport> reports, Instant now) {
+    return ProblemCode.ARRAY_WAITING.matches(problem)
+        && Duration.between(problem.since(), now).abs().compareTo(START_TIME) < 0
+        && (source.starting().contains(problem.array())
+            || reports.stream().anyMatch(report -> report.shared().contains(problem.array())));
   }
 
   private static void add(String key, Problem problem, Map<String, Finding> findings) {
@@ -82,10 +98,13 @@ final class AlertFindings {
   }
 
   /** Returns whether a node reports planned work that will end without an operator. */
-  static boolean hasPlannedWork(List<NodeReport> reports) {
+  static boolean hasPlannedWork(List<NodeReport> reports, Instant now) {
     return reports.stream()
-        .flatMap(report -> report.problems().stream())
-        .anyMatch(problem ->
-            problem.severity() == Severity.INFO && !ProblemCode.DISK_FAILED.matches(problem));
+        .anyMatch(report ->
+            report.problems().stream()
+                .anyMatch(problem ->
+                    (problem.severity() == Severity.INFO
+                            && !ProblemCode.DISK_FAILED.matches(problem))
+                        || isSlowStart(problem, report, reports, now)));
   }
 }

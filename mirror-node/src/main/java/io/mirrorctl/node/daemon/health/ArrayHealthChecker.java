@@ -8,6 +8,7 @@ import io.mirrorctl.core.array.ArrayWait;
 import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.array.internal.integrity.DamagedSectorCounts;
 import io.mirrorctl.node.answer.ReportedState;
+import io.mirrorctl.node.daemon.PoolOverview;
 import io.mirrorctl.node.daemon.ProblemCode;
 import io.mirrorctl.node.daemon.arrays.ArrayStatusReportBuilder;
 import io.mirrorctl.node.daemon.arrays.RunningArray;
@@ -62,12 +63,12 @@ final class ArrayHealthChecker {
    *
    * @param clusterDelay why the cluster may be delaying I/O to shared arrays
    */
-  void findProblems(Optional<String> clusterDelay, Consumer<HealthFinding> out) {
+  void findProblems(
+      Optional<String> clusterDelay, PoolOverview pools, Consumer<HealthFinding> out) {
     if (overruledReason.isPresent()) {
       out.accept(
-          finding(
-              ProblemCode.ARRAY_OVERRULED,
-              "Every request to %s fails: %s".formatted(name, overruledReason.get())));
+          finding(ProblemCode.ARRAY_OVERRULED, "Every request to %s fails".formatted(name))
+              .cause(overruledReason.get()));
       return;
     }
     if (array.isStoppedOrLost()) {
@@ -88,7 +89,7 @@ final class ArrayHealthChecker {
                         && !rebuild.byBitmap());
     RedundancyHealthCheck.findProblems(
         array, status, finding -> out.accept(mayBePlanned ? finding : finding.planned(false)));
-    members.findProblems(status, out);
+    members.findProblems(status, pools, out);
     findDamage(out);
     boolean outOfSpace = array.mirror().isOutOfSpace();
     RequestFailureTracker failures = array.clientDevice().failures();
@@ -99,8 +100,9 @@ final class ArrayHealthChecker {
         .ifPresent(cause ->
             out.accept(
                 finding(
-                    ProblemCode.IO_ERRORS,
-                    "Clients of %s have received I/O errors: %s".formatted(name, cause))));
+                        ProblemCode.IO_ERRORS,
+                        "Clients of %s have received I/O errors".formatted(name))
+                    .cause(cause)));
     if (outOfSpace) {
       out.accept(
           finding(

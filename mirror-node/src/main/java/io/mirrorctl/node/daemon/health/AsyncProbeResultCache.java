@@ -1,5 +1,6 @@
 package io.mirrorctl.node.daemon.health;
 
+import com.google.common.base.Strings;
 import com.google.errorprone.annotations.CanIgnoreReturnValue;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
@@ -117,12 +118,11 @@ public final class AsyncProbeResultCache<T> {
         ? Optional.empty()
         : Optional.of(
             new HealthFinding(
-                ProblemCode.CHECK_FAILED,
-                "",
-                subject,
-                "The check of %s %s"
-                    .formatted(
-                        subject,
-                        cause == null ? "is blocked" : "has failed: " + cause.getMessage())));
+                    ProblemCode.CHECK_FAILED,
+                    "",
+                    subject,
+                    "The check of %s %s"
+                        .formatted(subject, cause == null ? "is blocked" : "has failed"))
+                .cause(cause == null ? "" : Strings.nullToEmpty(cause.getMessage())));
   }
 }

@@ -87,8 +87,9 @@ record ClusterHealthCheck(
                     node.name(),
                     "Node %s is down".formatted(node.name()))
                 .age(node.sinceMillis() > 0 ? wallMillis - node.sinceMillis() : 0)
-                .advice("Start the node. If it will not return, run:")
-                .command("mirrorctl eject %s", node.name()));
+                .automatic("It rejoins automatically when it runs and reaches ZooKeeper.")
+                .advice("Unless its host is booting, check its power, network and log.")
+                .fallback("If it will not return, run:", "mirrorctl eject %s", node.name()));
       }
     }
   }
@@ -161,30 +162,34 @@ record ClusterHealthCheck(
                 ProblemCode.NODE_HALTED,
                 "",
                 self,
-                "Node %s is out of cluster %s and cannot serve shared arrays: %s"
-                    .formatted(self, cluster.cluster(), out.reason()))
+                "Node %s is out of cluster %s and cannot serve shared arrays"
+                    .formatted(self, cluster.cluster()))
+            .cause(out.reason())
             .age(out.millis());
     return out.rejoining()
         ? finding
             .severity(outageSeverity())
+            .automatic("It keeps trying to rejoin.")
             .advice(
-                "Make sure that it can reach its disks and ZooKeeper at %s. It then rejoins automatically."
+                "Make sure that it can reach its disks and ZooKeeper at %s."
                     .formatted(cluster.zookeeper()))
         : finding.severity(Severity.INFO).advice("Restart the node to rejoin the cluster.");
   }
 
   private HealthFinding disconnectedFinding(ClusterSnapshot.LeaseStatus lease) {
-    String fault =
-        "ZooKeeper at %s does not respond to node %s".formatted(cluster.zookeeper(), self);
-    return lease.leftMillis() > 0
-        ? new HealthFinding(
-            ProblemCode.ZOOKEEPER_UNREACHABLE,
-            "",
-            self,
-            fault + ". Shared arrays keep running until its lease expires")
-        : new HealthFinding(
-                ProblemCode.LEASE_EXPIRED, "", self, fault + ", so I/O to shared arrays is paused")
-            .severity(outageSeverity());
+    String fault = "ZooKeeper does not respond to node " + self;
+    HealthFinding finding =
+        lease.leftMillis() > 0
+            ? new HealthFinding(ProblemCode.ZOOKEEPER_UNREACHABLE, "", self, fault)
+                .automatic("The node keeps trying, and shared arrays run until its lease expires.")
+            : new HealthFinding(
+                    ProblemCode.LEASE_EXPIRED,
+                    "",
+                    self,
+                    fault + ", so I/O to shared arrays is paused")
+                .automatic("The node keeps trying.")
+                .severity(outageSeverity());
+    return finding.advice(finding.key().code().remedy()).detail("Servers: " + cluster.zookeeper());
   }
 
   private HealthFinding takeoverFinding(ClusterSnapshot.Peer peer) {
@@ -195,17 +200,19 @@ record ClusterHealthCheck(
                     ProblemCode.TAKEOVER_BLOCKED,
                     "",
                     name,
-                    "The takeover from node %s is waiting for fencing: %s"
-                        .formatted(name, peer.waiting().orElse("")))
+                    "The takeover from node %s is waiting for fencing".formatted(name))
+                .cause(peer.waiting().orElse(""))
                 .advice(
                     "Fix the fencing, or power %s off. The node corrupts data if it can still write. Only when it is off, run:"
                         .formatted(name))
                 .command("mirrorctl eject %s --fenced", name)
             : new HealthFinding(
-                ProblemCode.TAKEOVER_PENDING,
-                "",
-                name,
-                "Node %s does not respond, and its clients wait for the takeover".formatted(name));
+                    ProblemCode.TAKEOVER_PENDING,
+                    "",
+                    name,
+                    "Node %s does not respond, and its clients wait for the takeover"
+                        .formatted(name))
+                .automatic("The other nodes take over when its lease has expired.");
     return finding.severity(outageSeverity()).age(peer.silentMillis());
   }
 }

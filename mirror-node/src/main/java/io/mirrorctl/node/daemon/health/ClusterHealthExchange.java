@@ -1,7 +1,6 @@
 package io.mirrorctl.node.daemon.health;
 
 import com.fasterxml.jackson.annotation.JsonInclude;
-import com.google.common.collect.Comparators;
 import com.google.common.collect.ImmutableMap;
 import com.google.common.primitives.Longs;
 import io.mirrorctl.core.env.Await;
@@ -18,7 +17,6 @@ import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.cluster.OfflineNode;
 import io.mirrorctl.node.daemon.FileSystemUsage;
 import io.mirrorctl.node.daemon.Problem;
-import io.mirrorctl.node.daemon.ProblemCode;
 import io.mirrorctl.node.daemon.RunningVersion;
 import io.mirrorctl.node.daemon.arrays.ArrayObservation;
 import java.io.IOException;
@@ -174,54 +172,6 @@ final class ClusterHealthExchange {
       Stream.concat(own.stream(), remote)
           .forEach(one -> all.putIfAbsent(List.of(one.array(), one.host(), one.directory()), one));
       return List.copyOf(all.values());
-    }
-
-    /**
-     * Merges the problems of the other nodes with this node's problems. A problem that several
-     * nodes report is listed once.
-     */
-    List<Problem> mergeWith(NodeReport own) {
-      Map<List<String>, Problem> all = new LinkedHashMap<>();
-      own.problems().forEach(problem -> all.put(mergeKey(problem, own), problem));
-      for (NodeReport report : reports.values()) {
-        for (Problem problem : report.problems()) {
-          boolean observedHere =
-              switch (ProblemCode.of(problem)
-                  .map(ProblemCode::scope)
-                  .orElse(ProblemCode.Scope.NODE)) {
-                case NODE -> false;
-                case ARRAY ->
-                    own.shared().contains(problem.array())
-                        && report.shared().contains(problem.array());
-                case CLUSTER -> true;
-              };
-          if (!observedHere) {
-            all.merge(mergeKey(problem, report), problem, PeerReports::combine);
-          }
-        }
-      }
-      return List.copyOf(all.values());
-    }
-
-    /**
-     * Returns the key by which problems are grouped. Problems with equal keys are merged. Problems
-     * of unshared arrays on different nodes get different keys, even if the arrays have the same
-     * name.
-     */
-    private static List<String> mergeKey(Problem problem, NodeReport report) {
-      boolean common = problem.array().isEmpty() || report.shared().contains(problem.array());
-      return List.of(
-          problem.code(),
-          problem.severity().name(),
-          problem.array(),
-          problem.subject(),
-          common ? "" : problem.nodes().toString());
-    }
-
-    private static Problem combine(Problem first, Problem second) {
-      return first.reportedBy(
-          Stream.concat(first.nodes().stream(), second.nodes().stream()).distinct().toList(),
-          Comparators.min(first.since(), second.since()));
     }
   }
 

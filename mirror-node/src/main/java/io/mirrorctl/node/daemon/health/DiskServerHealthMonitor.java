@@ -78,7 +78,8 @@ public final class DiskServerHealthMonitor implements AutoCloseable {
                         ProblemCode.MEMBER_AT_RISK,
                         "",
                         name,
-                        "The disk would not survive a restart: " + fault)
+                        "The disk would not survive a restart")
+                    .cause(fault)
                     .advice(
                         "Keep this server running. On a node, mirrorctl status shows how to save the data.")));
     resources.overdue().ifPresent(found::add);

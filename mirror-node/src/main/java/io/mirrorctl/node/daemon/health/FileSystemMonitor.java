@@ -108,12 +108,11 @@ final class FileSystemMonitor {
     }
     return finding
         .advice(
-            "Delete files in it, or %s on %s:"
+            "Delete files in it, or %s:"
                 .formatted(
                     volumeBytes.isPresent()
-                        ? "enlarge it by running this"
-                        : "enlarge the array's disks and then run this",
-                    usage.host()))
+                        ? "enlarge it"
+                        : "enlarge the array's disks and then run"))
         .command(
             "mirrorctl grow %s --size %s --resize-fs",
             usage.array(), volumeBytes.map(bytes -> suggestedSize(usage, bytes)).orElse("max"));

@@ -5,6 +5,7 @@ import com.google.common.base.CharMatcher;
 import com.google.errorprone.annotations.CanIgnoreReturnValue;
 import io.mirrorctl.core.block.ShellQuoter;
 import io.mirrorctl.core.readd.DiskRemedy;
+import io.mirrorctl.core.readd.ReAddStatus;
 import io.mirrorctl.core.readd.UnusedDisk;
 import io.mirrorctl.node.daemon.Problem;
 import io.mirrorctl.node.daemon.ProblemCode;
@@ -34,6 +35,7 @@ final class HealthFinding {
   private Optional<String> advice = Optional.empty();
   private Optional<String> host = Optional.empty();
   private Optional<String> command = Optional.empty();
+  private Optional<String> fallback = Optional.empty();
   private boolean planned;
   private long ageMillis;
   private int missingCopies;
@@ -64,6 +66,12 @@ final class HealthFinding {
     return this;
   }
 
+  /** Adds the error that has caused the condition as a detail. Blank text is ignored. */
+  @CanIgnoreReturnValue
+  HealthFinding cause(String error) {
+    return error.isBlank() ? this : detail("Cause: " + error);
+  }
+
   /** Says what is already happening without an operator. This replaces the general remedy. */
   @CanIgnoreReturnValue
   HealthFinding automatic(String text) {
@@ -91,15 +99,38 @@ final class HealthFinding {
    */
   @CanIgnoreReturnValue
   HealthFinding command(String template, String... arguments) {
+    fallback = Optional.empty();
     command =
         Optional.of(template.formatted(Arrays.stream(arguments).map(ShellQuoter::quote).toArray()));
     return this;
+  }
+
+  /**
+   * Sets a command that is needed only under a condition. The advice mentions it, except during
+   * planned work. It becomes the problem's command when the automatic remedy is overdue.
+   *
+   * @param condition the words before the command, such as "If it will not return, run:"
+   */
+  @CanIgnoreReturnValue
+  HealthFinding fallback(String condition, String template, String... arguments) {
+    command(template, arguments);
+    fallback = Optional.of(condition);
+    return this;
+  }
+
+  /** Sets the host of the command, unless it has one. */
+  void defaultHost(String name) {
+    host = host.or(() -> Optional.of(name));
   }
 
   /** Sets the advice and the suggested command to the remedy for an unused disk. */
   @CanIgnoreReturnValue
   HealthFinding remedy(UnusedDisk disk) {
     command = disk.command();
+    if (disk.state() != ReAddStatus.State.MANUAL) {
+      fallback = command.map(_ -> capitalize(disk.remedy().advice()) + ":");
+      return automatic(capitalize(disk.explanation()));
+    }
     return advice(
         capitalize(disk.explanation())
             + (disk.remedy() == DiskRemedy.NONE ? "" : ". " + capitalize(disk.remedy().advice()))
@@ -166,6 +197,7 @@ final class HealthFinding {
     details.forEach(text -> copy.detail(names.shorten(text)));
     copy.automatic = automatic.map(names::shorten);
     copy.host = host;
+    copy.fallback = fallback;
     // Other programs and the configuration files that advice refers to need the URLs.
     copy.command = command.map(text -> text.startsWith("mirrorctl ") ? names.shorten(text) : text);
     copy.advice = advice;
@@ -185,8 +217,28 @@ final class HealthFinding {
   }
 
   Problem toProblem(String node, Instant since, boolean inGracePeriod) {
+    return toProblem(node, since, inGracePeriod, false);
+  }
+
+  /**
+   * Returns the problem that a node reports for this finding.
+   *
+   * @param overdue whether the problem has lasted longer than a reboot may take
+   */
+  Problem toProblem(String node, Instant since, boolean inGracePeriod, boolean overdue) {
+    Optional<String> needed =
+        command.filter(_ -> fallback.isEmpty() || (overdue && automatic.isPresent()));
+    Optional<String> lastResort =
+        needed.isPresent()
+            ? fallback
+            : fallback
+                .filter(_ -> !inGracePeriod)
+                .map(text ->
+                    text + " " + command.orElseThrow() + host.map("  # on "::concat).orElse(""));
     String specific =
-        Stream.concat(automatic.stream(), advice.stream()).collect(Collectors.joining(" "));
+        Stream.of(automatic, advice, lastResort)
+            .flatMap(Optional::stream)
+            .collect(Collectors.joining(" "));
     return new Problem(
         key.code().toString(),
         inGracePeriod ? Severity.INFO : severity,
@@ -196,10 +248,10 @@ final class HealthFinding {
         since,
         Stream.concat(Stream.of(headline), details.stream()).collect(Collectors.joining(" ")),
         specific.isEmpty() ? key.code().remedy().replace("`", "") : specific,
-        command,
+        needed,
         headline,
         automatic,
-        host.filter(_ -> command.isPresent()),
+        host.filter(_ -> needed.isPresent()),
         details);
   }
 }

@@ -90,7 +90,7 @@ final class HealthProblemTracker {
               .instant()
               .minusMillis(finding.ageMillis())
               .truncatedTo(ChronoUnit.SECONDS);
-      return new Incident(finding.toProblem(node, since, finding.isPlanned()), now);
+      return new Incident(toProblem(finding, since, finding.isPlanned(), 0), now);
     }
     long age = now - incident.observedMillis;
     // Planned work, such as the rebuild after a failure, does not silence an alarm that was raised.
@@ -98,11 +98,18 @@ final class HealthProblemTracker {
         finding.isPlanned()
             && age < NodeHealthMonitor.PLANNED_WORK_LIMIT.toMillis()
             && (incident.announced == null || incident.announced.severity() == Severity.INFO);
-    incident.problem = finding.toProblem(node, incident.problem.since(), inGracePeriod);
+    incident.problem = toProblem(finding, incident.problem.since(), inGracePeriod, age);
     if (age >= SETTLE_TIME.toMillis()) {
       report(finding.key().code(), incident, now);
     }
     return incident;
+  }
+
+  private Problem toProblem(
+      HealthFinding finding, Instant since, boolean inGracePeriod, long observedFor) {
+    long age = Math.max(observedFor, finding.ageMillis());
+    return finding.toProblem(
+        node, since, inGracePeriod, age >= NodeHealthMonitor.PLANNED_WORK_LIMIT.toMillis());
   }
 
   private void report(ProblemCode code, Incident incident, long now) {

@@ -10,6 +10,7 @@ import io.mirrorctl.node.targets.IscsiHeadsStatus;
 import io.mirrorctl.node.targets.TargetRegistry;
 import io.mirrorctl.node.targets.TargetStatus;
 import java.io.IOException;
+import java.util.Comparator;
 import java.util.List;
 import java.util.Optional;
 import java.util.function.Consumer;
@@ -59,7 +60,7 @@ record IscsiHealthCheck(
     }
     for (TargetRegistry.HeadPath path : paths) {
       if (!path.up()) {
-        out.accept(
+        var finding =
             new HealthFinding(
                     ProblemCode.ISCSI_PATH_DOWN,
                     "",
@@ -68,9 +69,14 @@ record IscsiHealthCheck(
                 .planned(
                     offlineNodes.stream()
                         .noneMatch(node -> node.lost() && node.name().equals(path.node())))
-                .advice(
-                    "Start the node. If it will not return, run this on a node that serves iSCSI:")
-                .command("mirrorctl ha forget %s", path.node()));
+                .automatic("The path returns automatically with its node.")
+                .fallback("If it will not return, run:", "mirrorctl ha forget %s", path.node());
+        paths.stream()
+            .filter(TargetRegistry.HeadPath::up)
+            .map(TargetRegistry.HeadPath::node)
+            .min(Comparator.naturalOrder())
+            .ifPresent(finding::host);
+        out.accept(finding);
       }
     }
     headsWithoutAddress.forEach(node ->
@@ -87,11 +93,11 @@ record IscsiHealthCheck(
                 .ifPresent(node ->
                     out.accept(
                         new HealthFinding(
-                            ProblemCode.INTERLINK_DOWN,
-                            "",
-                            node,
-                            "The interlink to node %s is down%s"
-                                .formatted(node, down.reason().map(": "::concat).orElse(""))))));
+                                ProblemCode.INTERLINK_DOWN,
+                                "",
+                                node,
+                                "The interlink to node %s is down".formatted(node))
+                            .cause(down.reason().orElse("")))));
   }
 
   private static HealthFinding unavailable(TargetStatus target, TargetStatus.Lun lun) {

@@ -4,10 +4,11 @@ import io.mirrorctl.core.array.ArrayStatus;
 import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.block.DiskPathCheckCache;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.readd.DiskFailureCause;
+import io.mirrorctl.node.daemon.PoolOverview;
 import io.mirrorctl.node.daemon.ProblemCode;
 import io.mirrorctl.node.daemon.arrays.RunningArray;
 import io.mirrorctl.node.daemon.meter.MeteredDisk;
-import java.time.Duration;
 import java.util.HashMap;
 import java.util.LinkedHashMap;
 import java.util.List;
@@ -24,7 +25,6 @@ import java.util.stream.Stream;
  * <p>Threading: one thread at a time. No method blocks.
  */
 final class MemberDiskHealthCheck {
-  private static final Duration ERROR_WINDOW = Duration.ofHours(1);
   private static final long MIN_FREE_BYTES = 1 << 20;
   private static final long SLOW_THRESHOLD_MILLIS = 1_000;
 
@@ -32,7 +32,7 @@ final class MemberDiskHealthCheck {
   private final Function<String, Optional<MeteredDisk>> openDisks;
   private final Env env;
   private final Map<MeteredDisk, AsyncProbeResultCache<Inspection>> probes = new LinkedHashMap<>();
-  private final Map<UUID, ErrorCount> errors = new HashMap<>();
+  private final Map<UUID, DiskErrorHistory> errors = new HashMap<>();
 
   /**
    * The result of inspecting one disk. The inspection runs in the background, because its system
@@ -40,7 +40,8 @@ final class MemberDiskHealthCheck {
    */
   private record Inspection(Optional<String> fault, HostResourceStatus host) {}
 
-  private record ErrorCount(long count, long changedMillis) {}
+  /** What is wrong with a disk, as a predicate, and the error that shows it, which may be blank. */
+  private record Fault(String state, String error) {}
 
   MemberDiskHealthCheck(
       RunningArray array, Function<String, Optional<MeteredDisk>> openDisks, Env env) {
@@ -49,7 +50,7 @@ final class MemberDiskHealthCheck {
     this.env = env;
   }
 
-  void findProblems(ArrayStatus status, Consumer<HealthFinding> out) {
+  void findProblems(ArrayStatus status, PoolOverview pools, Consumer<HealthFinding> out) {
     refreshProbes(status);
     boolean hasWorkingCopy =
         status.members().stream()
@@ -57,9 +58,14 @@ final class MemberDiskHealthCheck {
                 member.state() instanceof MemberState.InSync
                     && fault(member, SLOW_THRESHOLD_MILLIS).isEmpty());
     for (ArrayStatus.MemberStatus member : status.members()) {
+      errors
+          .computeIfAbsent(member.deviceUuid(), _ -> new DiskErrorHistory(env::millis))
+          .update(member.readErrors(), corruptBlocks(member), isAway(member, pools));
       if (!(member.state() instanceof MemberState.Faulty)) {
         fault(member, ArrayHealthChecker.STALL_THRESHOLD_MILLIS)
-            .ifPresent(fault -> out.accept(unresponsive(member, fault, hasWorkingCopy)));
+            .ifPresent(fault ->
+                out.accept(
+                    unresponsive(member, fault.state(), hasWorkingCopy).cause(fault.error())));
         findErrors(member, out);
       }
     }
@@ -90,7 +96,7 @@ final class MemberDiskHealthCheck {
   }
 
   private boolean refusesRequests(MeteredDisk disk) {
-    return disk.failures().showsDefect(ERROR_WINDOW)
+    return disk.failures().showsDefect(DiskErrorHistory.WINDOW)
         || Optional.ofNullable(probes.get(disk))
             .flatMap(probe -> probe.latest().host().member())
             .filter(space -> space.unallocatedBytes() > 0 && space.freeBytes() < MIN_FREE_BYTES)
@@ -98,11 +104,34 @@ final class MemberDiskHealthCheck {
   }
 
   private boolean hasErrors(ArrayStatus.MemberStatus member) {
-    ErrorCount last = errors.get(member.deviceUuid());
-    return member.badSectors() > 0
-        || (last != null
-            && last.count() > 0
-            && env.millis() - last.changedMillis() < ERROR_WINDOW.toMillis());
+    DiskErrorHistory history = errors.get(member.deviceUuid());
+    return member.badSectors() > 0 || (history != null && history.hasRecentErrors());
+  }
+
+  /** Returns whether the whole disk is absent, as opposed to having unreadable sectors. */
+  private boolean isAway(ArrayStatus.MemberStatus member, PoolOverview pools) {
+    boolean lacksPool =
+        pools.volume(array.name()).stream()
+            .flatMap(volume -> volume.members().stream())
+            .filter(copy -> copy.disk().equals(member.disk()))
+            .anyMatch(copy ->
+                pools.pools().stream()
+                    .anyMatch(pool -> pool.name().equals(copy.pool()) && pool.fault().isPresent()));
+    return lacksPool
+        || (member.state() instanceof MemberState.Faulty
+            && array.mirror().reAdd().unusedDisks().stream()
+                .anyMatch(disk ->
+                    disk.disk().equals(member.disk())
+                        && disk.cause() == DiskFailureCause.UNREACHABLE));
+  }
+
+  private long corruptBlocks(ArrayStatus.MemberStatus member) {
+    return array
+        .mirror()
+        .checksums()
+        .status()
+        .map(checksums -> checksums.wrongBlocks().getOrDefault(member.disk(), 0L))
+        .orElse(0L);
   }
 
   /** Returns the disks that might be delaying client requests. */
@@ -155,23 +184,21 @@ final class MemberDiskHealthCheck {
         env);
   }
 
-  private Optional<String> fault(ArrayStatus.MemberStatus member, long limitMillis) {
+  private Optional<Fault> fault(ArrayStatus.MemberStatus member, long limitMillis) {
     return openDisks
         .apply(member.disk())
         .flatMap(disk -> {
           if (!disk.isConnected()) {
             return Optional.of(
-                "is unreachable"
-                    + disk.trouble()
-                        .map(text -> ": " + text.replace(disk.name() + ": ", ""))
-                        .orElse(""));
+                new Fault(
+                    "is unreachable", disk.trouble().orElse("").replace(disk.name() + ": ", "")));
           }
           if (disk.inFlight().oldestMillis() >= limitMillis) {
-            return Optional.of("does not respond");
+            return Optional.of(new Fault("does not respond", ""));
           }
           return Optional.ofNullable(probes.get(disk))
               .flatMap(probe -> probe.latest().fault())
-              .map("is unusable: "::concat);
+              .map(error -> new Fault("is unusable", error));
         });
   }
 
@@ -190,8 +217,8 @@ final class MemberDiskHealthCheck {
                   .apply(disk)
                   .filter(open -> open.hasAnnouncedShutdown(NodeHealthMonitor.PLANNED_WORK_LIMIT))
                   .isPresent())
-          .advice("Restore the spare or its server. If it will not return, run:")
-          .command("mirrorctl remove %s %s", name, disk);
+          .automatic("It is used again automatically when it responds.")
+          .fallback("If it will not return, run:", "mirrorctl remove %s %s", name, disk);
     }
     if (member.state() instanceof MemberState.InSync && !hasWorkingCopy) {
       return new HealthFinding(
@@ -205,39 +232,30 @@ final class MemberDiskHealthCheck {
             name,
             disk,
             "Disk %s of %s %s".formatted(disk, name, fault))
-        .advice(
-            "Check the disk and its connection. To continue without it before its timeout expires, run:")
-        .command("mirrorctl fail %s %s", name, disk);
+        .advice("Check the disk and its connection.")
+        .fallback(
+            "To continue without it before its timeout expires, run:",
+            "mirrorctl fail %s %s",
+            name,
+            disk);
   }
 
   private void findErrors(ArrayStatus.MemberStatus member, Consumer<HealthFinding> out) {
-    long corrupt =
-        array
-            .mirror()
-            .checksums()
-            .status()
-            .map(checksumStatus -> checksumStatus.wrongBlocks().getOrDefault(member.disk(), 0L))
-            .orElse(0L);
-    long count = member.readErrors() + corrupt;
-    errors.merge(
-        member.deviceUuid(),
-        new ErrorCount(count, env.millis()),
-        (old, now) -> old.count() == count ? old : now);
     if (hasErrors(member)) {
       out.accept(
           new HealthFinding(
                   ProblemCode.DISK_ERRORS,
                   array.name(),
                   member.disk(),
-                  "Disk %s of %s is unreliable (read errors: %d, corrupt blocks: %d, bad sectors: %d)"
-                      .formatted(
-                          member.disk(),
-                          array.name(),
-                          member.readErrors(),
-                          corrupt,
-                          member.badSectors()))
-              .advice("If the errors continue, replace it with an empty disk:")
-              .command("mirrorctl replace %s %s --with NEW", array.name(), member.disk()));
+                  "Disk %s of %s is unreliable".formatted(member.disk(), array.name()))
+              .detail(
+                  "Read errors: %d, corrupt blocks: %d, bad sectors: %d"
+                      .formatted(member.readErrors(), corruptBlocks(member), member.badSectors()))
+              .fallback(
+                  "If the errors continue, replace it with an empty disk:",
+                  "mirrorctl replace %s %s --with NEW",
+                  array.name(),
+                  member.disk()));
     }
   }
 }

@@ -183,18 +183,20 @@ public final class NodeHealthMonitor implements AutoCloseable {
             .cluster()
             .flatMap(ClusterConfig::servers)
             .filter(options -> options.connectString().contains(","));
+    Optional<EnsembleVersions> ensembleVersions =
+        severalServers.map(options -> new EnsembleVersions(options, nodeAddresses, env));
     this.versions =
         new VersionMonitor(
             name,
             HostServices.ofThisProgram(),
-            severalServers.map(options -> new EnsembleVersions(options, nodeAddresses, env)),
+            ensembleVersions,
             this::reportOf,
             this::cluster,
             env);
     Optional<ZooKeeperHealthCheck> servers =
-        membership
-            .filter(_ -> severalServers.isPresent())
-            .map(member -> new ZooKeeperHealthCheck(member::probeZooKeeper, env));
+        membership.flatMap(member ->
+            ensembleVersions.map(
+                hosts -> new ZooKeeperHealthCheck(member::probeZooKeeper, hosts::hostOf, env)));
     this.ensemble =
         new AsyncProbeResultCache<>(
             "the ZooKeeper servers",
@@ -287,7 +289,8 @@ public final class NodeHealthMonitor implements AutoCloseable {
                     ProblemCode.of(problem).orElseThrow(),
                     problem.array(),
                     problem.subject(),
-                    problem.message())
+                    problem.headline())
+                .detail(String.join(" ", problem.details()))
                 .advice(problem.advice())
                 .age(env.wallClock().millis() - problem.since().toEpochMilli()))
         .toList();
@@ -330,12 +333,13 @@ public final class NodeHealthMonitor implements AutoCloseable {
     Optional<Problem> notReady = transition;
     refreshSnapshots(SNAPSHOT_TIMEOUT);
     ClusterHealthExchange.PeerReports reports = peerReports.latest();
-    return new Health(
-        name,
-        Stream.concat(notReady.stream(), reports.mergeWith(ownReport()).stream()).toList(),
+    List<String> stale =
         clusterCheck()
             .map(check -> check.stalenessNotes(reports.reports().keySet()))
-            .orElse(List.of()));
+            .orElse(List.of());
+    List<Problem> problems =
+        ProblemMerger.merge(ownReport(), reports.reports().values(), stale.isEmpty());
+    return new Health(name, Stream.concat(notReady.stream(), problems.stream()).toList(), stale);
   }
 
   /**
@@ -352,10 +356,11 @@ public final class NodeHealthMonitor implements AutoCloseable {
     List<ClusterHealthExchange.NodeReport> reports =
         Stream.concat(Stream.of(own), peers.reports().values().stream()).toList();
     Optional<ClusterHealthCheck> check = clusterCheck();
-    long rebootStart = env.wallClock().millis() - PLANNED_WORK_LIMIT.toMillis();
+    Instant now = env.wallClock().instant();
+    long rebootStart = now.toEpochMilli() - PLANNED_WORK_LIMIT.toMillis();
     boolean settled =
         isServing
-            && !AlertFindings.hasPlannedWork(reports)
+            && !AlertFindings.hasPlannedWork(reports, now)
             && check.stream()
                 .allMatch(one -> one.stalenessNotes(peers.reports().keySet()).isEmpty())
             && peers.away().stream()
@@ -363,7 +368,7 @@ public final class NodeHealthMonitor implements AutoCloseable {
     return new AlertView(
         name,
         own.shared(),
-        AlertFindings.of(reports),
+        AlertFindings.of(reports, now),
         settled,
         !isServing || env.millis() - startedMillis < JUST_STARTED.toMillis(),
         check.stream().allMatch(ClusterHealthCheck::isConnected) ? record.get() : Optional.empty(),
@@ -524,7 +529,8 @@ public final class NodeHealthMonitor implements AutoCloseable {
     for (RunningArray array : arrays.all()) {
       if (!halted || array.shared().isEmpty()) {
         ArrayHealthChecker check = checkerFor(array);
-        check.findProblems(membership.flatMap(ClusterHealthCheck::ioDelayReason), found::add);
+        check.findProblems(
+            membership.flatMap(ClusterHealthCheck::ioDelayReason), pools.latest(), found::add);
         check.members().resources().forEach(hosts::add);
         holders.failoverOf(array).ifPresent(view -> found.addAll(failoverProblems(array, view)));
       }
@@ -540,6 +546,9 @@ public final class NodeHealthMonitor implements AutoCloseable {
     DiskSpaceAndCertExpiryCheck.findProblems(hosts, env.wallClock().instant(), found::add);
     Stream.of(cluster, targets, resources, attachments, pools)
         .forEach(probe -> probe.overdue().ifPresent(found::add));
+    if (membership.isPresent()) {
+      found.stream().filter(this::needsThisHost).forEach(finding -> finding.defaultHost(name));
+    }
     ShortDiskNames names = diskNames();
     Set<String> rebooting =
         offlineNodes().stream()
@@ -548,6 +557,17 @@ public final class NodeHealthMonitor implements AutoCloseable {
             .collect(Collectors.toSet());
     return new PoolHealthCheck(halted ? PoolOverview.NONE : pools.latest(), rebooting)
         .apply(found).stream().map(finding -> finding.withShortNames(names)).toList();
+  }
+
+  /** Returns whether the command of a finding would not work on the cluster's other hosts. */
+  private boolean needsThisHost(HealthFinding finding) {
+    return switch (finding.key().code()) {
+      case SYNC_PAUSED, FILE_SYSTEM_FULL, FILE_SYSTEM_SPACE_LOW, LUN_UNAVAILABLE -> true;
+      default ->
+          arrays.all().stream()
+              .anyMatch(
+                  array -> array.name().equals(finding.key().array()) && array.shared().isEmpty());
+    };
   }
 
   private Optional<Long> volumeBytes(String volume) {
@@ -564,7 +584,8 @@ public final class NodeHealthMonitor implements AutoCloseable {
                 : ProblemCode.ARRAY_WAITING,
             array.array(),
             array.array(),
-            "%s is not running on node %s: %s".formatted(array.array(), name, array.reason()))
+            "%s is not running on node %s".formatted(array.array(), name))
+        .cause(array.reason())
         .planned(array.cause() == NotRunningArray.Cause.STARTING)
         .age(array.millis().orElse(0));
   }

@@ -15,7 +15,9 @@ import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Comparator;
 import java.util.List;
+import java.util.Map;
 import java.util.Optional;
+import java.util.TreeMap;
 import java.util.function.Consumer;
 import java.util.stream.Stream;
 
@@ -26,6 +28,8 @@ import java.util.stream.Stream;
 final class RedundancyHealthCheck {
   /** The time that a spare gets to appear after the node has started the array. */
   private static final Duration SPARE_START_TIME = Duration.ofSeconds(10);
+
+  private static final String OUT_OF_SERVICE = "is out of service";
 
   private RedundancyHealthCheck() {}
 
@@ -70,9 +74,8 @@ final class RedundancyHealthCheck {
                 name,
                 spare.name(),
                 "Spare %s of %s is missing".formatted(spare.name(), name))
-            .advice(
-                "Restore the spare or its server, and it is added automatically. If it will not return, run:")
-            .command("mirrorctl remove %s %s", name, spare.name());
+            .automatic("It is added automatically when it returns.")
+            .fallback("If it will not return, run:", "mirrorctl remove %s %s", name, spare.name());
     return array.uptime().compareTo(SPARE_START_TIME) < 0
         ? finding.severity(Severity.INFO)
         : finding;
@@ -85,8 +88,8 @@ final class RedundancyHealthCheck {
                 ProblemCode.DISK_FAILED,
                 name,
                 member.disk(),
-                "%s has all its copies and no longer uses disk %s (%s)"
-                    .formatted(name, member.disk(), cause(member)))
+                "%s has all its copies and no longer uses disk %s".formatted(name, member.disk()))
+            .detail(cause(array, member))
             .severity(
                 ((MemberState.Faulty) member.state()).isPlanned()
                     ? Severity.INFO
@@ -102,12 +105,13 @@ final class RedundancyHealthCheck {
         .isPresent()) {
       return finding.remedy(unused.get());
     }
-    if (unused.filter(disk -> disk.state() == ReAddStatus.State.WAITING).isPresent()) {
+    if (array.mirror().reAdd().isActive()
+        && unused.filter(disk -> disk.state() == ReAddStatus.State.WAITING).isPresent()) {
       // A host that a spare has replaced has exceeded the time for a planned reboot.
       return finding
           .severity(Severity.WARNING)
-          .advice("It becomes a spare automatically when it returns. If it will not return, run:")
-          .command("mirrorctl remove %s %s", name, member.disk());
+          .automatic("It becomes a spare automatically when it returns.")
+          .fallback("If it will not return, run:", "mirrorctl remove %s %s", name, member.disk());
     }
     return finding
         .advice("To remove the disk from the array, run:")
@@ -127,10 +131,6 @@ final class RedundancyHealthCheck {
             .filter(member -> !member.state().equals(MemberState.Faulty.REPLACED))
             .toList();
     int vacant = status.raidDisks() - copies - rebuilding.size();
-    List<String> reasons = new ArrayList<>();
-    failed.forEach(member ->
-        reasons.add("disk %s was marked faulty (%s)".formatted(member.disk(), cause(member))));
-    rebuilding.forEach(member -> reasons.add("disk %s is being rebuilt".formatted(member.disk())));
     List<UnusedDisk> unused =
         array.mirror().reAdd().unusedDisks().stream()
             .filter(disk -> disk.cause() != DiskFailureCause.REPLACED)
@@ -139,8 +139,18 @@ final class RedundancyHealthCheck {
         unused.stream()
             .filter(disk -> !array.hasDisk(disk.disk()) && isFault(disk.cause()))
             .toList();
-    missing.forEach(disk ->
-        reasons.add("disk %s is missing (%s)".formatted(disk.disk(), disk.cause().description())));
+    // A disk that is faulty on one node is missing on a node that has started since.
+    Map<String, String> states = new TreeMap<>();
+    failed.forEach(member ->
+        states.put(
+            member.disk(),
+            lookUp(member, unused)
+                .map(RedundancyHealthCheck::outOfService)
+                .orElse(OUT_OF_SERVICE)));
+    missing.forEach(disk -> states.put(disk.disk(), outOfService(disk)));
+    rebuilding.forEach(member -> states.put(member.disk(), "is being rebuilt"));
+    List<String> reasons = new ArrayList<>();
+    states.forEach((disk, state) -> reasons.add(disk + " " + state));
     boolean explained = vacant <= failed.size() + missing.size();
     if (!explained) {
       reasons.add("a disk is missing");
@@ -161,12 +171,15 @@ final class RedundancyHealthCheck {
                             lookUp(member, unused)
                                 .map(RedundancyHealthCheck::isPlanned)
                                 .orElse(((MemberState.Faulty) member.state()).isPlanned())));
+    failed.forEach(member -> finding.detail(cause(array, member)));
     if (status.readOnly()) {
       return finding.advice(
           "A read-only array is not rebuilt. Assemble it for writing to restore its redundancy.");
     }
     if (vacant <= 0) {
-      return finding.advice("Keep the other disks running until the rebuild has finished.");
+      return finding
+          .automatic("The rebuild restores the missing copies.")
+          .advice("Keep the other disks running until it has finished.");
     }
     Optional<UnusedDisk> next =
         unused.stream()
@@ -231,8 +244,19 @@ final class RedundancyHealthCheck {
     return unused.stream().filter(disk -> disk.disk().equals(member.disk())).findFirst();
   }
 
-  private static String cause(ArrayStatus.MemberStatus member) {
-    return ((MemberState.Faulty) member.state()).cause().replace(member.disk() + ": ", "");
+  private static String outOfService(UnusedDisk disk) {
+    return disk.cause() == DiskFailureCause.UNKNOWN
+        ? OUT_OF_SERVICE
+        : "%s (%s)".formatted(OUT_OF_SERVICE, disk.cause().description());
+  }
+
+  private static String cause(RunningArray array, ArrayStatus.MemberStatus member) {
+    String prefix = member.disk() + ": ";
+    return array
+        .account()
+        .causeOf(member)
+        .map(cause -> prefix + cause.replace(prefix, ""))
+        .orElse("");
   }
 
   private static List<ArrayStatus.MemberStatus> inState(ArrayStatus status, OfMember state) {

@@ -69,8 +69,8 @@ final class SnapshotHealthCheck {
                         PoolOverview.abbreviate(List.copyOf(volumes)),
                         PoolOverview.abbreviate(List.copyOf(pools))))
             .advice(
-                "Delete old snapshots, enlarge the pools, or run mirrorctl setup --overcommit N on their hosts. To see what each snapshot adds, run:")
-            .command("mirrorctl snapshot --list"));
+                "Delete old snapshots, enlarge the pools, or run mirrorctl setup --overcommit N on their hosts.")
+            .fallback("To see what each snapshot adds, run:", "mirrorctl snapshot --list"));
   }
 
   private static boolean lacksSpace(

@@ -1,5 +1,6 @@
 package io.mirrorctl.node.daemon.health;
 
+import io.mirrorctl.core.block.ShellQuoter;
 import io.mirrorctl.dlm.upgrade.TurnState;
 import io.mirrorctl.node.daemon.ProblemCode;
 import java.util.Optional;
@@ -25,7 +26,10 @@ final class UpgradeHealthCheck {
                 host,
                 "The upgrade of %s was interrupted".formatted(host))
             .planned(true)
-            .advice("On that host, repeat mirrorctl upgrade. If the host will not return, run:")
-            .command("mirrorctl upgrade --release %s", host));
+            .advice(
+                "If the host will not return, run mirrorctl upgrade --release %s. Otherwise, repeat the upgrade:"
+                    .formatted(ShellQuoter.quote(host)))
+            .command("mirrorctl upgrade")
+            .host(host));
   }
 }

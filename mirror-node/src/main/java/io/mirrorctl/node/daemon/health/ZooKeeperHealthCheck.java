@@ -8,6 +8,7 @@ import io.mirrorctl.node.daemon.ProblemCode;
 import java.io.IOException;
 import java.util.List;
 import java.util.Map;
+import java.util.function.UnaryOperator;
 
 /**
  * A check that finds ZooKeeper servers that are not serving clients or cannot store data. The
@@ -24,6 +25,7 @@ final class ZooKeeperHealthCheck {
   private static final long HEALTHY_INTERVAL_MILLIS = 30_000;
 
   private final Await.Task<Map<String, ServerStatus>> serverProbe;
+  private final UnaryOperator<String> hostOf;
   private final Env env;
   private long lastAllUpMillis;
 
@@ -31,8 +33,11 @@ final class ZooKeeperHealthCheck {
    * Creates the check.
    *
    * @param serverProbe queries the status of each server
+   * @param hostOf returns the name of a server's host
    */
-  ZooKeeperHealthCheck(Await.Task<Map<String, ServerStatus>> serverProbe, Env env) {
+  ZooKeeperHealthCheck(
+      Await.Task<Map<String, ServerStatus>> serverProbe, UnaryOperator<String> hostOf, Env env) {
+    this.hostOf = hostOf;
     this.serverProbe = serverProbe;
     this.env = env;
     this.lastAllUpMillis = env.millis();
@@ -53,29 +58,33 @@ final class ZooKeeperHealthCheck {
     return found;
   }
 
-  private static HealthFinding finding(String server, ServerStatus status) {
-    return status.fault().map(fault -> notStoring(server, fault)).orElseGet(() -> down(server));
+  private HealthFinding finding(String server, ServerStatus status) {
+    return status
+        .fault()
+        .map(fault -> notStoring(server, fault))
+        .orElseGet(() -> down(server))
+        .detail("Address: " + server);
   }
 
-  private static HealthFinding notStoring(String server, StorageFault fault) {
+  private HealthFinding notStoring(String server, StorageFault fault) {
     return new HealthFinding(
         ProblemCode.ZOOKEEPER_SERVER_NOT_STORING,
         "",
         server,
-        "The ZooKeeper server %s cannot store data, because %s"
-            .formatted(server, fault.description()));
+        "The ZooKeeper server on %s cannot store data, because %s"
+            .formatted(hostOf.apply(server), fault.description()));
   }
 
   /**
    * Returns the finding for a ZooKeeper server that is down. The server might just be rebooting, so
    * the outage always counts as planned work and raises no alarm during the grace period.
    */
-  private static HealthFinding down(String server) {
+  private HealthFinding down(String server) {
     return new HealthFinding(
             ProblemCode.ZOOKEEPER_SERVER_DOWN,
             "",
             server,
-            "The ZooKeeper server %s is not serving clients".formatted(server))
+            "The ZooKeeper server on %s is not serving clients".formatted(hostOf.apply(server)))
         .planned(true);
   }
 }

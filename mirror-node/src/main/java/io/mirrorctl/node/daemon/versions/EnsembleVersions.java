@@ -22,7 +22,7 @@ import java.util.function.Supplier;
  * stock server responds like one of release 0.4, so servers are listed only if one of the ensemble
  * is known to be mirrorctl's.
  *
- * <p>Threading: one thread at a time.
+ * <p>Threading: one thread at a time, except for {@link #hostOf}, which never blocks.
  */
 public final class EnsembleVersions {
   private static final Duration INTERVAL = Duration.ofSeconds(10);
@@ -33,7 +33,7 @@ public final class EnsembleVersions {
   private final ZooKeeperOptions options;
   private final Supplier<Map<String, List<Endpoint>>> nodeAddresses;
   private final Env env;
-  private Map<String, List<Endpoint>> addresses = Map.of();
+  private volatile Map<String, List<Endpoint>> addresses = Map.of();
   private Set<String> skipped = Set.of();
   private List<RunningVersion> found = List.of();
   private long dueMillis;
@@ -90,7 +90,7 @@ public final class EnsembleVersions {
   }
 
   /** Returns the name of the node at a server's address, or else the address without the port. */
-  private String hostOf(String server) {
+  public String hostOf(String server) {
     String address = host(Endpoint.parse(server)).orElse(server);
     return addresses.entrySet().stream()
         .filter(node ->

@@ -35,7 +35,8 @@ class AlertFindingsTest {
   /** Returns the keys of the findings after the reports have passed through their encoding. */
   private static List<String> keys(NodeReport... reports) {
     return AlertFindings.of(
-            Stream.of(reports).map(one -> NodeReport.decode(one.encode()).orElseThrow()).toList())
+            Stream.of(reports).map(one -> NodeReport.decode(one.encode()).orElseThrow()).toList(),
+            Instant.ofEpochSecond(600))
         .stream()
         .map(AlertView.Finding::key)
         .toList();
@@ -73,5 +74,21 @@ class AlertFindingsTest {
     assertThat(keys(report(server))).hasSize(1);
     assertThat(keys(report(node, later))).hasSize(2);
     assertThat(keys(report(node, server, later))).hasSize(3);
+  }
+
+  @Test
+  void aBootingNodeGetsTimeToStartAnArrayUnlessItHasFailedAndNobodyServesIt() {
+    assertThat(keys(waitingSince(7), report())).isEmpty();
+    assertThat(keys(waitingSince(7, "vol"))).isEmpty();
+    assertThat(keys(waitingSince(7))).isNotEmpty();
+    assertThat(keys(waitingSince(4, "vol"), report())).isNotEmpty();
+  }
+
+  private static NodeReport waitingSince(int minute, String... starting) {
+    return new NodeReport(
+        List.of(),
+        List.of(),
+        List.of(starting),
+        List.of(problem("n2", "array-waiting", CRITICAL, "vol", "vol", minute)));
   }
 }

@@ -2,9 +2,11 @@ package io.mirrorctl.node.daemon.health;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
+import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.member.HoldCause;
 import io.mirrorctl.node.cluster.ClusterSnapshot;
 import io.mirrorctl.node.cluster.OfflineNode;
+import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
@@ -48,5 +50,22 @@ class ClusterHealthCheckTest {
                 ClusterHealthCheck.withDepartingPeers(
                     snapshot(Optional.empty()), Optional.of(regroup))))
         .isEmpty();
+  }
+
+  @Test
+  void aNodeThatMayBeBootingIsNotToBeEjectedYet() {
+    assertThat(commandAfter(Duration.ofMinutes(14))).isEmpty();
+    assertThat(commandAfter(Duration.ofMinutes(16))).contains("mirrorctl eject n2");
+  }
+
+  private static Optional<String> commandAfter(Duration absence) {
+    List<HealthFinding> found = new ArrayList<>();
+    new ClusterHealthCheck(
+            "n1", snapshot(Optional.empty()), List.of(new OfflineNode("n2", 2, 1, true)), true)
+        .findProblems(absence.toMillis(), found::add);
+    return new HealthProblemTracker("n1", _ -> {}, Env.system())
+        .update(() -> found)
+        .getFirst()
+        .command();
   }
 }

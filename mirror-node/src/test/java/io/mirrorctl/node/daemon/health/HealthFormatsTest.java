@@ -63,16 +63,17 @@ class HealthFormatsTest {
   }
 
   private static List<String> reporters(String shared, String code) {
-    return new ClusterHealthExchange.PeerReports(Map.of(2L, report("n2", shared, code)), List.of())
-        .mergeWith(report("n1", shared, code)).stream()
-            .map(problem -> String.join("+", problem.nodes()))
-            .toList();
+    return ProblemMerger.merge(
+            report("n1", shared, code), List.of(report("n2", shared, code)), true)
+        .stream()
+        .map(problem -> String.join("+", problem.nodes()))
+        .toList();
   }
 
   @Test
   void aProblemIsListedOnceUnlessTheArraysMerelyShareAName() {
     assertThat(reporters("vol", "code-of-a-later-release")).containsExactly("n1+n2");
-    assertThat(reporters("vol", "array-degraded")).containsExactly("n1");
+    assertThat(reporters("vol", "array-degraded")).containsExactly("n1+n2");
     assertThat(reporters("other", "array-degraded")).containsExactly("n1", "n2");
   }
 

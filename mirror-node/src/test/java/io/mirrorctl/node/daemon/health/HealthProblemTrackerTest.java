@@ -120,7 +120,8 @@ class HealthProblemTrackerTest {
   void aZooKeeperServerThatCannotStoreDataIsAWarningWithoutAGracePeriod() throws IOException {
     var hung = new ServerStatus(false, Optional.of(StorageFault.HUNG));
     var check =
-        new ZooKeeperHealthCheck(() -> Map.of("a:2181", ServerStatus.SERVING, "b:2181", hung), env);
+        new ZooKeeperHealthCheck(
+            () -> Map.of("a:2181", ServerStatus.SERVING, "b:2181", hung), server -> server, env);
     nanos.addAndGet(Duration.ofMinutes(1).toNanos());
 
     assertThat(after(Duration.ZERO, check.findProblems().toArray(HealthFinding[]::new)))
@@ -132,7 +133,7 @@ class HealthProblemTrackerTest {
   void aZooKeeperServerThatStopsServingBecomesAWarningAndIsSeenToReturn() throws IOException {
     Map<String, ServerStatus> serving =
         new HashMap<>(Map.of("a:2181", ServerStatus.SERVING, "b:2181", ServerStatus.DOWN));
-    var check = new ZooKeeperHealthCheck(() -> serving, env);
+    var check = new ZooKeeperHealthCheck(() -> serving, server -> server, env);
     nanos.addAndGet(Duration.ofMinutes(1).toNanos());
 
     assertThat(after(Duration.ZERO, check.findProblems().toArray(HealthFinding[]::new)))
