@@ -1,8 +1,8 @@
 package io.mirrorctl.cli.setup;
 
-import io.mirrorctl.cli.command.server.StateDirectory;
 import io.mirrorctl.cli.host.HostSystem;
 import io.mirrorctl.cli.host.MdadmAutoAssemblyExclusion;
+import io.mirrorctl.cli.host.StateDirectory;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.daemon.disks.DiskOpener;

@@ -30,7 +30,7 @@ final class HostConfigFileGenerator {
   static final String CA = "/etc/mirrorctl/cluster-ca.pem";
   static final String IDENTITY = "/etc/mirrorctl/host.pem";
   static final String UNIT_DIRECTORY = "/etc/systemd/system/";
-  private static final String MOUNT_OPTIONS = "noatime,nodev,nosuid,noexec";
+  static final String MOUNT_OPTIONS = "noatime,nodev,nosuid,noexec";
   private static final String ZOOKEEPER_USER = "/etc/mirrorctl/zookeeper-user";
   private static final String HEADER =
       "# Written by \"mirrorctl setup\", which never overwrites your changes.\n";

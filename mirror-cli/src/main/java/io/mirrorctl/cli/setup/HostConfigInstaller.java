@@ -6,6 +6,7 @@ import com.google.common.collect.Iterables;
 import com.google.common.collect.Sets;
 import io.mirrorctl.cli.host.HostSystem;
 import io.mirrorctl.core.block.SizeLimitedFileIo;
+import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.zookeeper.ServerDataDirectory;
 import io.mirrorctl.nbd.ClientTlsPolicy;
 import io.mirrorctl.net.MovedHosts;
@@ -114,7 +115,10 @@ final class HostConfigInstaller {
     for (HostPools.Entry pool : added) {
       pools.create(pool, settings);
     }
-    previousPools.notIn(settings.pools()).forEach(pools::retire);
+    previousPools.removedIn(settings.pools()).forEach(pools::retire);
+    for (HostPools.Entry dead : previousPools.replacedIn(settings.pools())) {
+      release(dead);
+    }
     removeExcept(desired.units(), desired.files().keySet());
     for (String file : writes.keySet()) {
       if (file.endsWith(SERVER_ID_FILE)) {
@@ -163,6 +167,40 @@ final class HostConfigInstaller {
     }
   }
 
+  /** Frees the directory and the unit of a dead pool for its successor. Its disk is not changed. */
+  private void release(HostPools.Entry dead) throws IOException {
+    steps.accept(new Step("replace", dead.directory()));
+    if (dryRun || dead.disk().isEmpty()) {
+      return;
+    }
+    PoolRemounter.forget(host, dead);
+    new PoolMounter(host, dead).detach();
+    if (host.runsSystemd()) {
+      // This also removes the link by which the return of the old disk would start the unit.
+      systemctl("disable", "--now", dead.mountUnit().orElseThrow());
+    }
+  }
+
+  /**
+   * Unmounts the pools whose file systems have shut down. Until then, their disks can be neither
+   * mounted again nor replaced under the same device name.
+   */
+  void unmountFailedPools() throws IOException {
+    for (HostPools.Entry pool : previousPools.entries()) {
+      var mounter = new PoolMounter(host, pool);
+      if (pool.disk().isPresent() && PoolPreparer.holdsInTime(mounter::hasShutDown)) {
+        steps.accept(new Step("unmount", pool.directory()));
+        try {
+          if (!dryRun) {
+            new PoolRemounter(host, pool).unmountAfterShutdown(Env.system().wallClock().instant());
+          }
+        } catch (IOException _) {
+          steps.accept(new Step(Step.BUSY, pool.directory()));
+        }
+      }
+    }
+  }
+
   private static boolean isMount(String unit) {
     return unit.endsWith(".mount");
   }
@@ -178,6 +216,9 @@ final class HostConfigInstaller {
     if (pool.disk().isPresent() && (isNew || PoolPreparer.hasDisk(pool))) {
       try {
         activate(pool.mountUnit().orElseThrow(), false, true);
+        if (!dryRun) {
+          PoolRemounter.forget(host, pool);
+        }
       } catch (CommandException e) {
         if (isNew) {
           throw e;

@@ -81,4 +81,18 @@ record HostPools(List<Entry> entries, Optional<Double> overcommit, Optional<Stri
                 .noneMatch(one -> one.uuid.equals(own.uuid) && one.directory.equals(own.directory)))
         .toList();
   }
+
+  /** Returns the pools whose names belong to other pools in the next settings. */
+  List<Entry> replacedIn(HostPools next) {
+    return entries.stream()
+        .filter(own ->
+            next.entries.stream()
+                .anyMatch(one -> one.name.equals(own.name) && !one.uuid.equals(own.uuid)))
+        .toList();
+  }
+
+  /** Returns the pools that the next settings neither have nor replace. */
+  List<Entry> removedIn(HostPools next) {
+    return notIn(next).stream().filter(own -> !replacedIn(next).contains(own)).toList();
+  }
 }

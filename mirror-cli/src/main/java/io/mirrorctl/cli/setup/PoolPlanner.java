@@ -16,6 +16,7 @@ import io.mirrorctl.node.daemon.disks.DiskOpener;
 import io.mirrorctl.node.daemon.disks.OpenDiskSet;
 import io.mirrorctl.node.daemon.disks.PersistentDeviceNameResolver;
 import java.io.IOException;
+import java.nio.charset.StandardCharsets;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.ArrayList;
@@ -70,7 +71,15 @@ final class PoolPlanner {
     if (options.replaceAfter.filter(time -> !time.equalsIgnoreCase("off")).isPresent()) {
       var _ = DurationOptionParser.parse("--replace-after", options.replaceAfter.get());
     }
-    options.removedPools.forEach(this::remove);
+    checkArgument(
+        options.replacedPool.isPresent() == options.replacement.isPresent(),
+        "--replace-pool and --with require each other, as in --replace-pool sdb --with /dev/sdd");
+    options.removedPools.forEach(name -> pools.remove(named(name)));
+    if (options.replacedPool.isPresent()) {
+      replace(
+          named(options.replacedPool.get()),
+          options.replacement.orElseThrow().toAbsolutePath().normalize());
+    }
     for (Path typed : options.pools) {
       add(typed.toAbsolutePath().normalize());
     }
@@ -83,29 +92,114 @@ final class PoolPlanner {
         options.replaceAfter.or(previous::replaceAfter));
   }
 
-  private void remove(String name) {
-    boolean found =
-        pools.removeIf(pool ->
-            List.of(pool.name(), settings.name() + ":" + pool.name(), pool.directory())
-                .contains(name));
+  private Entry named(String name) {
+    Optional<Entry> found =
+        pools.stream()
+            .filter(pool ->
+                List.of(pool.name(), settings.name() + ":" + pool.name(), pool.directory())
+                    .contains(name))
+            .findFirst();
     checkArgument(
-        found,
+        found.isPresent(),
         "this host has no pool %s; its pools are %s",
         name,
         pools.stream().map(Entry::name).toList());
+    return found.get();
   }
 
   private void add(Path path) throws IOException {
     if (Files.isDirectory(path)) {
       addDirectory(path);
+      return;
+    }
+    checkDisk(path, "--pool");
+    Optional<Entry> dead = predecessorOf(path);
+    if (dead.isPresent()) {
+      replace(dead.get(), path);
     } else {
-      checkArgument(
-          MdadmAutoAssemblyExclusion.isBlockDevice(path.toString()),
-          "%s %s; --pool takes a blank disk or an empty directory",
-          path,
-          Files.exists(path) ? "is neither a disk nor a directory" : "does not exist");
       addDisk(path);
     }
+  }
+
+  /** Returns the dead pool whose disk has been swapped for the blank one at a path. */
+  private Optional<Entry> predecessorOf(Path path) throws IOException {
+    new PoolStorageCheck(host).checkDisk(path);
+    Optional<UUID> found = new PoolDisk(host, path).findPool();
+    for (Entry old : previous.entries()) {
+      if (old.disk().isPresent()
+          && pools.contains(old)
+          && !isPlanned(path)
+          && found.stream().allMatch(successorOf(old, path)::equals)
+          && (isSameFile(old.mountSource().orElseThrow(), path)
+              || (path.endsWith(old.name()) && !PoolPreparer.hasDisk(old)))
+          && !PoolPreparer.isAlive(old)) {
+        return Optional.of(old);
+      }
+    }
+    return Optional.empty();
+  }
+
+  /** Derives the new UUID, so that a repeated command recognizes the pool of an interrupted one. */
+  private static UUID successorOf(Entry old, Path path) {
+    return UUID.nameUUIDFromBytes((old.uuid() + " " + path).getBytes(StandardCharsets.UTF_8));
+  }
+
+  private void replace(Entry old, Path path) throws IOException {
+    if (PoolPreparer.isAlive(old)) {
+      throw new CommandException(
+          ExitCode.PROTECTED,
+          "the pool %1$s works, so it is not replaced; to retire it, add a pool with mirrorctl setup --pool DISK, and run mirrorctl replace --pool %2$s:%1$s --wait. To finish an interrupted replacement, run mirrorctl setup"
+              .formatted(old.name(), settings.name()));
+    }
+    boolean isDirectory = Files.isDirectory(path);
+    if (!isDirectory) {
+      checkDisk(path, "--with");
+    }
+    UUID uuid = successorOf(old, path);
+    Optional<UUID> found =
+        isDirectory
+            ? PoolMarker.read(path).map(PoolMarker::uuid)
+            : new PoolDisk(host, path).findPool();
+    if (found.isPresent()
+        && (!found.get().equals(uuid) || pools.stream().anyMatch(one -> one.uuid().equals(uuid)))) {
+      throw new CommandException(
+          ExitCode.PROTECTED,
+          found.get().equals(old.uuid())
+              ? "%s still holds the pool %s; choose a blank disk, or try this one again with mirrorctl setup"
+                  .formatted(path, old.name())
+              : "%s holds another pool; choose a blank disk or an empty directory".formatted(path));
+    }
+    int index = pools.indexOf(old);
+    pools.remove(index);
+    if (isDirectory) {
+      checkArgument(
+          !path.toRealPath().startsWith(HostPools.MOUNT_ROOT),
+          "%s is where setup mounts disks; pass the new disk itself, or another directory",
+          path);
+      addDirectory(path);
+    } else {
+      addDisk(path);
+    }
+    Entry added = pools.removeLast();
+    String mount = HostPools.MOUNT_ROOT + "/" + old.name();
+    pools.add(
+        index,
+        new Entry(
+            old.name(),
+            uuid,
+            isDirectory ? added.directory() : mount,
+            isDirectory ? added.mountPoint() : mount,
+            added.disk(),
+            old.port()));
+  }
+
+  private static void checkDisk(Path path, String option) {
+    checkArgument(
+        MdadmAutoAssemblyExclusion.isBlockDevice(path.toString()),
+        "%s %s; %s takes a blank disk or an empty directory",
+        path,
+        Files.exists(path) ? "is neither a disk nor a directory" : "does not exist",
+        option);
   }
 
   private void addDirectory(Path typed) throws IOException {
@@ -118,7 +212,7 @@ final class PoolPlanner {
         }
         throw new CommandException(
             ExitCode.PROTECTED,
-            "%s is the pool %s, but does not have that pool's marker; mount its disk. If the pool is lost, use another directory, or first run mirrorctl setup --remove-pool %2$s"
+            "%s is the pool %s, but does not have that pool's marker; mount its disk. If the pool is lost, run mirrorctl setup --replace-pool %2$s --with DIRECTORY"
                 .formatted(directory, other.name()));
       }
       checkArgument(
@@ -170,12 +264,18 @@ final class PoolPlanner {
     new PoolStorageCheck(host).checkDisk(path);
     var disk = new PoolDisk(host, path);
     Optional<UUID> found = disk.findPool();
+    if (isPlanned(path)
+        || pools.stream().anyMatch(other -> found.equals(Optional.of(other.uuid())))) {
+      return;
+    }
     for (Entry other : pools) {
-      boolean isNew = !previous.entries().contains(other);
-      if (found.equals(Optional.of(other.uuid()))
-          || (isNew && other.disk().isPresent() && isSameFile(other.disk().get().path(), path))) {
-        return;
-      }
+      // Otherwise, two units would mount this disk.
+      checkArgument(
+          other.disk().isEmpty() || !isSameFile(other.mountSource().orElseThrow(), path),
+          "the pool %s is mounted from %s, but that is another disk now; first replace that pool with --replace-pool %s --with DISK, or remove it with --remove-pool",
+          other.name(),
+          path,
+          other.name());
     }
     if (found.isEmpty()) {
       disk.checkFormattable();
@@ -196,6 +296,18 @@ final class PoolPlanner {
                     PersistentDeviceNameResolver.HOST.preferredName(path.toString()),
                     Files.exists(host.path("/run/udev/control")))),
             0));
+  }
+
+  /** Returns whether an earlier option has made a disk a pool. */
+  private boolean isPlanned(Path disk) throws IOException {
+    for (Entry pool : pools) {
+      if (!previous.entries().contains(pool)
+          && pool.disk().isPresent()
+          && isSameFile(pool.disk().get().path(), disk)) {
+        return true;
+      }
+    }
+    return false;
   }
 
   private static boolean isSameFile(String known, Path path) throws IOException {

@@ -2,6 +2,7 @@ package io.mirrorctl.cli.setup;
 
 import io.mirrorctl.cli.host.HostSystem;
 import io.mirrorctl.cli.setup.HostConfigInstaller.Step;
+import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.pool.PoolMarker;
 import io.mirrorctl.core.pool.PoolReserve;
@@ -12,8 +13,10 @@ import java.nio.file.DirectoryStream;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.nio.file.attribute.PosixFilePermissions;
+import java.time.Duration;
 import java.util.Optional;
 import java.util.OptionalDouble;
+import java.util.concurrent.TimeoutException;
 import java.util.function.Consumer;
 
 /**
@@ -21,6 +24,8 @@ import java.util.function.Consumer;
  * operator has just named, so an unmounted pool never turns into an empty one.
  */
 record PoolPreparer(HostSystem host, boolean dryRun, Consumer<Step> steps) {
+  private static final Duration MARKER_TIMEOUT = Duration.ofSeconds(20);
+
   /** Formats the disk or marks the directory of a new pool, unless it already holds a pool. */
   void create(HostPools.Entry pool, HostSetupSettings settings) throws IOException {
     var marker =
@@ -144,6 +149,20 @@ record PoolPreparer(HostSystem host, boolean dryRun, Consumer<Step> steps) {
   /** Returns whether the disk that a pool is mounted from is connected. */
   static boolean hasDisk(HostPools.Entry pool) {
     return pool.mountSource().map(Path::of).filter(Files::exists).isPresent();
+  }
+
+  /** Returns whether a pool shows its marker. A pool that hangs does not. */
+  static boolean isAlive(HostPools.Entry pool) throws IOException {
+    return holdsInTime(() -> markerOf(pool).isPresent());
+  }
+
+  /** Tests a pool's marker, and returns false if the pool hangs. */
+  static boolean holdsInTime(Await.Task<Boolean> test) throws IOException {
+    try {
+      return Await.within(Await.start(Env.system().io(), test), MARKER_TIMEOUT, "the pool's disk");
+    } catch (TimeoutException _) {
+      return false;
+    }
   }
 
   private static Optional<PoolMarker> markerOf(HostPools.Entry pool) {

@@ -8,6 +8,7 @@ import io.mirrorctl.cli.host.HostSystem;
 import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.core.block.LockFile;
+import io.mirrorctl.core.block.ShellQuoter;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.HostName;
 import io.mirrorctl.nbd.NbdTls;
@@ -55,8 +56,8 @@ public final class SetupCommand extends Subcommand {
   @Option(
       names = "--force",
       description =
-          "With --remove, continue even if this host has the last copy of a snapshot. Its files"
-              + " are kept.")
+          "With --remove, continue even if this host has the last copy of a snapshot. With"
+              + " --replace-pool, give up the data that only the dead pool has. No file is erased.")
   private boolean force;
 
   @Mixin private DryRunOption dryRun;
@@ -85,8 +86,8 @@ public final class SetupCommand extends Subcommand {
   @Override
   protected ExitCode run(Console console) throws IOException, InterruptedException {
     work().begin(new CommandWork(CommandWork.Kind.FOREGROUND, "the setup of this host", "status"));
-    if (force && !remove) {
-      throw usage("--force requires --remove");
+    if (force && !remove && options.replacedPool.isEmpty()) {
+      throw usage("--force requires --remove or --replace-pool");
     }
     if (!Files.isWritable(host.path("/etc"))) {
       throw new CommandException(ExitCode.FAILED, "setup cannot write to /etc; run it as root");
@@ -140,7 +141,7 @@ public final class SetupCommand extends Subcommand {
     for (HostConfigInstaller.Step step : steps) {
       if (step.action().equals(HostConfigInstaller.Step.MISSING)) {
         console.note(
-            "the pool in %s is unavailable, because its disk is missing or not mounted, or lacks the pool's marker; repeat mirrorctl setup when it is back",
+            "the pool in %s is unavailable, because its disk is missing or not mounted, or lacks the pool's marker; repeat mirrorctl setup when it is back, or replace a dead disk with --replace-pool",
             step.target());
       } else if (step.action().equals(HostConfigInstaller.Step.BUSY)) {
         console.note(
@@ -203,6 +204,7 @@ public final class SetupCommand extends Subcommand {
       Console console)
       throws IOException, InterruptedException {
     Optional<HostSetupSettings> previous = state.map(SetupState::settings);
+    installer.unmountFailedPools();
     HostSetupSettings settings =
         new SetupPlanner(options, previous, network, exports).plan(HostName.local());
     if (previous.isPresent()) {
@@ -213,9 +215,13 @@ public final class SetupCommand extends Subcommand {
       // The volumes of a standalone node do not move into a cluster with their pools.
       boolean joins = previous.get().cluster().isEmpty() && settings.cluster().isPresent();
       guard.checkPoolsUnused(
-          previous.get(), previous.get().pools().notIn(joins ? HostPools.NONE : settings.pools()));
+          previous.get(),
+          previous.get().pools().removedIn(joins ? HostPools.NONE : settings.pools()));
       guard.checkSnapshotsSurvive(
-          previous.get(), previous.get().pools().notIn(settings.pools()), "");
+          previous.get(), previous.get().pools().removedIn(settings.pools()), "");
+      for (HostPools.Entry dead : previous.get().pools().replacedIn(settings.pools())) {
+        checkLoss(settings.name(), dead, console);
+      }
     } else if (isNodeRunning()) {
       throw new CommandException(
           ExitCode.PROTECTED,
@@ -246,6 +252,25 @@ public final class SetupCommand extends Subcommand {
     warnIfUnprotected(settings, console);
     settings.cluster().ifPresent(cluster -> noteRenumberedNames(cluster, console));
     return summary(settings, previous, majority);
+  }
+
+  private void checkLoss(String hostName, HostPools.Entry dead, Console console)
+      throws IOException, InterruptedException {
+    Optional<String> loss =
+        new PoolLossCheck(host, node()).lossOf(hostName + ":" + dead.name(), dead.uuid());
+    if (loss.isPresent() && !force) {
+      throw new CommandException(
+          ExitCode.PROTECTED,
+          "%s; see mirrorctl status. To give that data up, run mirrorctl setup --replace-pool %s --with %s --force"
+              .formatted(
+                  loss.get(),
+                  dead.name(),
+                  options
+                      .replacement
+                      .map(path -> ShellQuoter.quote(path.toString()))
+                      .orElse("DISK")));
+    }
+    loss.ifPresent(text -> console.note("%s; keep its old disk", text));
   }
 
   private List<String> lostAddresses(HostSetupSettings settings) throws IOException {
@@ -340,6 +365,11 @@ public final class SetupCommand extends Subcommand {
       lines.add("On each host that still has the old host list, one at a time, run:");
       lines.add(
           "  mirrorctl setup --hosts %s".formatted(settings.cluster().orElseThrow().hostList()));
+    } else if (previous
+        .filter(old -> !old.pools().replacedIn(settings.pools()).isEmpty())
+        .isPresent()) {
+      lines.add(
+          "The running volumes regain their copies automatically; mirrorctl status shows the progress.");
     } else if (!options.pools.isEmpty()) {
       lines.add(
           "When two %s have a pool, create a volume with:"

@@ -50,6 +50,20 @@ final class SetupOptions {
   List<String> removedPools = new ArrayList<>();
 
   @Option(
+      names = "--replace-pool",
+      paramLabel = "NAME",
+      description =
+          "Give the name and the port of a dead pool, such as sdb, to the disk in --with. The"
+              + " volumes then regain their copies. The old disk is not erased.")
+  Optional<String> replacedPool = Optional.empty();
+
+  @Option(
+      names = "--with",
+      paramLabel = "DISK|DIRECTORY",
+      description = "With --replace-pool: the blank disk or empty directory of the new pool.")
+  Optional<Path> replacement = Optional.empty();
+
+  @Option(
       names = "--overcommit",
       paramLabel = "N",
       description =

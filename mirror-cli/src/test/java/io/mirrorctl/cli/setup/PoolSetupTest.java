@@ -32,6 +32,8 @@ import java.io.StringWriter;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.nio.file.attribute.PosixFilePermissions;
+import java.time.Duration;
+import java.time.Instant;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
@@ -138,6 +140,106 @@ class PoolSetupTest {
     assertThat(marker()).isEqualTo(new PoolMarker(uuid, Optional.empty(), 2.5, false));
   }
 
+  private MirrorNode startNode() throws IOException, InterruptedException {
+    HostSetupSettings settings = SetupState.load(host).orElseThrow().settings();
+    Path socket = Files.createDirectories(host.path("/run/mirrorctl")).resolve("node.sock");
+    return MirrorNode.start(
+        NodeConfig.of(settings.name())
+            .withSocket(socket)
+            .withScan(ScanConfig.NONE.withLast(directory.resolve("node.json")))
+            .withVolumes(
+                VolumeConfig.of(
+                    settings.pools().entries().stream()
+                        .map(one -> new PoolConfig(one.name(), one.uuid(), one.directory()))
+                        .toArray(PoolConfig[]::new))));
+  }
+
+  @Tag("slow")
+  @Test
+  void onlyADeadPoolIsReplacedAndItsOnlyCopiesAreNamed() throws Exception {
+    Path other = Files.createDirectory(directory.resolve("b"));
+    try (var xfs = MountedImage.create(directory, "xfs", 512)) {
+      Path dead = Files.createDirectory(xfs.directory().resolve("a"));
+      Path sibling = Files.createDirectory(xfs.directory().resolve("c"));
+      setup(0, "--pool", dead, "--pool", other, "--pool", sibling);
+      PoolMarker old = PoolMarker.read(dead).orElseThrow();
+      try (MirrorNode node = startNode()) {
+        var _ = node.createVolume(VolumeChange.Create.of("safe", 2 << 20).withPools("a", "b"));
+        var _ = node.createVolume(VolumeChange.Create.of("lost", 2 << 20).withPools("a", "c"));
+        setupWithoutChanges(4, "--replace-pool", "a", "--with", pool, "--force");
+
+        xfs.crash();
+        xfs.unmount(); // This waits until the node has closed its files.
+        await()
+            .atMost(TestTimeout.AFTER)
+            .until(() -> node.pools().pools().getLast().fault().isPresent());
+        setupWithoutChanges(2, "--replace-pool", "a");
+        setupWithoutChanges(2, "--replace-pool", "x", "--with", pool);
+        setupWithoutChanges(4, "--replace-pool", "a", "--with", other, "--force");
+        setupWithoutChanges(4, "--replace-pool", "a", "--with", directory, "--force");
+        assertThat(setup(4, "--replace-pool", "a", "--with", pool))
+            .contains("volume lost")
+            .doesNotContain("volume safe");
+        assertThatThrownBy(node::close).as("the last flush").isInstanceOf(IOException.class);
+      }
+      setupWithoutChanges(4, "--replace-pool", "a", "--with", pool);
+      setupWithoutChanges(0, "--replace-pool", "a", "--with", pool, "--force", "--dry-run");
+      setup(0, "--replace-pool", "a", "--with", pool, "--force");
+
+      HostPools.Entry next =
+          SetupState.load(host).orElseThrow().settings().pools().entries().getFirst();
+      assertThat(next.name()).isEqualTo("a");
+      assertThat(next.uuid()).isEqualTo(marker().uuid()).isNotEqualTo(old.uuid());
+    }
+  }
+
+  @Tag("slow")
+  @Test
+  void aPoolIsMountedAgainUnlessItsDiskKeepsFailing() throws IOException {
+    try (var xfs = MountedImage.create(directory, "xfs", 512)) {
+      pool = xfs.directory();
+      HostSystem.local().run("xfs_io", "-c", "label -s mirrorctl", pool.toString());
+      UUID uuid = new PoolDisk(host, xfs.device()).findPool().orElseThrow();
+      new PoolMarker(uuid, Optional.empty(), 1, false).write(pool);
+      var disk = Optional.of(new HostPools.Disk(xfs.device().toString(), false));
+      var entry = new HostPools.Entry("p", uuid, pool.toString(), pool.toString(), disk, 0);
+      var mounting =
+          new HostSystem(
+              host.root(),
+              command -> {
+                String output = host.programs().run(command);
+                if (command.contains("start")) {
+                  xfs.mount();
+                } else {
+                  xfs.unmount();
+                }
+                return output;
+              });
+      var remounter = new PoolRemounter(mounting, entry);
+
+      xfs.unmount();
+      remounter.check(Instant.EPOCH);
+      assertThat(pool).as("after an operator's unmount").isEmptyDirectory();
+      xfs.mount();
+
+      xfs.crash();
+      system.broken.add(entry.mountUnit().orElseThrow());
+      assertThatThrownBy(() -> remounter.check(Instant.EPOCH)).isInstanceOf(IOException.class);
+      system.broken.clear();
+      remounter.check(Instant.EPOCH.plus(Duration.ofHours(1)));
+      assertThat(pool).as("after a long outage").isEmptyDirectory();
+      remounter.check(Instant.EPOCH.plusSeconds(60));
+
+      for (int failure = 1; failure <= 4; failure++) {
+        assertThat(marker().uuid()).isEqualTo(uuid);
+        xfs.crash();
+        new PoolRemounter(mounting, entry)
+            .check(Instant.EPOCH.plus(Duration.ofHours(24 + failure)));
+      }
+      assertThat(pool).as("after four failures in a day").isEmptyDirectory();
+    }
+  }
+
   @Test
   void thePoolWithTheLastCopyOfASnapshotIsNotRemoved() throws Exception {
     HostPrerequisites.requireRoot();
@@ -145,18 +247,7 @@ class PoolSetupTest {
       Path first = Files.createDirectory(xfs.directory().resolve("a"));
       pool = Files.createDirectory(xfs.directory().resolve("b"));
       setup(0, "--pool", first, "--pool", pool);
-      HostSetupSettings settings = SetupState.load(host).orElseThrow().settings();
-      Path socket = Files.createDirectories(host.path("/run/mirrorctl")).resolve("node.sock");
-      NodeConfig config =
-          NodeConfig.of(settings.name())
-              .withSocket(socket)
-              .withScan(ScanConfig.NONE.withLast(directory.resolve("node.json")))
-              .withVolumes(
-                  VolumeConfig.of(
-                      settings.pools().entries().stream()
-                          .map(one -> new PoolConfig(one.name(), one.uuid(), one.directory()))
-                          .toArray(PoolConfig[]::new)));
-      try (MirrorNode node = MirrorNode.start(config)) {
+      try (MirrorNode node = startNode()) {
         var _ = node.createVolume(VolumeChange.Create.of("db", 2 << 20).withPools("a", "b"));
         var _ = node.createSnapshot("db@x");
         var _ = node.deleteVolume("db");

@@ -79,6 +79,8 @@ public final class FileDevice implements KernelDisk {
 
   private volatile Consumer<DiskCalls> closeHook = _ -> {};
 
+  private volatile boolean fileSystemFailed;
+
   private FileDevice(Path path, DeviceFileHandle file, DeviceAccess access) throws DeviceException {
     this.name = path.toString();
     this.file = file;
@@ -453,7 +455,7 @@ public final class FileDevice implements KernelDisk {
 
   @Override
   public int ioctl(long request, MemorySegment argument) throws DeviceException {
-    int fd = descriptor.enter();
+    int fd = enter();
     try {
       return Libc.ioctl(fd, request, argument);
     } finally {
@@ -468,9 +470,12 @@ public final class FileDevice implements KernelDisk {
 
   @Override
   public Optional<String> checkPath() throws IOException {
+    if (fileSystemFailed) {
+      return Optional.empty();
+    }
     // A stalled path lookup must not delay close(), so the descriptor is validated only afterwards.
     Optional<String> fault = pathVerifier.check();
-    int _ = descriptor.enter();
+    int _ = enter();
     descriptor.leave();
     // Do not report a path fault for an unplugged disk, because the disk fails anyway and has no
     // data left to save.
@@ -481,7 +486,7 @@ public final class FileDevice implements KernelDisk {
   public boolean isUnplugged() {
     int fd = descriptor.tryEnter();
     if (fd < 0) {
-      return false;
+      return fileSystemFailed;
     }
     try {
       return truncationDetector.isUnplugged(fd);
@@ -494,12 +499,45 @@ public final class FileDevice implements KernelDisk {
   public Optional<String> trouble() {
     int fd = descriptor.tryEnter();
     if (fd < 0) {
-      return Optional.empty();
+      return fileSystemFailed ? Optional.of(describeShutdown()) : Optional.empty();
     }
     try {
       return truncationDetector.describeFault(fd);
     } finally {
       descriptor.leave();
+    }
+  }
+
+  /**
+   * Closes the file if its file system has shut down, so that the file system can be unmounted. The
+   * device then behaves like an unplugged disk. It never reopens the file, whose unflushed writes
+   * may be lost.
+   */
+  public void releaseIfShutDown() throws IOException {
+    int fd = descriptor.tryEnter();
+    if (fd < 0) {
+      return;
+    }
+    try {
+      if (!OpenDirectory.failsWithIoError(Path.of("/proc/self/fd/" + fd))) {
+        return;
+      }
+    } finally {
+      descriptor.leave();
+    }
+    fileSystemFailed = true;
+    descriptor.close();
+  }
+
+  private String describeShutdown() {
+    return "the file system of %s has shut down".formatted(name);
+  }
+
+  private int enter() throws DeviceException {
+    try {
+      return descriptor.enter();
+    } catch (DeviceException e) {
+      throw fileSystemFailed ? new DeviceException(IoFailure.GONE, describeShutdown()) : e;
     }
   }
 
@@ -556,7 +594,7 @@ public final class FileDevice implements KernelDisk {
       throw invalidRequest(
           operation, offset, length, "no request may be longer than %d bytes", maxLength);
     }
-    int fd = descriptor.enter();
+    int fd = enter();
     if (Thread.currentThread().isInterrupted()) {
       descriptor.leave();
       throw new InterruptedIOException(

@@ -96,7 +96,12 @@ public final class OpenDirectory implements Closeable {
 
   /** Returns whether opening an entry fails with an I/O error, as it does after a disk failure. */
   public boolean hasFailed(String entry) {
-    int fd = Libc.open(resolve(entry), Libc.O_RDONLY);
+    return failsWithIoError(resolve(entry));
+  }
+
+  /** Works like {@link #hasFailed} for a path whose directory is not open. */
+  public static boolean failsWithIoError(Path file) {
+    int fd = Libc.open(file, Libc.O_RDONLY);
     if (fd >= 0) {
       Libc.close(fd);
     }

@@ -91,7 +91,7 @@ public final class DirectoryPool implements Pool {
     try {
       return OpenDirectory.open(path);
     } catch (DeviceException e) {
-      throw unavailable(e.getMessage() + "; mount the pool's disk there");
+      throw unavailable(String.valueOf(e.getMessage()));
     }
   }
 
@@ -105,7 +105,7 @@ public final class DirectoryPool implements Pool {
     }
     if (found.isEmpty()) {
       throw unavailable(
-          "the directory has no marker %s; mount the pool's disk there"
+          "the directory has no marker %s, because its disk has failed, is missing or was unmounted"
               .formatted(PoolMarker.FILE_NAME));
     }
     PoolMarker marker = found.get();
@@ -125,6 +125,21 @@ public final class DirectoryPool implements Pool {
 
   @Override
   public PoolStatus status() throws PoolException {
+    try {
+      return readStatus();
+    } catch (PoolException e) {
+      try {
+        if (!served) { // A server first ends the sessions of its files.
+          OpenMembers.releaseIfShutDown(path);
+        }
+      } catch (IOException releaseFailure) {
+        e.addSuppressed(releaseFailure);
+      }
+      throw e;
+    }
+  }
+
+  private PoolStatus readStatus() throws PoolException {
     return run(
         Reason.UNAVAILABLE,
         (directory, marker) -> {

@@ -59,6 +59,19 @@ public final class OpenMembers {
     }
   }
 
+  /** Closes the files that were opened in a directory whose file system has since shut down. */
+  static void releaseIfShutDown(Path directory) throws IOException {
+    // Such a directory no longer shows its device and inode numbers.
+    for (OpenMembers open : DIRECTORIES.values()) {
+      for (PreservingDevice member : open.members.values()) {
+        if (member.file() instanceof FileDevice file
+            && Path.of(file.name()).startsWith(directory)) {
+          file.releaseIfShutDown();
+        }
+      }
+    }
+  }
+
   private PreservingDevice add(MemberFileName name, FileDevice file) {
     var member = new PreservingDevice(file, slot);
     members.values().removeIf(PreservingDevice::isClosed);

@@ -155,6 +155,13 @@ public record DiskFailureHistory(
             Optional.empty());
   }
 
+  /** Returns a copy whose current failure counts as an outage, so that the disk may be re-added. */
+  public DiskFailureHistory asOutage() {
+    return with(new DiskFailure(DiskFailureCause.UNREACHABLE, failure.before(), failure.after()))
+        .withReadyNodes(Set.of())
+        .withLastError("", false);
+  }
+
   /** Adds a cause to the current failure. */
   public DiskFailureHistory withCause(DiskFailureCause cause) {
     return with(failure.combinedWith(new DiskFailure(cause, failure.before(), failure.after())));

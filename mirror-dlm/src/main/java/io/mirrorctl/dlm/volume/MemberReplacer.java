@@ -50,6 +50,7 @@ final class MemberReplacer {
   private final VolumeRecords records;
   private final TrashCollector collector;
   private final CopyAdmission admission;
+  private final MemberRetries retries;
   private final Supplier<Optional<Duration>> replaceAfter;
   private final ReentrantLock startLock = new ReentrantLock();
   private final Map<UUID, Long> startingSince = new ConcurrentHashMap<>();
@@ -70,6 +71,7 @@ final class MemberReplacer {
     this.records = context.records();
     this.collector = collector;
     this.admission = admission;
+    this.retries = new MemberRetries(context);
     this.replaceAfter = replaceAfter;
   }
 
@@ -84,6 +86,7 @@ final class MemberReplacer {
 
   /** Forgets the attempts for files that are no longer members. */
   void retain(VolumeRecords.Snapshot current) {
+    retries.retain(current);
     attempts
         .keySet()
         .removeIf(file ->
@@ -109,6 +112,7 @@ final class MemberReplacer {
     return new ReplacementRules(
         members,
         records.drainedPools(),
+        context.host()::isRemoved,
         replaceAfter.get(),
         file -> Duration.ofMillis(now - since.getOrDefault(file, now)),
         overdue::contains,
@@ -184,6 +188,9 @@ final class MemberReplacer {
     if (!isOutdated) {
       removeDiscarded(seen, running, rules.members());
       Optional<ReplacementRules.Step> step = nextStep(seen, running, rules);
+      if (step.isEmpty()) {
+        retryLost(seen, running.array(), rules);
+      }
       if (step.isEmpty() || !tryStart(seen, step.get(), rules)) {
         return;
       }
@@ -197,6 +204,32 @@ final class MemberReplacer {
       }
     } finally {
       startingSince.remove(seen.uuid());
+    }
+  }
+
+  private void retryLost(VolumeRecord record, MirrorArray array, ReplacementRules rules)
+      throws IOException {
+    for (Copy copy : record.files()) {
+      VolumeFile file = copy.file();
+      if (rules.members().hasVacantRole()
+          && rules.isReplaceable(copy)
+          && copy.replaces().isEmpty()
+          && record.replacementOf(file).isEmpty()) {
+        retries.advance(
+            file,
+            array,
+            rules,
+            () -> !rules.due(record).contains(file) || !hasPoolFor(record, file, array));
+      }
+    }
+  }
+
+  private boolean hasPoolFor(VolumeRecord record, VolumeFile old, MirrorArray array) {
+    try {
+      var _ = choosePool(record, old, array, context.pools().cached(), records.cached());
+      return true;
+    } catch (ArrayException _) {
+      return false; // The report explains this wait, and the next pass checks again.
     }
   }
 
@@ -272,17 +305,10 @@ final class MemberReplacer {
   private Optional<ReplacementRules.Step> nextStep(
       VolumeRecord record, RunningVolume running, ReplacementRules rules) {
     for (ReplacementRules.Step step : rules.steps(record)) {
-      try {
-        if (step instanceof ReplacementRules.Step.Replace(VolumeFile old)) {
-          if (!attemptsFor(old).allowsNext(context.env().millis())) {
-            continue;
-          }
-          var _ =
-              choosePool(record, old, running.array(), context.pools().cached(), records.cached());
-        }
+      if (!(step instanceof ReplacementRules.Step.Replace(VolumeFile old))
+          || (attemptsFor(old).allowsNext(context.env().millis())
+              && hasPoolFor(record, old, running.array()))) {
         return Optional.of(step);
-      } catch (ArrayException _) {
-        // The report explains this wait, and the next pass checks again.
       }
     }
     return Optional.empty();

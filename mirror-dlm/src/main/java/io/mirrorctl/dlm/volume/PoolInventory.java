@@ -69,6 +69,7 @@ final class PoolInventory {
 
     Map<UUID, SnapshotRecord> snapshotsBefore = Map.of();
 
+    boolean unanswered;
     boolean inFlight;
     long startMillis;
 
@@ -137,7 +138,8 @@ final class PoolInventory {
                 statusOf(listing),
                 isOverdue(listing) ? Optional.of("it does not respond") : listing.failure,
                 records.drainedPools().contains(uuid),
-                showing > 1));
+                showing > 1,
+                host.cluster().isPresent() && (isOverdue(listing) || listing.unanswered)));
       }
       states.sort(Comparator.comparing(state -> state.pool().label()));
       return new PoolListings(states);
@@ -256,16 +258,20 @@ final class PoolInventory {
     Map<UUID, SnapshotRecord> snapshotsBefore = snapshots.cached();
     Optional<PoolStatus> status = Optional.empty();
     Optional<String> failure = Optional.of("its listing failed");
+    boolean unanswered = false;
     try {
       status = Optional.of(pool.status());
       failure = Optional.empty();
     } catch (PoolException e) {
       failure = Optional.of(String.valueOf(e.getMessage()));
+      // A fault that the server itself reports has no cause on this node.
+      unanswered = e.getCause() != null || e.reason() != PoolException.Reason.UNAVAILABLE;
     } finally {
       synchronized (this) {
         listing.status = status;
         listing.lastKnown = status.or(() -> listing.lastKnown);
         listing.failure = failure;
+        listing.unanswered = unanswered;
         listing.recordsBefore = before;
         listing.snapshotsBefore = snapshotsBefore;
         listing.inFlight = false;

@@ -22,9 +22,11 @@ import java.util.stream.Stream;
  * pure functions of the record and the members.
  *
  * <p>A member that an operator has failed or excluded is neither replaced nor discarded, and a
- * member whose failure has no recorded cause is not replaced.
+ * member whose failure has no recorded cause is not replaced. Once its pool has been removed, any
+ * member is replaced without a delay.
  *
  * @param drainedPools the pools whose members are moved without a delay
+ * @param isRemoved whether a pool has been {@linkplain VolumeHost#isRemoved removed}
  * @param replaceAfter how long a member may be lost, or empty if none is replaced automatically
  * @param lostFor the time for which a file has been out of use
  * @param isOverdue whether an attempt to replace a file has failed since it was lost
@@ -34,6 +36,7 @@ import java.util.stream.Stream;
 record ReplacementRules(
     MemberSnapshot members,
     Set<UUID> drainedPools,
+    Predicate<UUID> isRemoved,
     Optional<Duration> replaceAfter,
     Function<VolumeFile, Duration> lostFor,
     Predicate<VolumeFile> isOverdue,
@@ -88,12 +91,21 @@ record ReplacementRules(
     }
     for (Copy copy : next.files()) {
       if (!members.status().degraded()
-          && members.member(copy.file()).isEmpty()
+          && (members.member(copy.file()).isEmpty() || isGone(copy))
           && (copy.replaces().isEmpty() || copy.excluded())) {
         next = next.withTrash(copy.file(), Reason.KEPT);
       }
     }
     return next;
+  }
+
+  /** Returns whether a lost copy cannot return, because its pool has been removed. */
+  private boolean isGone(Copy copy) {
+    VolumeFile file = copy.file();
+    return !file.isVacancy()
+        && !members.isInUse(file)
+        && !members.isSpare(file)
+        && isRemoved.test(file.pool());
   }
 
   private boolean isExcluded(Copy copy) {
@@ -126,7 +138,7 @@ record ReplacementRules(
         members.isInUse(old.get().file())
             ? isUnjoined(file) && drainedPools.contains(old.get().file().pool())
             : members.hasVacantRole()
-                && !old.get().excluded()
+                && (!old.get().excluded() || isGone(old.get()))
                 && (members.ranOutOfSpace(file)
                     ? isWorthResuming.test(record, fresh)
                     : !isDue(fresh))
@@ -206,7 +218,7 @@ record ReplacementRules(
 
   /** Returns whether the failure of a copy is of a kind that allows an automatic replacement. */
   boolean isReplaceable(Copy copy) {
-    if (copy.file().isVacancy()) {
+    if (copy.file().isVacancy() || isGone(copy)) {
       return true;
     }
     return !isExcluded(copy)
@@ -225,7 +237,7 @@ record ReplacementRules(
     if (!isReplaceable(copy)) {
       return Optional.empty();
     }
-    if (copy.file().isVacancy() || drainedPools.contains(copy.file().pool())) {
+    if (copy.file().isVacancy() || isGone(copy) || drainedPools.contains(copy.file().pool())) {
       return Optional.of(Duration.ZERO);
     }
     boolean isDefective = members.cause(copy.file()).orElseThrow() == DiskFailureCause.DISK_ERROR;

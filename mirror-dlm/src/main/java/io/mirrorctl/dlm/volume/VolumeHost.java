@@ -22,6 +22,12 @@ public interface VolumeHost {
    */
   List<KnownPool> pools();
 
+  /**
+   * Returns whether a pool is known to be in the configuration of no host, as after a disk swap.
+   * The pool of a host that is down or has been ejected is not removed.
+   */
+  boolean isRemoved(UUID pool);
+
   /** Returns the number of this node's latest incarnation. A single host returns a constant. */
   long incarnation();
 

@@ -292,7 +292,8 @@ final class VolumeReconciler {
             UUID pool = file.pool();
             steps.request("fence " + pool, pools.label(pool), () -> fenceDeparted(pool));
           }
-        } else if (isCoordinator && isRemoved(file.pool(), pools, unknown)) {
+        } else if ((isCoordinator && isRemoved(file.pool(), pools, unknown))
+            || hasLeftWithItsPool(entry, record)) {
           steps.request(
               file.name(),
               record.name(),
@@ -322,6 +323,20 @@ final class VolumeReconciler {
     }
     snapshots.requestSteps(steps, pool -> isRemoved(pool, pools, unknown));
     unknownSince = unknown;
+  }
+
+  /** The entry of such a file is dropped at once, so that nothing erases a disk that returns. */
+  private boolean hasLeftWithItsPool(Trash entry, VolumeRecord record) {
+    return !TrashCollector.isUnconditional(entry.reason())
+        && context.host().isRemoved(entry.file().pool())
+        && !entry.file().isVacancy()
+        && context.isMaintainer(record.uuid())
+        && (entry.reason() == Reason.KEPT
+            || context
+                .host()
+                .running(record.uuid())
+                .flatMap(running -> MemberSnapshot.of(running.array()).knownDisk(entry.file()))
+                .isEmpty());
   }
 
   private boolean explain(Trash entry) {

@@ -24,13 +24,15 @@ public record VolumeReport(
    *     listing has ended or is overdue
    * @param drained whether an operator has run {@code replace --pool}
    * @param duplicate whether another pool shows the same UUID
+   * @param unreachable whether the pool's server does not answer, so that its disk may be sound
    */
   public record PoolState(
       KnownPool pool,
       Optional<PoolStatus> status,
       Optional<String> failure,
       boolean drained,
-      boolean duplicate) {}
+      boolean duplicate,
+      boolean unreachable) {}
 
   /** One volume, with the reasons why it is waiting. */
   public record Volume(VolumeRecord record, List<Wait> waits) {}

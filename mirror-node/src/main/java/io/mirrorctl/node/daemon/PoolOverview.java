@@ -1,6 +1,7 @@
 package io.mirrorctl.node.daemon;
 
 import com.fasterxml.jackson.annotation.JsonIgnoreProperties;
+import com.fasterxml.jackson.annotation.JsonInclude;
 import java.util.List;
 import java.util.Optional;
 import java.util.OptionalLong;
@@ -41,6 +42,7 @@ public record PoolOverview(
    * @param fault why the pool is unavailable
    * @param draining whether an operator has ordered its members to be moved away
    * @param duplicate whether another pool has the same UUID, so that neither accepts changes
+   * @param unreachable whether the pool's server does not answer, so that its disk may be sound
    */
   @JsonIgnoreProperties(ignoreUnknown = true)
   public record Pool(
@@ -49,7 +51,20 @@ public record PoolOverview(
       Optional<Space> space,
       Optional<String> fault,
       boolean draining,
-      boolean duplicate) {
+      boolean duplicate,
+      @JsonInclude(JsonInclude.Include.NON_DEFAULT) boolean unreachable) {
+
+    /** Creates a pool whose server answers. */
+    public Pool(
+        String name,
+        UUID uuid,
+        Optional<Space> space,
+        Optional<String> fault,
+        boolean draining,
+        boolean duplicate) {
+      this(name, uuid, space, fault, draining, duplicate, false);
+    }
+
     /** Returns {@code available}, {@code draining}, {@code duplicate} or {@code unavailable}. */
     public String state() {
       return fault.isPresent()
@@ -91,11 +106,21 @@ public record PoolOverview(
    * A volume.
    *
    * @param obstacle what keeps the volume from starting, or from regaining a copy automatically
+   * @param replacing whether a new copy is being rebuilt, or waits for its turn
    */
   @JsonIgnoreProperties(ignoreUnknown = true)
-  public record Volume(String name, List<Member> members, Optional<Obstacle> obstacle) {
+  public record Volume(
+      String name,
+      List<Member> members,
+      Optional<Obstacle> obstacle,
+      @JsonInclude(JsonInclude.Include.NON_DEFAULT) boolean replacing) {
     public Volume {
       members = List.copyOf(members);
+    }
+
+    /** Creates a volume that is not getting a new copy. */
+    public Volume(String name, List<Member> members, Optional<Obstacle> obstacle) {
+      this(name, members, obstacle, false);
     }
 
     /** Returns the names of the pools that hold the members. */

@@ -159,7 +159,7 @@ public enum ProblemCode {
       Scope.NODE,
       null,
       "A pool is unavailable, or several volumes lack their copies in it. This problem replaces the warnings of those volumes.",
-      "Restore the pool, or move its members away with `replace --pool`."),
+      "Restore the pool. If its disk is dead, run `setup --replace-pool NAME --with DISK` on its host."),
   POOL_DUPLICATE(
       Severity.WARNING,
       Scope.NODE,

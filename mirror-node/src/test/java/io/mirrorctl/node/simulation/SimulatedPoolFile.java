@@ -67,6 +67,11 @@ final class SimulatedPoolFile {
     defective = true;
   }
 
+  /** Ends the errors of {@link #breakDown}. */
+  void recover() {
+    defective = false;
+  }
+
   SimulatedPoolFile copy() {
     var copy = new SimulatedPoolFile();
     copy.size = size;

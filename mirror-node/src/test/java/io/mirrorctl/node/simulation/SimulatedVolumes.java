@@ -259,6 +259,15 @@ public final class SimulatedVolumes {
     reconfigure(pool.host());
   }
 
+  /** Gives a blank disk the name and the location of a pool, as {@code setup} does. */
+  void replacePool(SimulatedPool dead) {
+    var fresh =
+        new SimulatedPool(this, dead.host(), dead.config().name(), dead.location(), blankDisk());
+    pools.set(pools.indexOf(dead), fresh);
+    locations.replaceAll((_, pool) -> pool == dead ? fresh : pool);
+    reconfigure(dead.host());
+  }
+
   private void install(String host, String name, SimulatedPool.Disk disk) {
     String location =
         clustered

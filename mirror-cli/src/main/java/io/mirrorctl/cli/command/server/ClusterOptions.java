@@ -2,6 +2,7 @@ package io.mirrorctl.cli.command.server;
 
 import com.google.common.net.HostAndPort;
 import io.mirrorctl.cli.command.base.DurationOptionParser;
+import io.mirrorctl.cli.host.StateDirectory;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.dlm.cluster.PathPolicy;
 import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;

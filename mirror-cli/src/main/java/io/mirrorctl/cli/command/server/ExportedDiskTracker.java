@@ -2,6 +2,7 @@ package io.mirrorctl.cli.command.server;
 
 import com.google.common.util.concurrent.MoreExecutors;
 import io.mirrorctl.cli.host.MdadmAutoAssemblyExclusion;
+import io.mirrorctl.cli.host.StateDirectory;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.Superblock;

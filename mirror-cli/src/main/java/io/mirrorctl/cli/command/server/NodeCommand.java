@@ -8,9 +8,12 @@ import io.mirrorctl.cli.command.base.DiskSubcommand;
 import io.mirrorctl.cli.command.base.DurationOptionParser;
 import io.mirrorctl.cli.command.base.ServerLifecycle;
 import io.mirrorctl.cli.command.config.NodeConfigFile;
+import io.mirrorctl.cli.host.StateDirectory;
 import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.cli.output.Console;
+import io.mirrorctl.cli.setup.PoolRemounter;
 import io.mirrorctl.core.array.ArrayOptions;
+import io.mirrorctl.core.env.Env;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
@@ -215,6 +218,9 @@ public final class NodeCommand extends DiskSubcommand {
     cluster.warnIfExposed(console);
     var lifecycle = new NodeLifecycle(console);
     ServerLifecycle.onShutdown(lifecycle::onShutdown);
+    config.volumes().pools().stream()
+        .filter(pool -> !pool.isServed())
+        .forEach(pool -> PoolRemounter.watch(pool.uuid(), Path.of(pool.location()), Env.system()));
     NodeDaemon node = lifecycle.start(config);
     AttachmentProblemFinder.reportThrough(node);
     ServerLifecycle.serve(node.readyLine(), console);

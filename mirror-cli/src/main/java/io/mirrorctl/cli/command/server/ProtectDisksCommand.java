@@ -3,6 +3,7 @@ package io.mirrorctl.cli.command.server;
 import io.mirrorctl.cli.command.base.Subcommand;
 import io.mirrorctl.cli.host.HostSystem;
 import io.mirrorctl.cli.host.MdadmAutoAssemblyExclusion;
+import io.mirrorctl.cli.host.StateDirectory;
 import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.core.env.Env;

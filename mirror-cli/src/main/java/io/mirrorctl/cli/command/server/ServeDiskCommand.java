@@ -3,8 +3,10 @@ package io.mirrorctl.cli.command.server;
 import io.mirrorctl.cli.command.base.DurationOptionParser;
 import io.mirrorctl.cli.command.base.ServerLifecycle;
 import io.mirrorctl.cli.command.base.Subcommand;
+import io.mirrorctl.cli.host.StateDirectory;
 import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.cli.output.Console;
+import io.mirrorctl.cli.setup.PoolRemounter;
 import io.mirrorctl.core.block.SizeLimitedFileIo;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.pool.PoolMarker;
@@ -169,6 +171,7 @@ public final class ServeDiskCommand extends Subcommand {
         config.nbd().addresses(), config.nbd().tls(), config.nbd().allowed(), console);
     HttpOption.warnIfExposed(config.http(), console);
     PoolServer server = PoolServer.start(config, Env.system());
+    PoolRemounter.watch(config.uuid(), config.directory(), Env.system());
     ServerLifecycle.onShutdown(() ->
         GracefulServerShutdown.stop(
             server, () -> server.announceShutdown(rebuildTimeout), console));

@@ -174,51 +174,95 @@ final class PoolHealthCheck {
     String effect =
         "%s a copy: %s"
             .formatted(count(volumes.size(), "volume lacks", "volumes lack"), abbreviate(volumes));
-    String message =
-        pool.fault()
-            .map(fault ->
-                "Pool %s is unavailable%s. The cause is: %s"
-                    .formatted(pool.name(), volumes.isEmpty() ? "" : ", and " + effect, fault))
-            .orElse("In pool %s, %s".formatted(pool.name(), effect));
-    boolean rebooting =
-        rebootingNodes.stream().anyMatch(node -> pool.name().startsWith(node + ":"));
+    String headline =
+        pool.fault().isEmpty()
+            ? "In pool %s, %s".formatted(pool.name(), effect)
+            : "Pool %s is unavailable%s"
+                .formatted(pool.name(), volumes.isEmpty() ? "" : ", and " + effect);
     var finding =
-        new HealthFinding(ProblemCode.POOL_DEGRADED, "", pool.name(), message)
+        new HealthFinding(ProblemCode.POOL_DEGRADED, "", pool.name(), headline)
             .planned(
                 symptoms.isEmpty()
-                    ? rebooting
+                    ? rebootingNodes.contains(hostOf(pool))
                     : symptoms.stream().allMatch(HealthFinding::isPlanned));
-    List<String> stranded = overview.snapshotsDependingOn(List.of(pool.name()));
+    pool.fault().ifPresent(fault -> finding.detail("Cause: " + fault));
     Optional<String> lackOfPool = lackOfPool(volumes);
-    if (lackOfPool.isPresent()) {
+    lackOfPool.ifPresent(finding::detail);
+    if (pool.fault().isPresent()) {
+      return adviseUnavailable(finding.automatic(outlook(pool, volumes)), pool, volumes);
+    }
+    return lackOfPool.isPresent()
+        ? finding
+            .advice("Free space in a pool, or add one on a host or disk that holds no other copy:")
+            .command("mirrorctl setup --pool NEW")
+        : finding
+            .automatic("The copies are restored automatically while the pool works and has space")
+            .advice("Keep the other pools running until then.");
+  }
+
+  private boolean isReplacing(List<String> volumes) {
+    return volumes.stream()
+        .flatMap(name -> overview.volume(name).stream())
+        .anyMatch(Volume::replacing);
+  }
+
+  private static String hostOf(Pool pool) {
+    return pool.name().substring(0, pool.name().lastIndexOf(':'));
+  }
+
+  /** Says what happens to the copies of an unavailable pool without an operator. */
+  private String outlook(Pool pool, List<String> volumes) {
+    if (overview.volumesIn(pool).isEmpty()) {
+      return "No volume uses the pool";
+    } else if (anyWaits(volumes, Obstacle.Kind.OPERATOR)) {
+      return "Some of its copies are not replaced automatically";
+    } else if (anyWaits(volumes, Obstacle.Kind.NO_POOL)) {
+      return "Its copies are updated if it returns. The other pools cannot take all of them";
+    } else if (isReplacing(volumes)) {
+      return "Its copies are being rebuilt in other pools";
+    }
+    return "Its copies are updated if it returns. Otherwise, they are rebuilt after the time in replace-after, if other pools can take them";
+  }
+
+  private HealthFinding adviseUnavailable(HealthFinding finding, Pool pool, List<String> volumes) {
+    String host = hostOf(pool);
+    String name = pool.name().substring(host.length() + 1);
+    List<String> stranded = overview.snapshotsDependingOn(List.of(pool.name()));
+    if (!stranded.isEmpty()) {
+      finding.detail("No other copy of %s is available".formatted(abbreviate(stranded)));
+      if (pool.unreachable() && overview.volumesIn(pool).isEmpty()) {
+        return finding.advice(
+            "Restore the pool. If it is lost for good, remove each of the snapshots %s with mirrorctl delete VOLUME@NAME --force."
+                .formatted(abbreviate(stranded)));
+      }
+    }
+    if (!pool.unreachable()) {
       return finding
           .advice(
-              "%s. Restore this pool, free space in a pool that lacks it, or add one on a host or disk that holds no other copy:"
-                  .formatted(lackOfPool.get()))
+              "A disk that setup has formatted returns by itself after a brief error. If the disk is dead, connect a blank one, and write its path for NEW:")
+          .command("mirrorctl setup --replace-pool %s --with NEW", name)
+          .host(host);
+    }
+    String check =
+        "If the pool does not return, check %s, its service mirrorctl-disk@%s and its disk. "
+            .formatted(host, name);
+    if (overview.volumesIn(pool).isEmpty()) {
+      return finding.advice(check + "If that host is gone, remove it from the cluster.");
+    } else if (anyWaits(volumes, Obstacle.Kind.NO_POOL)) {
+      return finding
+          .advice(check + "If that host is gone, add a pool on a host that holds no other copy:")
           .command("mirrorctl setup --pool NEW");
-    } else if (pool.fault().isEmpty()) {
-      return finding.advice(
-          "The copies are restored automatically while the pool works and has space. Keep the other pools running until then.");
-    } else if (overview.volumesIn(pool).isEmpty() && !stranded.isEmpty()) {
-      return finding.advice(
-          "Restore the pool, because no other copy of %s is available. If the pool is lost for good, remove each of these snapshots with mirrorctl delete VOLUME@NAME --force."
-              .formatted(abbreviate(stranded)));
-    } else if (overview.volumesIn(pool).isEmpty()) {
-      return finding.advice(
-          "No volume uses the pool. Restore it, or run mirrorctl setup --remove-pool %s on its host. If that host is gone, remove it from the cluster."
-              .formatted(pool.name()));
     } else if (anyWaits(volumes, Obstacle.Kind.OPERATOR) && !pool.draining()) {
       return finding
-          .advice(
-              "Some of its copies are neither re-added nor replaced automatically. Restore the pool and re-add them, or rebuild all of them in other pools:")
+          .advice(check + "If that host is gone, rebuild the copies in other pools:")
           .command("mirrorctl replace --pool %s", pool.name());
-    } else if (pool.draining()) {
-      return finding.advice("Its copies are being rebuilt in other pools. Keep those running.");
     }
-    return finding
-        .advice(
-            "Restore the pool, and its copies are updated automatically. Otherwise, they are rebuilt in other pools after the time in replace-after. To begin that now, run:")
-        .command("mirrorctl replace --pool %s", pool.name());
+    return finding.advice(
+        isReplacing(volumes) || pool.draining()
+            ? check.strip()
+            : check
+                + "If that host is gone, mirrorctl replace --pool %s ends the wait."
+                    .formatted(pool.name()));
   }
 
   /** Replaces the advice to trim, because a trim waits behind the writes that wait for space. */
@@ -256,10 +300,20 @@ final class PoolHealthCheck {
       String volume, Obstacle obstacle, boolean covered) {
     var finding =
         new HealthFinding(
-            ProblemCode.VOLUME_WAITING,
-            volume,
-            volume,
-            "Volume %s is waiting: %s".formatted(volume, obstacle.reason()));
+                ProblemCode.VOLUME_WAITING,
+                volume,
+                volume,
+                "Volume %s %s"
+                    .formatted(
+                        volume,
+                        switch (obstacle.kind()) {
+                          case NAMESAKE -> "does not start, because unclaimed files have its name";
+                          case CREATE -> "is not completely created";
+                          case NO_POOL -> "needs a pool for a new copy";
+                          case GROW -> "has not finished growing";
+                          case OPERATOR, FAILED_STEP -> "is waiting";
+                        }))
+            .detail("Cause: " + obstacle.reason());
     return switch (obstacle.kind()) {
       case NAMESAKE ->
           Optional.of(

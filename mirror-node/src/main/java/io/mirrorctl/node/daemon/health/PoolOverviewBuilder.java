@@ -46,7 +46,8 @@ record PoolOverviewBuilder(VolumeReport report) {
                     LongStream.of(space.shortfallBytes()).filter(bytes -> bytes > 0).findAny())),
         state.failure(),
         state.drained(),
-        state.duplicate());
+        state.duplicate(),
+        state.unreachable());
   }
 
   private Optional<PoolState> poolOf(VolumeFile file) {
@@ -61,7 +62,12 @@ record PoolOverviewBuilder(VolumeReport report) {
         volume.record().memberFiles().stream().flatMap(file -> member(file).stream()).toList(),
         volume.waits().stream()
             .flatMap(wait -> obstacle(wait).stream())
-            .min(Comparator.comparing(Obstacle::kind)));
+            .min(Comparator.comparing(Obstacle::kind)),
+        volume.waits().stream()
+            .map(VolumeReport.Wait::kind)
+            .anyMatch(kind ->
+                kind == VolumeReport.WaitKind.REBUILDING
+                    || kind == VolumeReport.WaitKind.REPLACEMENT_QUEUED));
   }
 
   /** Returns a member, unless its pool has been removed. */

@@ -84,8 +84,14 @@ public final class PoolServerHealthMonitor implements AutoCloseable {
   private List<HealthFinding> collectFindings() {
     List<HealthFinding> found = new ArrayList<>();
     pool.unavailability()
-        .ifPresent(
-            why -> found.add(new HealthFinding(ProblemCode.POOL_DEGRADED, "", name, "The " + why)));
+        .ifPresent(why ->
+            found.add(
+                new HealthFinding(
+                        ProblemCode.POOL_DEGRADED,
+                        "",
+                        name,
+                        "Pool %s is unavailable".formatted(name))
+                    .detail("Cause: " + why)));
     maintenance.overdue().ifPresent(found::add);
     resources.overdue().ifPresent(found::add);
     DiskSpaceAndCertExpiryCheck.findProblems(

@@ -173,6 +173,11 @@ public final class PoolCatalog implements AutoCloseable {
     return pools();
   }
 
+  /** Returns whether no node has the pool any longer, not even an ejected one. */
+  public boolean isRemoved(UUID uuid) {
+    return isLoaded() && probes.keySet().stream().noneMatch(key -> key.pool().uuid().equals(uuid));
+  }
+
   /** Returns the pool with a UUID. Among several, an available one is preferred. */
   public Optional<PoolView> find(UUID uuid) {
     return pools().stream()

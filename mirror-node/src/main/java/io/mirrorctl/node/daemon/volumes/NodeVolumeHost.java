@@ -114,6 +114,11 @@ final class NodeVolumeHost implements VolumeHost {
   }
 
   @Override
+  public boolean isRemoved(UUID pool) {
+    return pools.isRemoved(pool);
+  }
+
+  @Override
   public boolean mayAct() {
     return pools.isLoaded()
         && (membership.isEmpty()

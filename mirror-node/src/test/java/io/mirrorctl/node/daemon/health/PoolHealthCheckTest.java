@@ -9,6 +9,7 @@ import io.mirrorctl.node.daemon.PoolOverview.Pool;
 import io.mirrorctl.node.daemon.PoolOverview.Space;
 import io.mirrorctl.node.daemon.PoolOverview.UnusedFile;
 import io.mirrorctl.node.daemon.PoolOverview.Volume;
+import io.mirrorctl.node.daemon.Problem;
 import io.mirrorctl.node.daemon.ProblemCode;
 import io.mirrorctl.node.daemon.SnapshotDetail;
 import java.time.Instant;
@@ -31,20 +32,23 @@ class PoolHealthCheckTest {
   private Optional<Obstacle> obstacle = Optional.empty();
   private List<UnusedFile> files = List.of();
   private long usedPercent;
+  private boolean unreachable;
+  private boolean replacing;
 
   private List<HealthFinding> check() {
     var space = Optional.of(new Space(100, usedPercent, 0, 90));
     List<Pool> pools =
         List.of(
             new Pool("h1:a", new UUID(0, 1), space, Optional.empty(), false, false),
-            new Pool("h2:b", new UUID(0, 2), Optional.empty(), fault, false, false));
+            new Pool("h2:b", new UUID(0, 2), Optional.empty(), fault, false, false, unreachable));
     List<Volume> volumes =
         NAMES.stream()
             .map(name ->
                 new Volume(
                     name,
                     List.of(new Member("h1:a", "/a/" + name), new Member("h2:b", "/b/" + name)),
-                    obstacle))
+                    obstacle,
+                    replacing))
             .toList();
     return new PoolHealthCheck(new PoolOverview(pools, volumes, files), Set.of()).apply(findings);
   }
@@ -119,13 +123,30 @@ class PoolHealthCheckTest {
   }
 
   @Test
+  void aDeadDiskIsSwappedOnItsHostWhateverItsCopiesDo() {
+    fault = Optional.of("Input/output error");
+    forEachVolume(name -> degraded(name, 1, Optional.empty()));
+    Problem waiting = check().getFirst().toProblem("h1", Instant.EPOCH, false);
+    replacing = true;
+    Problem rebuilding = check().getFirst().toProblem("h1", Instant.EPOCH, false);
+
+    assertThat(rebuilding.automatic()).isPresent().isNotEqualTo(waiting.automatic());
+    for (Problem problem : List.of(waiting, rebuilding)) {
+      assertThat(problem.command()).contains("mirrorctl setup --replace-pool b --with NEW");
+      assertThat(problem.host()).contains("h2");
+      assertThat(problem.headline()).doesNotContain(fault.get());
+    }
+  }
+
+  @Test
   void aLostPoolIsOneProblem() {
+    unreachable = true;
     fault = Optional.of("refused");
     forEachVolume(name -> degraded(name, 1, Optional.empty()));
     forEachVolume(name -> new HealthFinding(ProblemCode.DISK_UNRESPONSIVE, name, "/b/" + name, ""));
 
     assertThat(keys()).containsExactly("pool-degraded h2:b");
-    assertThat(commands()).containsExactly("mirrorctl replace --pool h2:b");
+    assertThat(commands()).isEmpty();
 
     obstacle = Optional.of(new Obstacle(Obstacle.Kind.NO_POOL, "no pool"));
     assertThat(keys()).containsExactly("pool-degraded h2:b");

@@ -40,6 +40,7 @@ import java.util.Set;
 import java.util.UUID;
 import java.util.concurrent.Future;
 import java.util.function.BooleanSupplier;
+import java.util.function.UnaryOperator;
 import java.util.stream.Stream;
 
 /**
@@ -234,6 +235,30 @@ public final class AutomaticReAdd {
         && (recordUpdater.mayLackData(set)
             || recorder.read().disks().stream()
                 .anyMatch(entry -> entry.cause() == DiskFailureCause.SOURCE_ERRORS));
+  }
+
+  /**
+   * Treats the I/O errors of a failed disk as an outage, so that the loop re-adds the disk after
+   * its usual checks. The caller limits how often it does so. This method may block.
+   */
+  public void beginRetry(String disk) throws IOException {
+    changeFailure(disk, DiskFailureCause.DISK_ERROR, DiskFailureHistory::asOutage);
+  }
+
+  /** Reverts {@link #beginRetry} for a disk that has not returned. This method may block. */
+  public void cancelRetry(String disk) throws IOException {
+    changeFailure(
+        disk, DiskFailureCause.UNREACHABLE, entry -> entry.withCause(DiskFailureCause.DISK_ERROR));
+  }
+
+  private void changeFailure(
+      String disk, DiskFailureCause cause, UnaryOperator<DiskFailureHistory> change)
+      throws IOException {
+    for (DiskFailureHistory seen : recorder.read().disks()) {
+      if (seen.disk().name().equals(disk) && seen.cause() == cause && !seen.refused()) {
+        recorder.update(record -> record.update(seen, change));
+      }
+    }
   }
 
   /** Returns the current record of why disks have failed. This method may block. */

@@ -1,8 +1,7 @@
-package io.mirrorctl.cli.command.server;
+package io.mirrorctl.cli.host;
 
 import static com.google.common.base.Strings.isNullOrEmpty;
 
-import io.mirrorctl.cli.host.HostSystem;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import java.nio.file.Files;
@@ -27,7 +26,7 @@ public final class StateDirectory {
    * @throws CommandException if the user has no home directory and has not specified another
    *     location
    */
-  static Path forCurrentUser() throws CommandException {
+  public static Path forCurrentUser() throws CommandException {
     return inUse(
         stateHome(System.getenv(), System.getProperty("user.name"), System.getProperty("user.home"))
             .resolve("mirrorctl"));

@@ -1,4 +1,4 @@
-package io.mirrorctl.cli.command.server;
+package io.mirrorctl.cli.host;
 
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
