@@ -38,7 +38,13 @@ public final class LogSetup extends ContextAwareBase implements Configurator {
     if (level == null) {
       return ExecutionStatus.INVOKE_NEXT_IF_ANY;
     }
-    var layout = new SingleLineLogLayout();
+    configure(context, level);
+    return ExecutionStatus.DO_NOT_INVOKE_NEXT_IF_ANY;
+  }
+
+  static void configure(LoggerContext context, String level) {
+    Level lowest = Level.toLevel(level, Level.WARN);
+    var layout = new SingleLineLogLayout(!lowest.isGreaterOrEqual(Level.INFO));
     layout.setContext(context);
     layout.start();
     var encoder = new LayoutWrappingEncoder<ILoggingEvent>();
@@ -52,7 +58,7 @@ public final class LogSetup extends ContextAwareBase implements Configurator {
     appender.setEncoder(encoder);
     appender.start();
     Logger root = context.getLogger(Logger.ROOT_LOGGER_NAME);
-    root.setLevel(Level.toLevel(level, Level.WARN));
+    root.setLevel(lowest);
     root.addAppender(appender);
     if (level.isEmpty()) {
       context.getLogger(EventFeed.INCIDENT_LOG).setLevel(Level.INFO);
@@ -63,7 +69,7 @@ public final class LogSetup extends ContextAwareBase implements Configurator {
       // connection.
       context.getLogger("org.apache.curator").setLevel(Level.ERROR);
       context.getLogger("org.apache.zookeeper").setLevel(Level.ERROR);
-      // This logger prints a stack trace for each failed TLS connection attempt.
+      // This logger reports each failed TLS connection attempt.
       context.getLogger("org.apache.zookeeper.ClientCnxnSocketNetty").setLevel(Level.OFF);
       // These loggers report each attempt to reach a server whose name does not resolve, at least
       // once per second.
@@ -76,6 +82,5 @@ public final class LogSetup extends ContextAwareBase implements Configurator {
         context.getLogger("org.apache.zookeeper.server.NettyServerCnxn").setLevel(Level.ERROR);
       }
     }
-    return ExecutionStatus.DO_NOT_INVOKE_NEXT_IF_ANY;
   }
 }

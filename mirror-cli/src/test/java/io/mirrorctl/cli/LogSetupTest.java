@@ -85,7 +85,7 @@ class LogSetupTest {
   @Test
   void aNameCannotInjectALogLine() {
     var context = (LoggerContext) LoggerFactory.getILoggerFactory();
-    var layout = new SingleLineLogLayout();
+    var layout = new SingleLineLogLayout(true);
     String name = "/srv/a\n12:00:00.000 ERROR Node: all is lost\u001b[2J\u2028";
     var event =
         new LoggingEvent(
