@@ -9,6 +9,7 @@ import io.mirrorctl.core.array.internal.integrity.ArrayChecksumManager;
 import io.mirrorctl.core.array.internal.integrity.DamageLog;
 import io.mirrorctl.core.array.internal.integrity.IntegrityLayer;
 import io.mirrorctl.core.array.internal.io.ArrayDevice;
+import io.mirrorctl.core.array.internal.io.BusyTime;
 import io.mirrorctl.core.array.internal.io.IoLayer;
 import io.mirrorctl.core.array.internal.lifecycle.ArrayLifecycle;
 import io.mirrorctl.core.array.internal.lifecycle.ArrayShutdownMetadataWriter;
@@ -71,6 +72,7 @@ public final class MirrorArray implements Closeable {
   private final ArrayContext context;
   private final EventListeners events = new EventListeners();
   private final IoLayer.Clients clients;
+  private final BusyTime clientBusyTime;
   private final ArrayNote note;
   private final ArrayShutdownMetadataWriter shutdownWriter;
   private final ArrayLifecycle lifecycle;
@@ -106,6 +108,7 @@ public final class MirrorArray implements Closeable {
     ArrayChecksumManager checksums = integrity.checksums();
     IoLayer.Hooks hooks = integrity.createHooks(context, membership, io, bitmap, reads.selector());
     clients = IoLayer.Clients.create(context, member, membership, io, bitmap, reads, hooks);
+    clientBusyTime = new BusyTime(env.ticker());
     atomic = AtomicLayer.create(context, membership.members(), io, metadata, clients.ioPath());
 
     var sync = SyncLayer.create(context, member, membership, io, reads, metadata, checksums);
@@ -287,6 +290,7 @@ public final class MirrorArray implements Closeable {
         clients.asyncIoPath(),
         atomic.writes(),
         atomic.recovery().interruptedWrites(),
+        clientBusyTime,
         alignment);
   }
 
@@ -382,6 +386,11 @@ public final class MirrorArray implements Closeable {
   /** Notifies the listeners. An exception from a listener does not affect the caller. */
   public void happened(ArrayEvent event) {
     events.accept(event);
+  }
+
+  /** Returns the time since assembly during which at least one client request was in flight. */
+  public long clientBusyNanos() {
+    return clientBusyTime.nanos();
   }
 
   /** Returns the number of client requests since assembly. */

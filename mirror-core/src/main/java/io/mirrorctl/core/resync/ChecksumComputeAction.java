@@ -60,7 +60,7 @@ final class ChecksumComputeAction implements SyncThread.Action {
     this.scrubbing = array.scrubbing();
     this.updater = array.checksums().work();
     this.isShared = isShared;
-    this.limiter = new SyncSpeedLimiter(env, array::clientRequests);
+    this.limiter = thread.newLimiter();
     this.thread = thread;
     this.env = env;
     this.pausedUntil = env.ticker().read();

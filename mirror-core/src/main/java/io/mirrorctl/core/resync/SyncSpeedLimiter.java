@@ -5,8 +5,8 @@ import java.util.concurrent.TimeUnit;
 import java.util.function.LongSupplier;
 
 /**
- * A rate limiter that computes how long to pause in order to stay within a speed limit, and
- * measures the recent speed.
+ * A rate limiter that computes how long to pause in order to yield to clients within the speed
+ * limits, and measures the recent speed.
  *
  * <p>Threading: confined to one thread, except that any thread may read the speed.
  */
@@ -20,8 +20,10 @@ final class SyncSpeedLimiter {
   private static final double AVERAGING_NANOS = 20.0 * SECOND;
 
   private final Env env;
-  private final LongSupplier clientRequests;
-  private long lastRequests;
+  private final SyncPacing pacing;
+  private final LongSupplier sleptNanos;
+  private long lastStepAt;
+  private long lastSleptNanos;
   private SyncSpeed lastLimits = SyncSpeed.DEFAULT;
   private long resumeAt;
   private long windowStart;
@@ -33,14 +35,17 @@ final class SyncSpeedLimiter {
   /**
    * Creates a rate limiter.
    *
-   * @param clientRequests supplies the number of requests that clients have made so far
+   * @param sleptNanos supplies the total length of the pauses so far, which may have been skipped
+   *     or cut short
    */
-  SyncSpeedLimiter(Env env, LongSupplier clientRequests) {
+  SyncSpeedLimiter(Env env, SyncPacing pacing, LongSupplier sleptNanos) {
     this.env = env;
-    this.clientRequests = clientRequests;
-    this.lastRequests = clientRequests.getAsLong();
+    this.pacing = pacing;
+    this.sleptNanos = sleptNanos;
+    this.lastSleptNanos = sleptNanos.getAsLong();
     this.resumeAt = env.ticker().read();
     this.windowStart = resumeAt;
+    this.lastStepAt = resumeAt;
   }
 
   /** Returns how many nanoseconds to pause after transferring the given number of bytes. */
@@ -63,15 +68,18 @@ final class SyncSpeedLimiter {
           Math.min(
               resumeAt, now); // A pause that the old limits required ends when the limits change.
     }
-    long requests = clientRequests.getAsLong();
-    boolean busy = requests != lastRequests;
-    lastRequests = requests;
-    long limit = limits.limit(busy);
-    if (limit == 0) {
+    long slept = sleptNanos.getAsLong();
+    long workNanos = Math.max(1, now - lastStepAt - (slept - lastSleptNanos));
+    double share = pacing.shareAfter(now - lastStepAt);
+    lastStepAt = now;
+    lastSleptNanos = slept;
+    if (share == 1 && limits.maxBytesPerSecond() == 0) {
       resumeAt = now;
       return 0;
     }
-    resumeAt = Math.max(resumeAt, now - SECOND) + (long) ((double) bytes / limit * SECOND);
+    resumeAt =
+        Math.max(resumeAt, now - SECOND)
+            + limits.clampNanos(bytes, share == 1 ? 0 : workNanos / share);
     return Math.max(0, resumeAt - now);
   }
 

@@ -1,5 +1,7 @@
 package io.mirrorctl.core.resync;
 
+import static com.google.common.base.Preconditions.checkArgument;
+
 import io.mirrorctl.core.array.ArrayEvent;
 import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.MirrorArray;
@@ -17,6 +19,7 @@ import java.util.OptionalLong;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicLong;
 import java.util.concurrent.locks.Condition;
 import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.Supplier;
@@ -55,6 +58,10 @@ public final class SyncThread implements AutoCloseable {
   private final ReentrantLock lock = new ReentrantLock();
   private final Condition changed = lock.newCondition();
   private final CountDownLatch terminated = new CountDownLatch(1);
+  private final AtomicLong sleptNanos = new AtomicLong();
+  private volatile double otherClientLoad;
+  private volatile boolean yieldsToEveryRequest;
+
   private SyncSpeed speed = SyncSpeed.DEFAULT;
   private boolean paused;
   private boolean stopping;
@@ -136,6 +143,44 @@ public final class SyncThread implements AutoCloseable {
     updateAndSignal(() -> speed = next);
   }
 
+  /**
+   * Reports the clients that use the same disks through other nodes or other arrays. Actions yield
+   * to them as they do to this array's own clients.
+   *
+   * @param load the fraction of the time for which the busiest of them waits for requests
+   */
+  public void otherClientLoad(double load) {
+    checkArgument(load >= 0 && load <= 1, "a load must be between 0 and 1, but is %s", load);
+    otherClientLoad = load;
+  }
+
+  /** Returns the last value passed to {@link #otherClientLoad(double)}, or 0. */
+  public double otherClientLoad() {
+    return otherClientLoad;
+  }
+
+  /**
+   * Makes actions drop to the minimum speed after any request of this array's local clients,
+   * instead of using the bandwidth that clients leave.
+   */
+  public void yieldToEveryRequest() {
+    yieldsToEveryRequest = true;
+  }
+
+  SyncSpeedLimiter newLimiter() {
+    var load = new ClientLoad(array::clientBusyNanos, this::otherClientLoad);
+    var lastRequests = new AtomicLong(array.clientRequests());
+    SyncPacing pacing =
+        elapsedNanos -> {
+          if (!yieldsToEveryRequest) {
+            return load.shareAfter(elapsedNanos);
+          }
+          long requests = array.clientRequests();
+          return lastRequests.getAndSet(requests) == requests ? 1 : 0;
+        };
+    return new SyncSpeedLimiter(env, pacing, sleptNanos::get);
+  }
+
   public void pause() {
     updateAndSignal(() -> paused = true);
   }
@@ -173,7 +218,7 @@ public final class SyncThread implements AutoCloseable {
   private CompletableFuture<ScrubReport> requestScrub(
       Scrubbing.Correction correction, OptionalLong resumeAt) throws IOException {
     array.scrubbing().validate(correction);
-    SyncSpeedLimiter limiter = new SyncSpeedLimiter(env, array::clientRequests);
+    SyncSpeedLimiter limiter = newLimiter();
     ScrubAction action = new ScrubAction(array, correction, resumeAt, limiter, this, env);
     ScrubRequest request = new ScrubRequest(action, new CompletableFuture<>());
     lock.lock();
@@ -369,12 +414,7 @@ public final class SyncThread implements AutoCloseable {
       if (pass.isPresent()) {
         copy(
             new ResyncOrRebuildPass(
-                pass.get(),
-                new HoleFinder(array.scrubbing()),
-                permit,
-                new SyncSpeedLimiter(env, array::clientRequests),
-                this,
-                env));
+                pass.get(), new HoleFinder(array.scrubbing()), permit, newLimiter(), this, env));
       } else if (copyDue && !hasNothingToCopy()) {
         backOffFor(RECHECK_DELAY_NANOS);
       } else if (request != null) {
@@ -526,6 +566,7 @@ public final class SyncThread implements AutoCloseable {
             lock, changed, paused ? POLL_INTERVAL_NANOS : Math.min(left, POLL_INTERVAL_NANOS));
         left = end - env.ticker().read();
       }
+      sleptNanos.addAndGet(nanos - left);
       return !shouldStop(scrub);
     } finally {
       lock.unlock();

@@ -116,6 +116,9 @@ interface IntegrityRequests {
   /**
    * Controls resync, recovery, check and repair. Speeds are in bytes per second, and a maximum of 0
    * means no limit.
+   *
+   * @param remember whether the limits are permanent, and apply on all nodes
+   * @param forget whether to return to the default limits
    */
   @JsonTypeName("sync")
   record Sync(
@@ -124,11 +127,27 @@ interface IntegrityRequests {
       boolean resume,
       boolean cancel,
       OptionalLong min,
-      OptionalLong max)
+      OptionalLong max,
+      @JsonInclude(JsonInclude.Include.NON_DEFAULT) boolean remember,
+      @JsonInclude(JsonInclude.Include.NON_DEFAULT) boolean forget)
       implements NodeRequest<ArrayDetail> {
     public Sync {
       ArrayNameValidator.check(array);
       checkArgument(!(pause && resume), "cannot pause and resume in the same request");
+      boolean hasLimits = min.isPresent() || max.isPresent();
+      checkArgument(!remember || hasLimits, "there are no limits to remember");
+      checkArgument(!forget || !hasLimits, "cannot set and forget limits in the same request");
+    }
+
+    /** Creates a request whose limits are temporary. */
+    public Sync(
+        String array,
+        boolean pause,
+        boolean resume,
+        boolean cancel,
+        OptionalLong min,
+        OptionalLong max) {
+      this(array, pause, resume, cancel, min, max, false, false);
     }
 
     /** Returns a request that pauses the running operation. */

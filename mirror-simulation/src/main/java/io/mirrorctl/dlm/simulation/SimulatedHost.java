@@ -480,6 +480,8 @@ final class SimulatedHost {
     }
 
     private void setSyncSpeed(ClusterArray running) {
+      // The simulated clients are too light to slow a copy down by their load.
+      running.sync().yieldToEveryRequest();
       running.sync().speed(cluster.isFinalPhase() ? SyncSpeed.DEFAULT : speed);
     }
 

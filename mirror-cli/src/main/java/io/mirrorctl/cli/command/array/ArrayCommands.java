@@ -141,12 +141,32 @@ public final class ArrayCommands {
           paramLabel = "RATE",
           description = "The maximum rate in bytes per second, or max for no limit.")
       private ByteSize max;
+
+      @Option(
+          names = "--remember",
+          description =
+              "Apply --min and --max on all nodes, and keep them after restarts. Otherwise, they apply on this node until the array stops.")
+      private boolean remember;
+
+      @Option(
+          names = "--forget",
+          description =
+              "Remove the remembered limits, and return to the defaults: --min 10M --max max.")
+      private boolean forget;
     }
 
     @Override
     protected ExitCode run(Console console) throws IOException, InterruptedException {
       if (options.pause && options.resume) {
         throw usage("--pause and --resume cannot be combined");
+      }
+      boolean hasLimits = options.min != null || options.max != null;
+      if (options.forget && (hasLimits || options.remember)) {
+        throw usage("--forget cannot be combined with --min, --max or --remember");
+      }
+      if (options.remember && (!hasLimits || options.pause)) {
+        throw usage(
+            "--remember keeps only the limits; use it with --min or --max, and without --pause");
       }
       if (options.min != null && options.min.isMax()) {
         throw usage("--min requires a numeric rate");
@@ -163,7 +183,9 @@ public final class ArrayCommands {
               options.min == null ? OptionalLong.empty() : OptionalLong.of(options.min.bytes()),
               options.max == null
                   ? OptionalLong.empty()
-                  : OptionalLong.of(options.max.isMax() ? 0 : options.max.bytes()));
+                  : OptionalLong.of(options.max.isMax() ? 0 : options.max.bytes()),
+              options.remember,
+              options.forget);
       return change(console, request, false, null);
     }
   }

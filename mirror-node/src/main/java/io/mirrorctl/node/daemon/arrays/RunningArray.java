@@ -15,10 +15,12 @@ import io.mirrorctl.core.array.Members;
 import io.mirrorctl.core.array.MirrorArray;
 import io.mirrorctl.core.array.internal.assembly.AssemblyNotice;
 import io.mirrorctl.core.env.BackgroundTasks;
+import io.mirrorctl.core.resync.SyncSpeed;
 import io.mirrorctl.core.resync.SyncThread;
 import io.mirrorctl.dlm.cluster.ClusterArray;
 import io.mirrorctl.dlm.reconcile.DesiredArray;
 import io.mirrorctl.dlm.reconcile.StartedArray;
+import io.mirrorctl.node.answer.ByteSize;
 import io.mirrorctl.node.daemon.ArraySummary;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.disks.DiskSearchPatterns;
@@ -60,6 +62,9 @@ public final class RunningArray implements StartedArray {
    * array.
    */
   private final ReentrantLock changeLock = new ReentrantLock();
+
+  private final AtomicReference<Optional<SyncSpeed>> rememberedSpeed =
+      new AtomicReference<>(Optional.empty());
 
   private volatile boolean stopped;
   private volatile Optional<ArraySummary> lastSummary = Optional.empty();
@@ -232,6 +237,36 @@ public final class RunningArray implements StartedArray {
   /** Returns the thread that copies and compares the array's disks. */
   public SyncThread sync() {
     return mirror.sync();
+  }
+
+  /** Returns the limits of {@code sync --remember}, which temporary limits may override. */
+  public Optional<SyncSpeed> rememberedSpeed() {
+    return rememberedSpeed.get();
+  }
+
+  /** Puts the remembered limits into effect if they have changed. */
+  public void rememberedSpeed(Optional<SyncSpeed> speed) {
+    if (!rememberedSpeed.getAndSet(speed).equals(speed)) {
+      sync().speed(speed.orElse(SyncSpeed.DEFAULT));
+    }
+  }
+
+  /** Describes the remembered limits, and the temporary ones that differ from them. */
+  Stream<String> speedNotices() {
+    Optional<SyncSpeed> remembered = rememberedSpeed();
+    return Stream.concat(
+        remembered.stream().map(speed -> "remembered sync limits: " + describe(speed)),
+        Stream.of(sync().speed())
+            .filter(speed -> !speed.equals(remembered.orElse(SyncSpeed.DEFAULT)))
+            .map(speed -> "temporary sync limits on this node: " + describe(speed)));
+  }
+
+  private static String describe(SyncSpeed speed) {
+    long max = speed.maxBytesPerSecond();
+    return "minimum %s/s, %s"
+        .formatted(
+            new ByteSize(speed.minBytesPerSecond()),
+            max == 0 ? "no maximum" : "maximum %s/s".formatted(new ByteSize(max)));
   }
 
   /** Returns the underlying mirror. */

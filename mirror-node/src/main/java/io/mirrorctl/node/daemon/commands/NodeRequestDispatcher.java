@@ -37,6 +37,7 @@ import io.mirrorctl.node.daemon.health.NodeHealthMonitor;
 import io.mirrorctl.node.daemon.inventory.IncidentRecords;
 import io.mirrorctl.node.daemon.inventory.NodeAddressRegistry;
 import io.mirrorctl.node.daemon.inventory.RememberedArrays;
+import io.mirrorctl.node.daemon.inventory.RememberedSyncLimits;
 import io.mirrorctl.node.daemon.iscsi.IscsiFrontEnd;
 import io.mirrorctl.node.daemon.volumes.CopyCommands;
 import io.mirrorctl.node.daemon.volumes.NodeVolumes;
@@ -51,6 +52,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.function.Supplier;
+import java.util.function.UnaryOperator;
 import java.util.stream.Stream;
 
 /**
@@ -74,6 +76,7 @@ public final class NodeRequestDispatcher {
   private final IncidentRecords incidents;
   private final RunningConfig config;
   private final RememberedArrays remembered;
+  private final RememberedSyncLimits syncLimits;
   private final VolumeCommands volumeCommands;
   private final SnapshotCommands snapshots;
   private final CopyCommands copies;
@@ -96,6 +99,7 @@ public final class NodeRequestDispatcher {
       NodeHealthMonitor health,
       PeerAddedDiskLocator peerDiskLocator,
       RememberedArrays remembered,
+      RememberedSyncLimits syncLimits,
       NodeVolumes volumes,
       NodeAddressRegistry addressRegistry,
       Supplier<List<Endpoint>> nbdEndpoints,
@@ -109,6 +113,7 @@ public final class NodeRequestDispatcher {
     this.health = health;
     this.nbdEndpoints = nbdEndpoints;
     this.remembered = remembered;
+    this.syncLimits = syncLimits;
     this.volumeCommands = volumes.commands();
     this.snapshots = volumes.snapshotCommands(events);
     this.copies = new CopyCommands(volumeCommands, config.name(), env);
@@ -367,16 +372,21 @@ public final class NodeRequestDispatcher {
   private ArrayDetail sync(NodeRequest.Sync request) throws IOException {
     RunningArray array = arrays.find(request.array());
     SyncThread sync = array.sync();
-    if (request.min().isPresent() || request.max().isPresent()) {
-      SyncSpeed current = sync.speed();
-      try {
-        sync.speed(
+    UnaryOperator<SyncSpeed> change =
+        current ->
             new SyncSpeed(
                 request.min().orElse(current.minBytesPerSecond()),
-                request.max().orElse(current.maxBytesPerSecond())));
-      } catch (IllegalArgumentException e) {
-        throw new CommandException(ExitCode.USAGE, e.getMessage(), e);
+                request.max().orElse(current.maxBytesPerSecond()));
+    try {
+      if (request.forget()) {
+        syncLimits.forget(array);
+      } else if (request.remember()) {
+        syncLimits.remember(array, change);
+      } else if (request.min().isPresent() || request.max().isPresent()) {
+        sync.speed(change.apply(sync.speed()));
       }
+    } catch (IllegalArgumentException e) {
+      throw new CommandException(ExitCode.USAGE, e.getMessage(), e);
     }
     if (request.pause()) {
       sync.pause();

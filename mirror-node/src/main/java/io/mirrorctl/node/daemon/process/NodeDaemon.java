@@ -41,11 +41,13 @@ import io.mirrorctl.node.daemon.health.ArrayHolderMonitor;
 import io.mirrorctl.node.daemon.health.NodeHealthMonitor;
 import io.mirrorctl.node.daemon.inventory.NodeAddressRegistry;
 import io.mirrorctl.node.daemon.inventory.RememberedArrays;
+import io.mirrorctl.node.daemon.inventory.RememberedSyncLimits;
 import io.mirrorctl.node.daemon.inventory.ShortDiskNameReader;
 import io.mirrorctl.node.daemon.iscsi.IscsiFrontEnd;
 import io.mirrorctl.node.daemon.nbd.NbdFrontEnd;
 import io.mirrorctl.node.daemon.status.HttpEndpoint;
 import io.mirrorctl.node.daemon.status.NodeStatusPublisher;
+import io.mirrorctl.node.daemon.sync.ClientLoadMonitor;
 import io.mirrorctl.node.daemon.volumes.NodeVolumes;
 import io.mirrorctl.node.daemon.why.LockAndWaitReportCollector;
 import java.io.Closeable;
@@ -84,6 +86,8 @@ public final class NodeDaemon implements Closeable {
   private final LockAndWaitReportCollector waitReports;
   private final NodeHealthMonitor health;
   private final NodeStatusPublisher status;
+  private final RememberedSyncLimits syncLimits;
+  private final ClientLoadMonitor clientLoad;
   private final NodeRequestDispatcher dispatcher;
   private final Optional<ControlServer> control;
   private boolean closed;
@@ -137,6 +141,8 @@ public final class NodeDaemon implements Closeable {
     this.status =
         new NodeStatusPublisher(
             config, slots, arrays, remembered, iscsi, waitReports, health, events, env);
+    this.syncLimits = new RememberedSyncLimits(config, membership, arrays, env);
+    this.clientLoad = new ClientLoadMonitor(membership, arrays, volumes::poolsOf, env);
     this.dispatcher =
         new NodeRequestDispatcher(
             config,
@@ -149,6 +155,7 @@ public final class NodeDaemon implements Closeable {
             health,
             peerDiskLocator,
             remembered,
+            syncLimits,
             volumes,
             addressRegistry,
             nbd::attachAddresses,
@@ -184,7 +191,9 @@ public final class NodeDaemon implements Closeable {
 
   void serve(BooleanSupplier cancelled) throws IOException, InterruptedException {
     http.ifPresent(endpoint -> endpoint.setSource(status));
+    syncLimits.start();
     core.start(cancelled);
+    clientLoad.start();
     waitReports.start();
     status.start();
     control.ifPresent(ControlServer::start);
@@ -425,6 +434,8 @@ public final class NodeDaemon implements Closeable {
       socket.ifPresent(closer::register);
       closer.register(core);
       control.ifPresent(closer::register);
+      clientLoad.close();
+      syncLimits.close();
       core.prepareToStop();
     }
   }

@@ -7,6 +7,7 @@ import io.mirrorctl.dlm.lock.SlotState;
 import io.mirrorctl.dlm.store.CommitResult;
 import io.mirrorctl.dlm.store.StoreEntry;
 import io.mirrorctl.dlm.store.StoreOp;
+import io.mirrorctl.node.daemon.inventory.RememberedSyncLimits;
 import java.io.IOException;
 import java.util.ArrayList;
 import java.util.List;
@@ -34,7 +35,8 @@ record ClusterArrayEraser(Lockspace.Node node) {
           "/paths",
           "/handover",
           "/failover",
-          "/sharers");
+          "/sharers",
+          "/" + RememberedSyncLimits.KIND);
 
   /** Returns whether a node of the cluster has a bitmap slot of the array. */
   boolean isInUse(UUID array) throws IOException {

@@ -6,6 +6,7 @@ import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.arrays.AutomaticReAddStarter;
 import io.mirrorctl.node.daemon.arrays.OverwrittenCopyFileStore;
 import io.mirrorctl.node.daemon.arrays.RunningArrayRegistry;
+import io.mirrorctl.node.daemon.inventory.RememberedSyncLimits;
 import io.mirrorctl.node.daemon.pools.PoolCatalog;
 import io.mirrorctl.node.daemon.pools.PoolView;
 import java.io.IOException;
@@ -92,6 +93,7 @@ final class LocalStateEraser {
     if (discarded.isPresent()) {
       OverwrittenCopyFileStore.delete(discarded.get());
     }
+    RememberedSyncLimits.eraseLocal(config, volume);
     reAdd.erase(volume);
     arrays.erase(volume);
     deleted.remove(volume);

@@ -2,6 +2,7 @@ package io.mirrorctl.node.daemon.volumes;
 
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.reconcile.DesiredArray;
+import io.mirrorctl.dlm.volume.VolumeFile;
 import io.mirrorctl.dlm.volume.VolumeHost;
 import io.mirrorctl.dlm.volume.VolumeRecord;
 import io.mirrorctl.dlm.volume.VolumeReport;
@@ -120,6 +121,14 @@ public final class NodeVolumes implements Closeable {
   /** Returns what this node knows, without any I/O. */
   public Report report() {
     return new Report(volumes.report(), new SnapshotDetails(pools).of(volumes.snapshots().list()));
+  }
+
+  /** Returns the pools of a volume without any I/O, or nothing if the array is not a volume. */
+  public List<UUID> poolsOf(UUID array) {
+    return declarations.records().map(all -> all.get(array)).stream()
+        .flatMap(record -> record.memberFiles().stream())
+        .map(VolumeFile::pool)
+        .toList();
   }
 
   /** Returns the handler of the requests that change volumes. */

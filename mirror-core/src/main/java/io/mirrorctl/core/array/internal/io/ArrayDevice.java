@@ -35,6 +35,7 @@ public final class ArrayDevice implements BlockDevice {
   private final AsyncArrayIoPath asyncIoPath;
   private final AtomicWriteExecutor atomic;
   private final List<InterruptedWriteOverlay> overlays;
+  private final BusyTime busyTime;
   private final BlockSizes sizes;
   private final boolean readOnly;
 
@@ -55,6 +56,7 @@ public final class ArrayDevice implements BlockDevice {
       AsyncArrayIoPath asyncIoPath,
       AtomicWriteExecutor atomic,
       List<? extends InterruptedWriteOverlay> overlays,
+      BusyTime busyTime,
       int alignment) {
     int unitBytes = maxSectorSize.bytes();
     int minimum =
@@ -62,6 +64,7 @@ public final class ArrayDevice implements BlockDevice {
     this.name = access.name();
     this.ioPath = ioPath;
     this.atomic = atomic;
+    this.busyTime = busyTime;
     this.overlays = List.copyOf(overlays);
     this.alignmentAdapter = alignmentAdapter;
     this.asyncIoPath = asyncIoPath;
@@ -109,7 +112,9 @@ public final class ArrayDevice implements BlockDevice {
     checkLength(into.remaining(), MAX_REQUEST_BYTES);
     checkAligned(offset, into.remaining());
     int start = into.position();
-    alignmentAdapter.read(offset, into);
+    try (var _ = busyTime.request()) {
+      alignmentAdapter.read(offset, into);
+    }
     for (InterruptedWriteOverlay overlay : overlays) {
       overlay.applyTo(offset, into.duplicate().flip().position(start));
     }
@@ -120,7 +125,9 @@ public final class ArrayDevice implements BlockDevice {
     checkWritable();
     checkLength(from.remaining(), MAX_REQUEST_BYTES);
     checkAligned(offset, from.remaining());
-    alignmentAdapter.write(offset, from, options);
+    try (var _ = busyTime.request()) {
+      alignmentAdapter.write(offset, from, options);
+    }
   }
 
   @Override
@@ -130,14 +137,37 @@ public final class ArrayDevice implements BlockDevice {
         && overlays.isEmpty()
         && length <= MAX_REQUEST_BYTES
         && ((offset | length) & (sizes.minimum() - 1)) == 0
-        && asyncIoPath.start(batch, offset, buffer, transfer);
+        && startTimed(batch, offset, buffer, transfer);
+  }
+
+  private boolean startTimed(Batch batch, long offset, ByteBuffer buffer, Transfer transfer) {
+    var timed =
+        new Transfer.Forwarded(transfer) {
+          @Override
+          public void ended(Outcome outcome) {
+            busyTime.end();
+            passed.ended(outcome);
+          }
+        };
+    boolean started = false;
+    busyTime.begin();
+    try {
+      started = asyncIoPath.start(batch, offset, buffer, timed);
+      return started;
+    } finally {
+      if (!started) {
+        busyTime.end();
+      }
+    }
   }
 
   @Override
   public void writeAtomically(long offset, ByteBuffer from) throws IOException {
     checkWritable();
     checkAligned(offset, from.remaining());
-    atomic.write(offset, from);
+    try (var _ = busyTime.request()) {
+      atomic.write(offset, from);
+    }
   }
 
   @Override
@@ -146,13 +176,17 @@ public final class ArrayDevice implements BlockDevice {
     checkWritable();
     checkLength(length, MAX_REQUEST_BYTES / 2);
     checkAligned(offset, length);
-    return alignmentAdapter.update(offset, length, update, options);
+    try (var _ = busyTime.request()) {
+      return alignmentAdapter.update(offset, length, update, options);
+    }
   }
 
   @Override
   public void flush() throws IOException {
     if (!readOnly) {
-      ioPath.flush();
+      try (var _ = busyTime.request()) {
+        ioPath.flush();
+      }
     }
   }
 
@@ -165,14 +199,18 @@ public final class ArrayDevice implements BlockDevice {
   public void discard(long offset, long length, Set<WriteOption> options) throws IOException {
     checkWritable();
     checkAligned(offset, length);
-    alignmentAdapter.discard(offset, length, options);
+    try (var _ = busyTime.request()) {
+      alignmentAdapter.discard(offset, length, options);
+    }
   }
 
   @Override
   public void writeZeroes(long offset, long length, Set<WriteOption> options) throws IOException {
     checkWritable();
     checkAligned(offset, length);
-    alignmentAdapter.writeZeroes(offset, length, options);
+    try (var _ = busyTime.request()) {
+      alignmentAdapter.writeZeroes(offset, length, options);
+    }
   }
 
   @Override

@@ -12,6 +12,7 @@ import static io.mirrorctl.core.array.ArrayRig.state;
 import static io.mirrorctl.core.array.ArrayRig.write;
 import static org.assertj.core.api.Assertions.assertThat;
 
+import com.google.common.util.concurrent.Uninterruptibles;
 import io.mirrorctl.core.LocalMirror;
 import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.array.ArrayOptions;
@@ -140,6 +141,25 @@ class AsyncArrayIoPathTest {
       batch.submit();
       var _ = outcomes.take();
     }
+  }
+
+  /** Returns whether the clients' busy time advances. */
+  private boolean isBusy() {
+    long before = mirror.array().clientBusyNanos();
+    Uninterruptibles.sleepUninterruptibly(Duration.ofMillis(1));
+    return mirror.array().clientBusyNanos() > before;
+  }
+
+  @Test
+  void clientsAreBusyOnlyWhileARequestIsInFlight() throws Exception {
+    assertThat(mirror.array().clientBusyNanos()).as("after a blocking write").isPositive();
+    assertThat(isBusy()).isFalse();
+    assertThat(startWrite(0, 5)).isTrue();
+    assertThat(startWrite(0, 6)).isFalse();
+    assertThat(isBusy()).isTrue();
+    batch.submit();
+    assertDone(1);
+    assertThat(isBusy()).isFalse();
   }
 
   @Test
