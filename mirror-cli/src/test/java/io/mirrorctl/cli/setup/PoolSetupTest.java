@@ -9,7 +9,11 @@ import io.mirrorctl.cli.command.NodeRig;
 import io.mirrorctl.cli.host.FakeSystemd;
 import io.mirrorctl.cli.host.HostSystem;
 import io.mirrorctl.core.TestTimeout;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.HostPrerequisites;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.pool.DirectoryPool;
 import io.mirrorctl.core.pool.MemberFileName;
@@ -29,6 +33,7 @@ import java.io.IOException;
 import java.io.PrintWriter;
 import java.io.RandomAccessFile;
 import java.io.StringWriter;
+import java.nio.ByteBuffer;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.nio.file.attribute.PosixFilePermissions;
@@ -156,7 +161,7 @@ class PoolSetupTest {
 
   @Tag("slow")
   @Test
-  void onlyADeadPoolIsReplacedAndItsOnlyCopiesAreNamed() throws Exception {
+  void aFailedPoolReturnsOrIsReplacedWithoutSilentLoss() throws Exception {
     Path other = Files.createDirectory(directory.resolve("b"));
     try (var xfs = MountedImage.create(directory, "xfs", 512)) {
       Path dead = Files.createDirectory(xfs.directory().resolve("a"));
@@ -168,6 +173,9 @@ class PoolSetupTest {
         var _ = node.createVolume(VolumeChange.Create.of("lost", 2 << 20).withPools("a", "c"));
         setupWithoutChanges(4, "--replace-pool", "a", "--with", pool, "--force");
 
+        BlockDevice device = node.device("lost");
+        device.write(0, ByteBuffer.allocate(4096).putLong(0, 42), WriteOption.ONLY_DURABLE);
+        device.write(4096, ByteBuffer.allocate(4096).putLong(0, 43));
         xfs.crash();
         xfs.unmount(); // This waits until the node has closed its files.
         await()
@@ -180,8 +188,24 @@ class PoolSetupTest {
         assertThat(setup(4, "--replace-pool", "a", "--with", pool))
             .contains("volume lost")
             .doesNotContain("volume safe");
-        assertThatThrownBy(node::close).as("the last flush").isInstanceOf(IOException.class);
+
+        xfs.mount();
+        await()
+            .atMost(TestTimeout.AFTER)
+            .ignoreExceptions()
+            .until(() -> {
+              var read = ByteBuffer.allocate(4096);
+              device.read(0, read);
+              return read.getLong(0) == 42;
+            });
+        assertThatThrownBy(device::flush)
+            .isInstanceOfSatisfying(
+                DeviceException.class,
+                e -> assertThat(e.failure()).isEqualTo(IoFailure.VOLATILE_LOSS));
+        device.flush();
+        device.close();
       }
+      xfs.unmount();
       setupWithoutChanges(4, "--replace-pool", "a", "--with", pool);
       setupWithoutChanges(0, "--replace-pool", "a", "--with", pool, "--force", "--dry-run");
       setup(0, "--replace-pool", "a", "--with", pool, "--force");

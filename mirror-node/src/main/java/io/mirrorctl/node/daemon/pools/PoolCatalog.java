@@ -63,6 +63,7 @@ public final class PoolCatalog implements AutoCloseable {
   private final PoolProbe.Context context;
   private final Map<Key, PoolProbe> probes = new ConcurrentHashMap<>();
   private final List<Runnable> listeners = new CopyOnWriteArrayList<>();
+  private final List<Runnable> pollListeners = new CopyOnWriteArrayList<>();
   private final AtomicBoolean registryChanged = new AtomicBoolean();
   private final ReentrantLock registryLock = new ReentrantLock();
 
@@ -116,6 +117,11 @@ public final class PoolCatalog implements AutoCloseable {
    */
   public void addListener(Runnable listener) {
     listeners.add(listener);
+  }
+
+  /** Adds a listener for each round of queries. The listener must not block. */
+  public void addPollListener(Runnable listener) {
+    pollListeners.add(listener);
   }
 
   private void onChange() {
@@ -282,6 +288,7 @@ public final class PoolCatalog implements AutoCloseable {
 
   private void poll() {
     probes.values().forEach(PoolProbe::poll);
+    pollListeners.forEach(Runnable::run);
     if (registryLock.tryLock()) {
       try {
         updateFromRegistry();

@@ -34,6 +34,7 @@ import io.mirrorctl.node.daemon.pools.PoolCatalog;
 import io.mirrorctl.node.daemon.pools.PoolConnector;
 import io.mirrorctl.node.daemon.sharing.AttachLocks;
 import io.mirrorctl.node.daemon.volumes.NodeVolumes;
+import io.mirrorctl.node.daemon.volumes.VolumeRestarter;
 import io.mirrorctl.node.daemon.volumes.VolumeUsers;
 import java.io.Closeable;
 import java.io.IOException;
@@ -126,6 +127,7 @@ public final class NodeCore implements Closeable {
     arrays.addStartListener(array -> OverwrittenCopyFileStore.attach(config, array));
     var reAdd = new AutomaticReAddStarter(config, arrays, disks, scanner, env);
     arrays.addStartListener(reAdd::startFor);
+    pools.addPollListener(new VolumeRestarter(arrays, env)::check);
     startup.forEach(arrays.reconciler()::declare);
     this.recordTasks = new PendingTasks(env);
     this.remembered = new RememberedArrays(config, membership, arrays, scanner, recordTasks.env());

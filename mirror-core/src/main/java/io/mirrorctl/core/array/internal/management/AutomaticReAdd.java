@@ -204,6 +204,15 @@ public final class AutomaticReAdd {
         keep.remedy().command(array, disk.disk()));
   }
 
+  /**
+   * Returns whether all in-sync disks have been unplugged. No re-add can reopen them, so the array
+   * works again only after a restart.
+   */
+  public boolean needsRestart() {
+    List<MirrorLeg> sources = members.readable();
+    return !sources.isEmpty() && sources.stream().allMatch(leg -> leg.member().isUnplugged());
+  }
+
   /** Returns the spares that were absent when this node started the array. Does not block. */
   public ImmutableList<DiskId> missingSpares() {
     return spares.missing();
