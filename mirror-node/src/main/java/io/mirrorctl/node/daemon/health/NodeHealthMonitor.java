@@ -23,6 +23,7 @@ import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.PoolOverview;
 import io.mirrorctl.node.daemon.Problem;
 import io.mirrorctl.node.daemon.ProblemCode;
+import io.mirrorctl.node.daemon.RunningVersion;
 import io.mirrorctl.node.daemon.ShortDiskNames;
 import io.mirrorctl.node.daemon.WantedArray;
 import io.mirrorctl.node.daemon.arrays.ArrayAccount;
@@ -51,6 +52,7 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.Future;
 import java.util.function.BooleanSupplier;
+import java.util.function.Predicate;
 import java.util.function.Supplier;
 import java.util.stream.Collectors;
 import java.util.stream.Stream;
@@ -249,6 +251,20 @@ public final class NodeHealthMonitor implements AutoCloseable {
   /** Returns the most recently known usage of the file systems, including those on other hosts. */
   public List<FileSystemUsage> fileSystems() {
     return peerReports.latest().fileSystemsWith(fileSystems.current(), sharedArrays());
+  }
+
+  /** Returns the name of the node that reports one of the {@link #fileSystems}. */
+  public String nodeOf(FileSystemUsage usage) {
+    Predicate<FileSystemUsage> same =
+        one -> one.array().equals(usage.array()) && one.host().equals(usage.host());
+    return fileSystems.current().stream().anyMatch(same)
+        ? name
+        : peerReports.latest().reports().values().stream()
+            .filter(report -> report.fileSystems().stream().anyMatch(same))
+            .flatMap(report -> report.services().stream())
+            .map(RunningVersion::host)
+            .findFirst()
+            .orElse(usage.host());
   }
 
   /**

@@ -3,6 +3,7 @@ package io.mirrorctl.node.daemon.status;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.BuildIdentity;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.readd.DiskFailureCause;
 import io.mirrorctl.node.cluster.ClusterMembers;
 import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.cluster.ClusterSnapshot;
@@ -23,6 +24,7 @@ import io.mirrorctl.node.daemon.health.NodeHealthMonitor;
 import io.mirrorctl.node.daemon.iscsi.IscsiFrontEnd;
 import io.mirrorctl.node.daemon.status.StatusPageModel.AbsentArray;
 import io.mirrorctl.node.daemon.status.StatusPageModel.ArrayView;
+import io.mirrorctl.node.daemon.status.StatusPageModel.Copy;
 import io.mirrorctl.node.daemon.status.StatusPageModel.Peer;
 import io.mirrorctl.node.daemon.status.StatusPageModel.Window;
 import io.mirrorctl.node.daemon.why.LockAndWaitReportCollector;
@@ -133,6 +135,9 @@ final class StatusPageCollector {
         arrayViews,
         absent,
         health.pools(),
+        health.fileSystems().stream()
+            .map(usage -> new StatusPageModel.Mount(health.nodeOf(usage), usage))
+            .toList(),
         nodes,
         health.versions().olderServices(BuildIdentity.current()).stream()
             .map(
@@ -162,14 +167,40 @@ final class StatusPageCollector {
     return new ArrayView(
         detail,
         requestRates.of(array.clientDevice()),
-        detail.members().stream()
-            .map(disk -> arrays.disk(disk.path()).map(requestRates::of).orElse(List.of()))
-            .toList(),
-        detail.members().stream().map(disk -> names.find(disk.path()).orElse(disk.path())).toList(),
+        copies(array, detail, names),
+        detail.notices().stream().map(names::shorten).toList(),
         latestDirtyMaps(array),
         windows,
         health.outageState(array, problems).orElse(detail.state()),
         holder);
+  }
+
+  private List<Copy> copies(RunningArray array, ArrayDetail detail, ShortDiskNames names) {
+    Stream<Copy> members =
+        detail.members().stream()
+            .map(disk ->
+                new Copy(
+                    nameOf(disk.path(), names),
+                    disk.path(),
+                    disk.state(),
+                    disk.cause().map(names::shorten),
+                    arrays.disk(disk.path()).map(requestRates::of).orElse(List.of())));
+    Stream<Copy> missing =
+        array.mirror().reAdd().unusedDisks().stream()
+            .filter(
+                disk -> !array.hasDisk(disk.disk()) && disk.cause() != DiskFailureCause.REPLACED)
+            .map(disk ->
+                new Copy(
+                    nameOf(disk.disk(), names),
+                    disk.disk(),
+                    "missing",
+                    Optional.of(disk.cause().description()),
+                    List.of()));
+    return Stream.concat(members, missing).toList();
+  }
+
+  private static String nameOf(String disk, ShortDiskNames names) {
+    return names.find(disk).orElse(disk);
   }
 
   private List<DirtyChunkMap> latestDirtyMaps(RunningArray array) {

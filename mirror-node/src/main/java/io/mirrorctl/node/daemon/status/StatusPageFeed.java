@@ -102,7 +102,7 @@ final class StatusPageFeed {
                 env.wallClock().millis(), htmlEscaper().escape(source.json()), escape(now.node())));
     List<String> lines =
         now.health().problems().stream()
-            .flatMap(problem -> Stream.of(problem.message(), problem.remedy()))
+            .flatMap(problem -> Stream.of(problem.headline(), problem.remedy()))
             .toList();
     String healthyHeadline = now.arrays().isEmpty() ? "No array is in use" : "All is well";
     html.append(

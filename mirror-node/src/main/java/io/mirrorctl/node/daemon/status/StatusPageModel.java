@@ -5,6 +5,7 @@ import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.node.daemon.ArrayDetail;
 import io.mirrorctl.node.daemon.ArrayHolder;
 import io.mirrorctl.node.daemon.BlockedOperation;
+import io.mirrorctl.node.daemon.FileSystemUsage;
 import io.mirrorctl.node.daemon.Health;
 import io.mirrorctl.node.daemon.PoolOverview;
 import io.mirrorctl.node.daemon.Severity;
@@ -33,6 +34,7 @@ record StatusPageModel(
     List<ArrayView> arrays,
     List<AbsentArray> absent,
     PoolOverview storage,
+    List<Mount> mounts,
     List<Peer> nodes,
     List<OlderService> olderServices,
     List<TargetStatus> targets,
@@ -50,8 +52,8 @@ record StatusPageModel(
    * A running array.
    *
    * @param traffic the recent traffic of its clients
-   * @param disks the recent traffic of its disks, in the order of the members in {@code detail}
-   * @param names the names under which the disks are shown, in the same order
+   * @param copies the members in the order of {@code detail}, followed by the missing disks
+   * @param notices the notices of {@code detail}, with the short names of disks
    * @param maps the dirty maps of the slots in use
    * @param windows the ranges that other nodes are copying
    * @param state the state that {@code status} shows
@@ -60,8 +62,8 @@ record StatusPageModel(
   record ArrayView(
       ArrayDetail detail,
       List<Traffic> traffic,
-      List<List<Traffic>> disks,
-      List<String> names,
+      List<Copy> copies,
+      List<String> notices,
       List<DirtyChunkMap> maps,
       List<Window> windows,
       String state,
@@ -76,6 +78,19 @@ record StatusPageModel(
       return new Window(node, range.startBytes(), range.startBytes() + range.lengthBytes());
     }
   }
+
+  /**
+   * A disk of an array.
+   *
+   * @param name the short name, such as {@code h1:sdb}, or else the path
+   * @param state the state of a member, or missing
+   * @param cause why the disk is faulty or missing
+   */
+  record Copy(
+      String name, String path, String state, Optional<String> cause, List<Traffic> traffic) {}
+
+  /** A mounted file system, and the node on whose host it is. */
+  record Mount(String node, FileSystemUsage usage) {}
 
   /** An array that is not running on this node. */
   record AbsentArray(String name, String state, String reason) {}

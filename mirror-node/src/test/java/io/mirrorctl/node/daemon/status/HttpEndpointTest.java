@@ -59,6 +59,7 @@ class HttpEndpointTest {
         List.of(),
         List.of(),
         List.of(),
+        List.of(),
         List.of());
   }
 
