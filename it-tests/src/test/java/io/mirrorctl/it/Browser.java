@@ -26,7 +26,8 @@ import tools.jackson.databind.JsonNode;
 import tools.jackson.databind.json.JsonMapper;
 
 /**
- * A headless Chromium that shows one page at the width of a phone screen. Threading: one thread.
+ * A headless Chromium that shows one page, initially at the width of a phone screen. Threading: one
+ * thread.
  */
 final class Browser implements AutoCloseable {
   private static final List<String> PROGRAMS =
@@ -87,9 +88,7 @@ final class Browser implements AutoCloseable {
               .buildAsync(page(client, listens.group(1)), new Listener(responses))
               .join();
       var browser = new Browser(process, client, socket, responses);
-      browser.call(
-          "Emulation.setDeviceMetricsOverride",
-          Map.of("width", 390, "height", 800, "deviceScaleFactor", 1, "mobile", true));
+      browser.resize(390, 800);
       return browser;
     } catch (IOException | InterruptedException | RuntimeException | AssertionError e) {
       client.shutdownNow();
@@ -158,6 +157,21 @@ final class Browser implements AutoCloseable {
         return response;
       }
     }
+  }
+
+  /** Sets the size of the viewport in CSS pixels. */
+  void resize(int width, int height) throws InterruptedException {
+    JsonNode _ =
+        call(
+            "Emulation.setDeviceMetricsOverride",
+            Map.of("width", width, "height", height, "deviceScaleFactor", 1, "mobile", true));
+  }
+
+  /** Waits for an element that matches the selector, and clicks it. */
+  void click(String selector) {
+    Awaitility.await(selector)
+        .until(() ->
+            value("document.querySelector('%s').click()".formatted(selector)).equals("undefined"));
   }
 
   /** Navigates to another page. */

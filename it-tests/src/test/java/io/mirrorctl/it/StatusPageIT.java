@@ -40,12 +40,23 @@ class StatusPageIT {
         browser.open(address(nodes.node(0)));
         browser.await("All is well with 1 array and 2 nodes");
 
+        browser.click(".array summary");
+        browser.await("n2, slot ");
+        assertThat(browser.text()).doesNotContain("unknown");
+
         nodes.node(1).kill();
 
         browser.await("Node n2 is down.");
         browser.await("mirrorctl eject n2");
         Awaitility.await()
             .until(() -> browser.value("document.title").equals("Node n2 is down. – n1"));
+        assertThat(browser.text()).doesNotContain("node-down");
+        browser.click("[data-key*=node-down] summary");
+        var _ = browser.value("draw()");
+        assertThat(browser.text())
+            .as("open folds after a refresh")
+            .contains("node-down", "2 of 2 copies");
+
         nodes.node(1).restart();
         browser.await("All is well with 1 array and 2 nodes");
 
@@ -62,7 +73,7 @@ class StatusPageIT {
     try (Browser browser = Browser.start(directory);
         NodeProcess node =
             NodeProcess.startIn(directory, directory.resolve("log"), "--config", file)) {
-      for (String volume : List.of("v1", "v2", "v3", "v4")) {
+      for (String volume : List.of("v1", "v2", "v3", "v4", "v5")) {
         MemberFiles.mirrorctl(
                 "create", volume, "h:a", "h:b", "--size", "4M", "--socket", directory.resolve("s"))
             .run();
@@ -70,14 +81,24 @@ class StatusPageIT {
       browser.open(address(node));
       Awaitility.await()
           .atMost(TestTimeout.AFTER)
-          .until(() -> browser.value("document.querySelectorAll('summary').length").equals("4"));
-      assertThat(browser.text()).contains("Promised").doesNotContain("2 of 2 copies");
+          .until(() ->
+              browser.value("document.querySelectorAll('.array .copy.good').length").equals("10"));
+      assertThat(browser.text()).doesNotContain("2 of 2 copies");
 
-      var _ = browser.value("document.querySelector('summary').click()");
+      browser.click(".array summary");
 
       browser.await("2 of 2 copies");
       assertThat(browser.text()).doesNotContain("NaN", "undefined", "null");
       assertThat(browser.value("document.documentElement.scrollWidth")).isEqualTo("390");
+
+      browser.click(".array summary");
+      browser.resize(1366, 768);
+      MemberFiles.mirrorctl("fail", "v1", "h:b", "--socket", directory.resolve("s")).run();
+      browser.await("mirrorctl re-add v1");
+      assertThat(browser.value("document.querySelector('.copy.critical').innerText"))
+          .startsWith("b")
+          .endsWith("faulty");
+      assertThat(browser.value("document.documentElement.scrollHeight")).isEqualTo("768");
     }
   }
 
@@ -97,11 +118,12 @@ class StatusPageIT {
       var _ = client.call(new SnapshotChange.Create("db", "monday"));
       var _ = client.call(new SnapshotChange.Create("db", "x".repeat(64)));
       browser.open(address(node));
+      browser.click("[data-key*=Snapshots] summary");
       browser.await("2 snapshots");
       assertThat(browser.value("document.querySelectorAll('details td:first-child').length"))
           .isEqualTo("0");
 
-      var _ = browser.value("document.querySelector('summary').click()");
+      browser.click(".snapshots summary");
 
       assertThat(browser.value("document.querySelectorAll('details td:first-child').length"))
           .isEqualTo("2");
@@ -152,9 +174,11 @@ class StatusPageIT {
             .contains(markup, "\\u202exxx");
         assertThat(browser.value("document.querySelectorAll('img, b').length")).isEqualTo("0");
         assertThat(browser.value("document.documentElement.scrollWidth")).isEqualTo("390");
-        assertThat(browser.value("disk({path: '', state: 'in-sync'}, []).textContent"))
+        assertThat(
+                browser.value(
+                    "disk({name: '', path: '', state: 'in-sync', traffic: []}).textContent"))
             .as("a disk without latency samples")
-            .isEqualTo("in sync");
+            .endsWith("in sync");
       }
     }
   }
