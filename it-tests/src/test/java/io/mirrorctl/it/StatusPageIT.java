@@ -52,10 +52,9 @@ class StatusPageIT {
             .until(() -> browser.value("document.title").equals("Node n2 is down. – n1"));
         assertThat(browser.text()).doesNotContain("node-down");
         browser.click("[data-key*=node-down] summary");
-        var _ = browser.value("draw()");
-        assertThat(browser.text())
-            .as("open folds after a refresh")
-            .contains("node-down", "2 of 2 copies");
+        var _ = browser.value("(document.body.replaceChildren(), location.reload())");
+        browser.await("node-down");
+        assertThat(browser.text()).as("open folds after a refresh").contains("2 of 2 copies");
 
         nodes.node(1).restart();
         browser.await("All is well with 1 array and 2 nodes");

@@ -55,7 +55,7 @@ final class ArrayStatusFormatter {
       report.text("Slots", slots(array.slots()));
     }
     array.sync().ifPresent(sync -> report.text("Sync", sync(sync)));
-    array.notices().forEach(notice -> report.text("Note", notice));
+    array.notices().forEach(notice -> report.text("Note", names.shorten(notice)));
     return report
         .group("sync", array.sync().map(ArrayStatusFormatter::syncData))
         .data("notices", array.notices())

@@ -9,6 +9,7 @@ import io.mirrorctl.core.readd.DiskFailureCause;
 import io.mirrorctl.dlm.cluster.ClusterArray;
 import io.mirrorctl.node.answer.ReportedState.OfSync;
 import io.mirrorctl.node.daemon.SyncState;
+import java.util.Comparator;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
@@ -71,14 +72,17 @@ public final class ArrayAccount {
     if (!(member.state() instanceof MemberState.Faulty faulty)) {
       return Optional.empty();
     }
-    if (wasSeenHere(faulty) || !(mirror instanceof ClusterArray)) {
+    if (!(mirror instanceof ClusterArray) || faulty.equals(MemberState.Faulty.REPLACED)) {
       return Optional.of(faulty.cause());
     }
-    String finding = faulty.equals(MemberState.Faulty.BY_PEER) ? "" : "; " + faulty.cause();
+    String finding = initialStates.contains(faulty) ? "; " + faulty.cause() : "";
+    // If several nodes have seen the failure, all of them choose the most detailed description.
     return Optional.of(
-        peers.stream()
-            .flatMap(peer -> Stream.ofNullable(peer.failures().get(member.deviceUuid())))
-            .findFirst()
+        Stream.concat(
+                Stream.of(faulty).filter(this::wasSeenHere).map(MemberState.Faulty::cause),
+                peers.stream()
+                    .flatMap(peer -> Stream.ofNullable(peer.failures().get(member.deviceUuid()))))
+            .max(Comparator.comparingInt(String::length).thenComparing(Comparator.naturalOrder()))
             .or(() -> recordedCause(member.disk()))
             .map(cause -> cause + finding)
             .orElse(faulty.cause()));

@@ -66,6 +66,7 @@ public final class ArrayStatusReportBuilder {
                 array.risks().notices().stream(),
                 array.risks().memoryNotices(),
                 array.notices().stream(),
+                array.speedNotices(),
                 array.mirror().reAdd().status().stream()
                     .filter(_ -> lacksDisks(status))
                     .map(disk -> reAddNotice(array, disk)),

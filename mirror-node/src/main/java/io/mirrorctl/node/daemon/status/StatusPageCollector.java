@@ -1,5 +1,6 @@
 package io.mirrorctl.node.daemon.status;
 
+import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.BuildIdentity;
 import io.mirrorctl.core.env.Env;
@@ -182,7 +183,9 @@ final class StatusPageCollector {
                 new Copy(
                     nameOf(disk.path(), names),
                     disk.path(),
-                    disk.state(),
+                    disk.cause()
+                        .filter(MemberState.Faulty.REPLACED.cause()::equals)
+                        .orElse(disk.state()),
                     disk.cause().map(names::shorten),
                     arrays.disk(disk.path()).map(requestRates::of).orElse(List.of())));
     Stream<Copy> missing =

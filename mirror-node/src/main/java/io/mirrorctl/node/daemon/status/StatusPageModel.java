@@ -83,7 +83,7 @@ record StatusPageModel(
    * A disk of an array.
    *
    * @param name the short name, such as {@code h1:sdb}, or else the path
-   * @param state the state of a member, or missing
+   * @param state the state of a member, replaced or missing
    * @param cause why the disk is faulty or missing
    */
   record Copy(
