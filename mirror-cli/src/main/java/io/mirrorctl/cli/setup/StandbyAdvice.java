@@ -10,7 +10,6 @@ import java.io.IOException;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
-import java.util.Optional;
 
 /** Tells a reinstalled host how to become a standby again. */
 final class StandbyAdvice {
@@ -40,11 +39,8 @@ final class StandbyAdvice {
   private static List<String> lines(List<Problem> problems, String host) {
     List<String> lines = new ArrayList<>();
     for (Problem problem : problems) {
-      if (problem.code().equals(ProblemCode.FAILOVER_HOST_MISSING.toString())
-          && problem.host().equals(Optional.of(host))) {
-        lines.add(
-            "To make this host a standby for %s again, install its services, and run:"
-                .formatted(problem.array()));
+      if (ProblemCode.FAILOVER_HOST_MISSING.matches(problem) && problem.subject().equals(host)) {
+        lines.add(problem.headline() + " " + problem.advice());
         problem.command().ifPresent(command -> lines.add("  " + command));
       }
     }

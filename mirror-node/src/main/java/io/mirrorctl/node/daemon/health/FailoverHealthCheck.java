@@ -124,18 +124,27 @@ final class FailoverHealthCheck {
         new HealthFinding(
                 ProblemCode.FAILOVER_HOST_MISSING,
                 array,
-                host.host(),
+                name,
                 "%s does not stand by for %s".formatted(name, array))
             .detail(
                 "If it should no longer be a standby, mirrorctl failover %s --forget %s withdraws it"
                     .formatted(array, ShellQuoter.quote(host.host())))
-            .advice(
-                (mayBeRebooting
-                        ? "After a reboot, it stands by automatically. If it was reinstalled or has detached the array, make"
-                        : "It may have been reinstalled, or have detached the array. Make")
-                    + " sure that its services are installed, and run:")
             .planned(mayBeRebooting);
-    return withAttachCommand(finding, array, record.attachArguments(host.host())).host(name);
+    List<String> arguments = record.attachArguments(host.host());
+    if (mayBeRebooting) {
+      return finding
+          .automatic("After a reboot, it stands by automatically")
+          .advice(
+              "If it was reinstalled, install its services, and run on %s: mirrorctl attach %s %s"
+                  .formatted(
+                      name,
+                      array,
+                      String.join(" ", arguments.stream().map(ShellQuoter::quote).toList())));
+    }
+    return withAttachCommand(finding, array, arguments)
+        .host(name)
+        .advice(
+            "It may have been reinstalled, or have detached the array. Make sure that its services are installed, and run:");
   }
 
   private static HealthFinding withAttachCommand(
@@ -231,7 +240,7 @@ final class FailoverHealthCheck {
                 array,
                 array,
                 "No host runs the services of %s".formatted(array))
-            .detail("Cause: " + reason)
+            .cause(reason)
             .planned(released && (hasSuccessor || record.paused() || record.term() == 0));
     if (record.paused()) {
       return finding
@@ -294,7 +303,7 @@ final class FailoverHealthCheck {
             array,
             host.host(),
             "The services of %s have failed on %s".formatted(array, host.host()))
-        .detail("Cause: " + reason)
+        .cause(reason)
         .severity(isHolder ? Severity.CRITICAL : Severity.WARNING)
         .advice("Read the journal of %s and fix the cause. Then run:".formatted(host.host()))
         .command("mirrorctl failover %s --resume", array);

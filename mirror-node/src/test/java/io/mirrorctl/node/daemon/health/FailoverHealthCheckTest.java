@@ -65,12 +65,14 @@ class FailoverHealthCheckTest {
 
   @Test
   void aReinstalledHostGetsTheWholeCommand() {
-    var _ = problems(view(State.OFFLINE), BOTH_RUN, 0);
+    Problem early = problems(view(State.OFFLINE), BOTH_RUN, 0).getFirst();
     List<Problem> found = problems(view(State.OFFLINE), BOTH_RUN, MARGIN);
 
     assertThat(codes(found))
         .containsExactly("failover-host-missing warning", "failover-no-standby warning");
     assertThat(found.getFirst().host()).contains("h2");
+    assertThat(early.command()).isEmpty();
+    assertThat(early.advice()).endsWith(found.getFirst().command().orElseThrow());
     assertThat(found.getFirst().command())
         .contains(
             "mirrorctl attach vol --at '/srv/my 5%' --failover --start db.service --start web.socket --address 192.0.2.50/24 --mount-options noatime");
