@@ -150,7 +150,7 @@ final class RedundancyHealthCheck {
     missing.forEach(disk -> states.put(disk.disk(), outOfService(disk)));
     rebuilding.forEach(member -> states.put(member.disk(), "is being rebuilt"));
     List<String> reasons = new ArrayList<>();
-    states.forEach((disk, state) -> reasons.add(disk + " " + state));
+    states.forEach((disk, state) -> reasons.add("disk %s %s".formatted(disk, state)));
     boolean explained = vacant <= failed.size() + missing.size();
     if (!explained) {
       reasons.add("a disk is missing");
