@@ -22,7 +22,7 @@ import java.util.function.BooleanSupplier;
 final class MemberRetries {
   private static final System.Logger LOG = Slf4jLoggerBridge.of(MemberRetries.class);
   private static final int MAX_RETRIES = 5;
-  private static final Duration FIRST_DELAY = Duration.ofSeconds(5);
+  private static final Duration BASE_DELAY = Duration.ofSeconds(5);
 
   /** How long a retry may take before the member counts as defective again. */
   private static final Duration RETRY_TIME = Duration.ofMinutes(1);
@@ -71,8 +71,8 @@ final class MemberRetries {
         array.reAdd().cancelRetry(disk.get());
       }
     } else if (past.count() < MAX_RETRIES
-        && elapsed >= FIRST_DELAY.toMillis() << past.count()
-        && now - lostMillis >= FIRST_DELAY.toMillis()
+        && (past.count() == 0 || elapsed >= BASE_DELAY.toMillis() << past.count())
+        && now > lostMillis
         && array.reAdd().isActive()
         && isLastResort.getAsBoolean()
         && !ReplacedFileRule.hasFlaws(array)

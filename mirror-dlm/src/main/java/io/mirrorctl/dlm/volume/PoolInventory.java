@@ -38,6 +38,7 @@ final class PoolInventory {
   /** How long a command waits for a pool that was unavailable, in case it has returned. */
   private static final Duration RETURN_TIMEOUT = Duration.ofMillis(300);
 
+  private static final Duration BRIEF_ERROR_TIME = Duration.ofMinutes(2);
   private static final Duration COPY_TIMEOUT = Duration.ofSeconds(1);
   private static final Duration CALL_TIMEOUT = Duration.ofSeconds(60);
 
@@ -70,6 +71,10 @@ final class PoolInventory {
     Map<UUID, SnapshotRecord> snapshotsBefore = Map.of();
 
     boolean unanswered;
+
+    /** The time of the first of the consecutive listings that have failed in the same way. */
+    long failedMillis;
+
     boolean inFlight;
     long startMillis;
 
@@ -139,6 +144,7 @@ final class PoolInventory {
                 isOverdue(listing) ? Optional.of("it does not respond") : listing.failure,
                 records.drainedPools().contains(uuid),
                 showing > 1,
+                isLasting(listing),
                 host.cluster().isPresent() && (isOverdue(listing) || listing.unanswered)));
       }
       states.sort(Comparator.comparing(state -> state.pool().label()));
@@ -234,6 +240,13 @@ final class PoolInventory {
     return isOverdue(listing) ? Optional.empty() : listing.status;
   }
 
+  private boolean isLasting(Listing listing) {
+    long limit = env.millis() - BRIEF_ERROR_TIME.toMillis();
+    return listing.failure.isPresent()
+        ? listing.failedMillis <= limit
+        : listing.inFlight && listing.startMillis <= limit;
+  }
+
   private boolean isOverdue(Listing listing) {
     return listing.inFlight && env.millis() - listing.startMillis >= LISTING_TIMEOUT.toMillis();
   }
@@ -268,6 +281,9 @@ final class PoolInventory {
       unanswered = e.getCause() != null || e.reason() != PoolException.Reason.UNAVAILABLE;
     } finally {
       synchronized (this) {
+        if (listing.failure.isEmpty() || listing.unanswered != unanswered) {
+          listing.failedMillis = env.millis();
+        }
         listing.status = status;
         listing.lastKnown = status.or(() -> listing.lastKnown);
         listing.failure = failure;

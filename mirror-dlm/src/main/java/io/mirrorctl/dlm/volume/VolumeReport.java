@@ -24,6 +24,7 @@ public record VolumeReport(
    *     listing has ended or is overdue
    * @param drained whether an operator has run {@code replace --pool}
    * @param duplicate whether another pool shows the same UUID
+   * @param lasting whether the pool has been unavailable for longer than a brief error explains
    * @param unreachable whether the pool's server does not answer, so that its disk may be sound
    */
   public record PoolState(
@@ -32,6 +33,7 @@ public record VolumeReport(
       Optional<String> failure,
       boolean drained,
       boolean duplicate,
+      boolean lasting,
       boolean unreachable) {}
 
   /** One volume, with the reasons why it is waiting. */

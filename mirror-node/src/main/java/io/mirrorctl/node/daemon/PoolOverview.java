@@ -42,6 +42,7 @@ public record PoolOverview(
    * @param fault why the pool is unavailable
    * @param draining whether an operator has ordered its members to be moved away
    * @param duplicate whether another pool has the same UUID, so that neither accepts changes
+   * @param lasting whether the pool has been unavailable for longer than a brief error explains
    * @param unreachable whether the pool's server does not answer, so that its disk may be sound
    */
   @JsonIgnoreProperties(ignoreUnknown = true)
@@ -52,6 +53,7 @@ public record PoolOverview(
       Optional<String> fault,
       boolean draining,
       boolean duplicate,
+      @JsonInclude(JsonInclude.Include.NON_DEFAULT) boolean lasting,
       @JsonInclude(JsonInclude.Include.NON_DEFAULT) boolean unreachable) {
 
     /** Creates a pool whose server answers. */
@@ -62,7 +64,7 @@ public record PoolOverview(
         Optional<String> fault,
         boolean draining,
         boolean duplicate) {
-      this(name, uuid, space, fault, draining, duplicate, false);
+      this(name, uuid, space, fault, draining, duplicate, false, false);
     }
 
     /** Returns {@code available}, {@code draining}, {@code duplicate} or {@code unavailable}. */

@@ -89,6 +89,8 @@ class PoolRepairSimulationTest {
     pool.setReachable(false);
     world.startNodes();
     world.execute(node -> node.startByOperator("v", false));
+    assertThat(world.report().pools().getFirst().lasting()).isFalse();
+    world.await("the error is no longer brief", () -> world.report().pools().getFirst().lasting());
     world.write("v");
     world.replacePool(pool);
     world.awaitInSync("v");

@@ -237,11 +237,16 @@ final class PoolHealthCheck {
       }
     }
     if (!pool.unreachable()) {
-      return finding
-          .advice(
-              "A disk that setup has formatted returns by itself after a brief error. If the disk is dead, connect a blank one, and write its path for NEW:")
-          .command("mirrorctl setup --replace-pool %s --with NEW", name)
-          .host(host);
+      String swap = "mirrorctl setup --replace-pool %s --with NEW";
+      String condition = "If the disk is dead, connect a blank one, and write its path for NEW:";
+      finding.host(host);
+      return pool.lasting()
+          ? finding
+              .advice("If you have repaired the disk, mirrorctl setup tries it again. " + condition)
+              .command(swap, name)
+          : finding
+              .advice("A disk that setup has formatted returns by itself after a brief error.")
+              .fallback(condition, swap, name);
     }
     String check =
         "If the pool does not return, check %s, its service mirrorctl-disk@%s and its disk. "

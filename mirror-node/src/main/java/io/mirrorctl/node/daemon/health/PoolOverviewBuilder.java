@@ -47,6 +47,7 @@ record PoolOverviewBuilder(VolumeReport report) {
         state.failure(),
         state.drained(),
         state.duplicate(),
+        state.lasting(),
         state.unreachable());
   }
 

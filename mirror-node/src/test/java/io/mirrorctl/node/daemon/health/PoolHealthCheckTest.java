@@ -32,6 +32,7 @@ class PoolHealthCheckTest {
   private Optional<Obstacle> obstacle = Optional.empty();
   private List<UnusedFile> files = List.of();
   private long usedPercent;
+  private boolean lasting;
   private boolean unreachable;
   private boolean replacing;
 
@@ -40,7 +41,15 @@ class PoolHealthCheckTest {
     List<Pool> pools =
         List.of(
             new Pool("h1:a", new UUID(0, 1), space, Optional.empty(), false, false),
-            new Pool("h2:b", new UUID(0, 2), Optional.empty(), fault, false, false, unreachable));
+            new Pool(
+                "h2:b",
+                new UUID(0, 2),
+                Optional.empty(),
+                fault,
+                false,
+                false,
+                lasting,
+                unreachable));
     List<Volume> volumes =
         NAMES.stream()
             .map(name ->
@@ -126,6 +135,8 @@ class PoolHealthCheckTest {
   void aDeadDiskIsSwappedOnItsHostWhateverItsCopiesDo() {
     fault = Optional.of("Input/output error");
     forEachVolume(name -> degraded(name, 1, Optional.empty()));
+    assertThat(commands()).as("during a brief error").isEmpty();
+    lasting = true;
     Problem waiting = check().getFirst().toProblem("h1", Instant.EPOCH, false);
     replacing = true;
     Problem rebuilding = check().getFirst().toProblem("h1", Instant.EPOCH, false);
