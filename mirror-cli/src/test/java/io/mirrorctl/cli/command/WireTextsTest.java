@@ -79,7 +79,11 @@ class WireTextsTest {
 
   /** The files that interpret the messages of the JDK or of ZooKeeper. */
   private static final Set<String> FOREIGN_MESSAGES =
-      Set.of("EnsembleDiagnosis.java", "HandshakeOptionChannel.java", "InterlinkTls.java");
+      Set.of(
+          "EnsembleDiagnosis.java",
+          "HandshakeOptionChannel.java",
+          "InterlinkTls.java",
+          "SingleLineLogLayout.java");
 
   /**
    * Matches a comparison of something that is named like a message with a literal or constant. A
