@@ -1,5 +1,6 @@
 package io.mirrorctl.core.resync;
 
+import com.google.common.primitives.Longs;
 import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.SyncWork;
 import io.mirrorctl.core.array.internal.sync.SyncCopyPass;
@@ -58,7 +59,9 @@ final class ResyncOrRebuildPass implements SyncThread.Action {
 
   @Override
   public SyncProgress progress(boolean paused) {
-    long left = Math.min(totalSectors, pass.remainingSectors(position));
+    // The estimate counts a dirty chunk in full until all of it has been copied.
+    long left =
+        Longs.min(totalSectors, pass.remainingSectors(position), pass.sectorsAfter(position));
     return new SyncProgress(
         name(), totalSectors - left, totalSectors, limiter.bytesPerSecond(), paused, 0);
   }

@@ -125,6 +125,11 @@ public final class SyncCopyPass {
     return initialSet.recovering().isEmpty() ? SyncWork.Action.RESYNC : SyncWork.Action.RECOVERY;
   }
 
+  /** Returns the number of sectors between a position and the end of the pass. */
+  public long sectorsAfter(long position) {
+    return Math.max(0, sizeSectors - position);
+  }
+
   /**
    * Returns the number of sectors that are currently known to need copying, from the given position
    * onward.
