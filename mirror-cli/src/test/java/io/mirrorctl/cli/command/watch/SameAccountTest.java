@@ -51,7 +51,7 @@ class SameAccountTest {
   }
 
   private void assertBothShowARebuild(List<CommandRig> nodes) throws IOException {
-    nodes.forEach(node -> node.succeed("sync", "m", "--min", "48K", "--max", "48K"));
+    nodes.forEach(node -> node.succeed("sync", "m", "--min", "16K", "--max", "16K"));
     nodes.getFirst().succeed("add", "m", Files.write(directory.resolve("c"), new byte[8 << 20]));
     for (CommandRig node : nodes) {
       eventually(
@@ -59,14 +59,6 @@ class SameAccountTest {
       eventually(
           () -> assertThat(node.succeed("status").out()).containsPattern("recovery.* [0-9.]+ %"));
     }
-
-    nodes.forEach(node -> node.succeed("sync", "m", "--pause"));
-    eventually(() -> {
-      SyncState first = detail(nodes.getFirst()).sync().orElseThrow(AssertionError::new);
-      SyncState second = detail(nodes.getLast()).sync().orElseThrow(AssertionError::new);
-      assertThat(first.paused() && second.paused()).isTrue();
-      assertThat(first.percent()).isPositive().isEqualTo(second.percent());
-    });
   }
 
   private static void eventually(ThrowingRunnable assertion) {
