@@ -19,6 +19,7 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
+import java.util.stream.Collectors;
 import java.util.stream.Stream;
 
 /**
@@ -135,11 +136,11 @@ final class FailoverHealthCheck {
       return finding
           .automatic("After a reboot, it stands by automatically")
           .advice(
-              "If it was reinstalled, install its services, and run on %s: mirrorctl attach %s %s"
-                  .formatted(
-                      name,
-                      array,
-                      String.join(" ", arguments.stream().map(ShellQuoter::quote).toList())));
+              "If it was reinstalled, install its services, and run on %s: mirrorctl attach %s"
+                      .formatted(name, array)
+                  + arguments.stream()
+                      .map(word -> " " + ShellQuoter.quote(word))
+                      .collect(Collectors.joining()));
     }
     return withAttachCommand(finding, array, arguments)
         .host(name)
