@@ -30,6 +30,9 @@ public final class PoolRemounter {
   private static final Duration WINDOW = Duration.ofDays(1);
   private static final int MAX_REMOUNTS = 3;
 
+  /** The time after a shutdown in which the service closes its files, and reports the cause. */
+  private static final Duration SETTLE_TIME = Duration.ofSeconds(10);
+
   /**
    * The recent failures of a pool.
    *
@@ -83,8 +86,12 @@ public final class PoolRemounter {
         () -> {
           Duration next = BACKOFF.after(delay);
           try {
-            check(env.wallClock().instant());
-            next = INTERVAL;
+            if (delay.equals(INTERVAL) && mounter.hasShutDown()) {
+              next = SETTLE_TIME;
+            } else {
+              check(env.wallClock().instant());
+              next = INTERVAL;
+            }
           } catch (IOException e) {
             warn("cannot be mounted again yet: " + e.getMessage());
           } finally {
