@@ -66,12 +66,16 @@ prepare_image() {
   ip -n "$prefix" link add switch up type bridge
 }
 
+install_system() {
+  mkdir "$work/$1"
+  cp -a "${usr_copy_options[@]}" "$work/image/usr" "$work/$1/"
+  find "$work/image" -mindepth 1 -maxdepth 1 ! -name usr -exec cp -a -t "$work/$1" {} +
+  echo "$1" >"$work/$1/etc/hostname"
+}
+
 create_host() {
   local host=$1 disk number=200
-  mkdir "$work/$host"
-  cp -a "${usr_copy_options[@]}" "$work/image/usr" "$work/$host/"
-  find "$work/image" -mindepth 1 -maxdepth 1 ! -name usr -exec cp -a -t "$work/$host" {} +
-  echo "$host" >"$work/$host/etc/hostname"
+  install_system "$host"
   ip netns add "$prefix-$host"
   ip -n "$prefix" link add "$host" master switch type veth peer name eth0 netns "$prefix-$host"
   ip -n "$prefix-$host" address add "192.0.2.${host#h}/24" dev eth0
@@ -235,7 +239,7 @@ remove_hosts() {
   ((${#disk_loops[@]} == 0)) || losetup -d "${disk_loops[@]}"
   for host in "" -h{1..4}; do ip netns delete "$prefix$host" 2>/dev/null; done
   remove_cgroups "${cgroups[@]}"
-  chattr -f -i "$work"/h?/{data,srv/*}
+  chattr -f -i "$work"/h?{/data,/srv/*,.sd?}
   rm -rf --one-file-system "$work"
 }
 trap remove_hosts EXIT
