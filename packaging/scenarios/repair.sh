@@ -93,7 +93,7 @@ fail_everywhere() {
   reports pool-degraded "$(holder)"
   boot "$host"
   await "the node" on "$host" 'systemctl is-active mirrorctl@node'
-  recover
+  recover 'failover vol --resume'
 }
 
 # The loop device fails all writes while its file is immutable.

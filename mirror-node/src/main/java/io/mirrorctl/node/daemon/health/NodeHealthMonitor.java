@@ -543,6 +543,9 @@ public final class NodeHealthMonitor implements AutoCloseable {
     failoverChecks.keySet().removeIf(RunningArray::isStoppedOrLost);
     arrayCheckers.keySet().removeIf(RunningArray::isStoppedOrLost);
     for (RunningArray array : arrays.all()) {
+      if (!membership.stream().allMatch(ClusterHealthCheck::isConnected)) {
+        array.account().update(List.of()); // The other nodes' progress would stand still.
+      }
       if (!halted || array.shared().isEmpty()) {
         ArrayHealthChecker check = checkerFor(array);
         check.findProblems(
@@ -577,13 +580,10 @@ public final class NodeHealthMonitor implements AutoCloseable {
 
   /** Returns whether the command of a finding would not work on the cluster's other hosts. */
   private boolean needsThisHost(HealthFinding finding) {
-    return switch (finding.key().code()) {
-      case SYNC_PAUSED, FILE_SYSTEM_FULL, FILE_SYSTEM_SPACE_LOW, LUN_UNAVAILABLE -> true;
-      default ->
-          arrays.all().stream()
-              .anyMatch(
-                  array -> array.name().equals(finding.key().array()) && array.shared().isEmpty());
-    };
+    return ProblemMerger.hasLocalRemedy(finding.key().code())
+        || arrays.all().stream()
+            .anyMatch(
+                array -> array.name().equals(finding.key().array()) && array.shared().isEmpty());
   }
 
   private Optional<Long> volumeBytes(String volume) {

@@ -58,14 +58,23 @@ final class ProblemMerger {
           isOwn
               || lead.array().isEmpty()
               || (own.shared().contains(lead.array())
+                  && ProblemCode.of(lead).filter(ProblemMerger::hasLocalRemedy).isEmpty()
                   && others.stream()
                       .anyMatch(report ->
                           report.problems().contains(lead)
                               && report.shared().contains(lead.array())));
-      merged.add(combine(lead, all, worksHere));
+      merged.add(combine(lead, all, (current ? all.getFirst() : lead).severity(), worksHere));
     }
     merged.sort(DISPLAY_ORDER);
     return merged;
+  }
+
+  /** Returns whether a problem's command works only on the host that reports the problem. */
+  static boolean hasLocalRemedy(ProblemCode code) {
+    return switch (code) {
+      case SYNC_PAUSED, FILE_SYSTEM_FULL, FILE_SYSTEM_SPACE_LOW, LUN_UNAVAILABLE -> true;
+      default -> false;
+    };
   }
 
   private static boolean isObservable(Problem problem, NodeReport observer, NodeReport source) {
@@ -96,13 +105,14 @@ final class ProblemMerger {
    *
    * @param worksHere whether this node could run the command
    */
-  private static Problem combine(Problem lead, List<Problem> all, boolean worksHere) {
+  private static Problem combine(
+      Problem lead, List<Problem> all, Severity severity, boolean worksHere) {
     List<String> nodes =
         all.stream().flatMap(one -> one.nodes().stream()).distinct().sorted().toList();
     List<String> details = all.stream().flatMap(one -> one.details().stream()).distinct().toList();
     return new Problem(
         lead.code(),
-        all.getFirst().severity(),
+        severity,
         lead.array(),
         lead.subject(),
         nodes,

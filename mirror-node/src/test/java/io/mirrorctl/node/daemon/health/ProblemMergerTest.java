@@ -45,6 +45,17 @@ class ProblemMergerTest {
     assertThat(merged).extracting(Problem::severity).containsOnly(Severity.WARNING);
     assertThat(ProblemMerger.merge(one, List.of(two), false).getLast().headline())
         .isEqualTo("first.");
+    assertThat(ProblemMerger.merge(one, List.of(two), false))
+        .extracting(Problem::severity)
+        .containsOnly(Severity.INFO);
+  }
+
+  @Test
+  void aLocalRemedyFromAnEarlierReleaseRunsOnItsHost() {
+    var paused = new HealthFinding(ProblemCode.SYNC_PAUSED, "vol", "vol", "paused").command("sync");
+    assertThat(ProblemMerger.merge(report(1), List.of(report(2, paused)), true))
+        .extracting(Problem::host)
+        .containsExactly(Optional.of("h2"));
   }
 
   @Test
