@@ -262,6 +262,11 @@ final class FailoverController implements FailoverHost {
       } else if (now.hasLostGuard()) {
         awaitUnlessStopping(action);
         log(Level.WARNING, "the guard has ended, so the services are started again");
+        List<InactiveUnit> starting =
+            config.units().stream()
+                .map(unit -> new InactiveUnit(unit, InactiveUnit.State.STARTING, List.of()))
+                .toList();
+        action.report(() -> lease.inactive(starting));
         files.delete(File.STARTED);
         startUnits(action);
       } else {

@@ -18,8 +18,8 @@ import java.util.regex.Pattern;
 
 /**
  * Finds the units of an array that do not run. An active unit runs, unless it is an
- * <em>umbrella</em> without an active part. An umbrella is a service that has parts and no process
- * of its own.
+ * <em>umbrella</em> without an active part. An umbrella is a service that has parts and does no
+ * work of its own.
  *
  * <p>Threading: the controller's thread.
  */
@@ -28,6 +28,7 @@ final class InactiveUnitFinder {
   static final Duration TRANSITION_LIMIT = Duration.ofSeconds(30);
 
   private static final Pattern CONDITION = Pattern.compile("(?m)^\\h*(Exec)?Condition\\w*\\h*=");
+  private static final Pattern PROGRAM = Pattern.compile("\\{ path=(\\S+)");
 
   private final FailoverConfig config;
   private final Systemd systemd;
@@ -62,7 +63,7 @@ final class InactiveUnitFinder {
   private Optional<InactiveUnit> check(SystemdUnit unit) throws IOException {
     boolean isUmbrella = isActiveUmbrella(unit);
     List<SystemdUnit> workers = isUmbrella ? systemd.show(unit.units("ConsistsOf")) : List.of(unit);
-    if (workers.stream().anyMatch(SystemdUnit::isActive)) {
+    if (workers.stream().anyMatch(SystemdUnit::isActive) || (isUmbrella && doesOwnWork(unit))) {
       neverActive.remove(unit.name());
       inactiveSince.remove(unit.name());
       return Optional.empty();
@@ -95,6 +96,14 @@ final class InactiveUnitFinder {
           unit.name(), UnitParts.areDeclared(unit.name(), systemd.unitDirectories()));
     }
     return !unit.units("ConsistsOf").isEmpty() || hasDeclaredParts.getOrDefault(unit.name(), false);
+  }
+
+  /** A one-shot service such as nfs-server works without its parts, which are optional. */
+  private boolean doesOwnWork(SystemdUnit unit) throws IOException {
+    return PROGRAM
+        .matcher(systemd.property(unit.name(), "ExecStart"))
+        .results()
+        .anyMatch(program -> !program.group(1).matches("(.*/)?(true|echo)"));
   }
 
   private State whyDown(SystemdUnit unit) throws IOException {

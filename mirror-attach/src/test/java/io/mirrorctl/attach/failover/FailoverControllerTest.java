@@ -251,6 +251,23 @@ class FailoverControllerTest {
   }
 
   @Test
+  void aOneShotThatDoesItsOwnWorkNeedsNoActivePart() throws Exception {
+    host.program = "/usr/sbin/rpc.nfsd";
+    var _ = start();
+    assertThat(statesWith("SubState=exited", "ConsistsOf=rpc-svcgssd.service")).isEmpty();
+  }
+
+  @Test
+  void aRestartThatHangsAfterTheGuardHasEndedIsReported() throws Exception {
+    var _ = start();
+    host.deviceState = AttachmentStatus.State.WAITING_FOR_NODE;
+    host.set("failed", GUARD, DB, WEB);
+    until(() -> inactive.contains(new InactiveUnit(DB, InactiveUnit.State.STARTING, List.of())));
+    host.deviceState = AttachmentStatus.State.SERVING;
+    until(() -> inactive.isEmpty());
+  }
+
+  @Test
   void unitsThatAShutdownHasStoppedAreNotReported() throws Exception {
     var _ = start();
     host.stopping = true;

@@ -43,6 +43,7 @@ final class ModelHost implements HostPrograms, HeldDevice {
   final Map<String, String> properties = new ConcurrentHashMap<>();
 
   volatile String unitPath = "";
+  volatile String program = "/bin/true";
   volatile boolean stopping;
   volatile int blockedProcesses;
   volatile List<FileSystemUsage> fileSystems = List.of();
@@ -99,6 +100,10 @@ final class ModelHost implements HostPrograms, HeldDevice {
       case "show" -> {
         if (arguments.contains("--property=UnitPath")) {
           return new ExitResult(0, unitPath);
+        }
+        if (arguments.contains("ExecStart")) {
+          return new ExitResult(
+              0, "{ path=%1$s ; argv[]=%1$s ; ignore_errors=no }".formatted(program));
         }
         queries++;
         return new ExitResult(0, units.stream().map(this::show).collect(Collectors.joining("\n")));

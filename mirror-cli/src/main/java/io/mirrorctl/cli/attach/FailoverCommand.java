@@ -99,12 +99,7 @@ public final class FailoverCommand extends NodeSubcommand {
         CommandOutputReport.builder()
             .field("name", "Name", name)
             .field("holder", "Holder", holder.orElse(null), holder.orElse("none"))
-            .data(
-                "running",
-                record
-                    .holder()
-                    .filter(now -> now.running() && now.inactive().isEmpty())
-                    .isPresent())
+            .data("running", record.holder().filter(Holder::servicesRun).isPresent())
             .field(
                 "standbys",
                 "Standbys",

@@ -34,7 +34,7 @@ public record ArrayHolder(
    * The state of automatic failover.
    *
    * @param state running, starting, moving or failed; inactive if a unit does not run although it
-   *     has not failed; or stopped if no host has the lease
+   *     has neither failed nor finished as a one-shot service; or stopped if no host has the lease
    * @param standbys the hosts that could take over now
    * @param unavailable the other hosts that have enrolled, apart from the holder
    * @param directory the mount point; a node of an earlier release reports neither this nor the
@@ -130,7 +130,7 @@ public record ArrayHolder(
         host,
         Optional.of(
             new Failover(
-                state.equals(RUNNING) && !inactive.isEmpty() ? "inactive" : state,
+                state.equals(RUNNING) && !holder.orElseThrow().servicesRun() ? "inactive" : state,
                 record.paused(),
                 standbys,
                 unavailable,

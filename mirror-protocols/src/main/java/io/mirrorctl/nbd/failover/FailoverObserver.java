@@ -30,7 +30,7 @@ public final class FailoverObserver {
 
   private record Beat(String host, State state, long run, long sequence) {}
 
-  private record Abstention(String host) {}
+  private record Abstention(String host, long term) {}
 
   private record MoveStep(long id, boolean released) {}
 
@@ -64,8 +64,8 @@ public final class FailoverObserver {
     parts.add(renewal());
     for (Candidate host : record.hosts()) {
       parts.add(beat(host));
-      if (host.abstains()) {
-        parts.add(new Abstention(host.host()));
+      if (host.abstains() && !isAttemptInProgress()) {
+        parts.add(new Abstention(host.host(), record.term()));
       }
     }
     record.move().ifPresent(move -> parts.add(step(move)));
@@ -126,7 +126,21 @@ public final class FailoverObserver {
   }
 
   boolean hasAbstainedLongEnough(Candidate host) {
-    return hasLasted(new Abstention(host.host()), Timeouts.FAILOVER_ABSTENTION);
+    return hasLasted(new Abstention(host.host(), record.term()), Timeouts.FAILOVER_ABSTENTION);
+  }
+
+  /**
+   * Returns whether the holder is starting or handing over the services. Abstentions count from the
+   * end of that, or a service that fails slowly would always find a host whose abstention is over.
+   * A holder without a connection does not count, because it needs a standby to give way to.
+   */
+  private boolean isAttemptInProgress() {
+    return record
+        .holder()
+        .filter(now -> now.connected() && !now.running())
+        .flatMap(now -> record.candidate(now.host()))
+        .filter(host -> host.failure().isEmpty() || record.move().isPresent())
+        .isPresent();
   }
 
   /** Returns whether the destination of a move has missed its turn to accept or to acquire. */

@@ -11,7 +11,6 @@ import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.UUID;
-import java.util.stream.Stream;
 
 /**
  * The state of automatic failover for one array, which the nodes keep in ZooKeeper. A
@@ -84,6 +83,12 @@ public record FailoverRecord(
           List<InactiveUnit> inactive) {
     public Holder(UUID client, String host, long leaseMillis, boolean running, boolean connected) {
       this(client, host, leaseMillis, running, connected, List.of());
+    }
+
+    /** Returns whether each unit runs, or is a one-shot service that has finished. */
+    public boolean servicesRun() {
+      return running
+          && inactive.stream().allMatch(unit -> unit.state() == InactiveUnit.State.EXITED);
     }
   }
 
@@ -239,7 +244,7 @@ public record FailoverRecord(
 
   /**
    * Returns the arguments of {@code mirrorctl attach ARRAY} that make a host a candidate. If the
-   * host's own options are unknown, it gets those of another candidate.
+   * host's own options are unknown, it gets only the mount options of another candidate.
    */
   public List<String> attachArguments(String host) {
     List<String> words = new ArrayList<>();
@@ -247,10 +252,15 @@ public record FailoverRecord(
     words.add("--failover");
     units().forEach(unit -> words.addAll(List.of("--start", unit)));
     address().ifPresent(cidr -> words.addAll(List.of("--address", cidr)));
-    Stream.concat(candidate(host).stream(), candidates().stream())
-        .flatMap(one -> one.profile().stream())
-        .findFirst()
-        .ifPresent(profile -> words.addAll(profile.options()));
+    candidate(host)
+        .flatMap(Candidate::profile)
+        .map(HostProfile::options)
+        .or(() ->
+            candidates().stream()
+                .flatMap(one -> one.profile().stream())
+                .findFirst()
+                .map(HostProfile::mountOptions))
+        .ifPresent(words::addAll);
     return words;
   }
 

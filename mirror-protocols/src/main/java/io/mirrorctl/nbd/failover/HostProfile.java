@@ -23,4 +23,9 @@ public record HostProfile(Optional<String> kernelName, List<String> options) {
         "the options of a failover host may have at most %s characters",
         MAX_CHARS);
   }
+
+  /** Returns {@code --mount-options} and its value, or an empty list. */
+  List<String> mountOptions() {
+    return options.stream().dropWhile(word -> !word.equals("--mount-options")).limit(2).toList();
+  }
 }

@@ -58,15 +58,20 @@ record FileSystemGrowth(
             .min(Comparator.comparing(one -> !holder.allHosts().contains(one.host())));
     if (mounted.isPresent()) {
       FileSystemUsage usage = mounted.get();
+      // Reports have the kernel's host name, so none of them may match the holder's cluster name.
+      boolean isAmbiguous =
+          fileSystems.stream()
+              .anyMatch(one -> one.array().equals(array) && !one.host().equals(usage.host()));
+      String host = holder.host().filter(_ -> isAmbiguous).orElse(usage.host());
       return new FileSystemGrowth(
           false,
-          Optional.of(usage.host()),
+          Optional.of(host),
           Optional.of(command).filter(_ -> usage.resizable()),
           usage.resizable()
               ? "to enlarge the file system at %s, run as root on %s: %s"
-                  .formatted(usage.directory(), usage.host(), command)
+                  .formatted(usage.directory(), host, command)
               : "on %s, enlarge the %s file system at %s, and its partition if it has one, with their own tools"
-                  .formatted(usage.host(), usage.type(), usage.directory()));
+                  .formatted(host, usage.type(), usage.directory()));
     }
     Optional<String> host = holder.allHosts().stream().findFirst();
     return new FileSystemGrowth(

@@ -140,12 +140,17 @@ final class OkToStopCheck {
     boolean isNeeded =
         isHolder || (holder.isEmpty() && !record.paused() && !record.successors().isEmpty());
     if (isNeeded && !hasOtherStandby) {
+      boolean othersAbstain =
+          record.successors().stream().anyMatch(host -> !host.host().equals(self));
       reasons.add(
           new Reason(
               "no-standby",
               Optional.of(array),
-              "no other host could run the services of %s; start a standby first (see mirrorctl status)"
-                  .formatted(array)));
+              othersAbstain
+                  ? "the services of %1$s have recently failed on the other hosts; fix the cause, and run: mirrorctl failover %1$s --resume"
+                      .formatted(array)
+                  : "no other host could run the services of %s; start a standby first (see mirrorctl status)"
+                      .formatted(array)));
     } else if (isHolder && record.paused()) {
       reasons.add(
           new Reason(

@@ -31,6 +31,16 @@ final class FailoverHealthCheck {
   /** During a reboot, a host's node runs for a while before and after the host stands by. */
   static final Duration REBOOT_MARGIN = Duration.ofSeconds(30);
 
+  /** How long a holder may take to start or stop the services before that is an outage. */
+  static final Duration TRANSITION_LIMIT = Duration.ofMinutes(1);
+
+  /** How long a holder's report is used after a node of an earlier release has dropped it. */
+  static final Duration REPORT_LIFETIME = Duration.ofSeconds(10);
+
+  private record Transition(long term, long sinceMillis) {}
+
+  private record Report(long term, long millis, List<InactiveUnit> inactive) {}
+
   /**
    * The nodes of the cluster, which tell whether the host of a candidate is running.
    *
@@ -49,6 +59,9 @@ final class FailoverHealthCheck {
 
   /** The time since which each host has been unavailable although its node was not down. */
   private final Map<String, Long> absentSince = new HashMap<>();
+
+  private Optional<Transition> transition = Optional.empty();
+  private Optional<Report> lastReport = Optional.empty();
 
   /** Returns the problems that a failover record shows. */
   List<HealthFinding> findProblems(String array, FailoverView view, Nodes nodes, long nowMillis) {
@@ -79,10 +92,15 @@ final class FailoverHealthCheck {
         }
       }
     }
+    transition =
+        transition
+            .filter(known -> known.term() == record.term())
+            .or(() -> Optional.of(new Transition(record.term(), nowMillis)))
+            .filter(_ -> record.holder().filter(now -> !now.running()).isPresent());
     if (holder.isEmpty()) {
       found.add(noHolder(array, record, nodes));
     } else {
-      notRunning(array, record, holder.get()).ifPresent(found::add);
+      notRunning(array, record, holder.get(), nowMillis).ifPresent(found::add);
       if (record.standbys().isEmpty()) {
         found.add(noStandby(array, record, others, nodes).planned(expectsStandby));
       }
@@ -155,8 +173,21 @@ final class FailoverHealthCheck {
         Stream.concat(Stream.of(array), arguments.stream()).toArray(String[]::new));
   }
 
-  private static Optional<HealthFinding> notRunning(
-      String array, FailoverRecord record, Holder holder) {
+  /** A node of an earlier release drops the inactive units together with the profiles. */
+  private List<InactiveUnit> inactiveUnits(FailoverRecord record, Holder holder, long nowMillis) {
+    if (!holder.inactive().isEmpty()
+        || record.candidate(holder.host()).flatMap(Candidate::profile).isPresent()) {
+      lastReport = Optional.of(new Report(record.term(), nowMillis, holder.inactive()));
+    }
+    return lastReport
+        .filter(report -> report.term() == record.term())
+        .filter(report -> nowMillis - report.millis() < REPORT_LIFETIME.toMillis())
+        .map(Report::inactive)
+        .orElse(List.of());
+  }
+
+  private Optional<HealthFinding> notRunning(
+      String array, FailoverRecord record, Holder holder, long nowMillis) {
     String host = holder.host();
     if (record.candidate(host).flatMap(Candidate::failure).isPresent()) {
       return Optional.empty();
@@ -173,9 +204,14 @@ final class FailoverHealthCheck {
                       .move()
                       .map(move -> "They are moving to " + move.to())
                       .orElse("%s is starting or stopping them".formatted(host)))
-              .planned(true));
+              .advice(
+                  "If this continues, see systemctl list-jobs and journalctl -u mirrorctl-attachments on %s."
+                      .formatted(host))
+              .planned(
+                  nowMillis - transition.orElseThrow().sinceMillis()
+                      < TRANSITION_LIMIT.toMillis()));
     }
-    List<InactiveUnit> units = holder.inactive();
+    List<InactiveUnit> units = inactiveUnits(record, holder, nowMillis);
     if (units.isEmpty()) {
       return Optional.empty();
     }
@@ -207,14 +243,15 @@ final class FailoverHealthCheck {
   private static String advice(InactiveUnit unit) {
     String journal = "journalctl -u " + ShellQuoter.quote(unit.unit());
     return switch (unit.state()) {
-      case STOPPED -> "Failover neither restarts nor moves a unit that has not failed.";
+      case STOPPED ->
+          "Failover neither restarts nor moves a unit that has not failed. If a start has no effect, look for an unmet condition in the unit's journal.";
       case SKIPPED -> "Meet the condition that %s shows.".formatted(journal);
       case EMPTY ->
           "Failover starts only the listed units, so --start should name the parts of %s."
               .formatted(unit.unit());
       case EXITED ->
-          "If %s needs to run only once, give it RemainAfterExit=yes on all hosts, and start it again."
-              .formatted(unit.unit());
+          "If %s needs to run only once, give it RemainAfterExit=yes on all hosts, and start it again. If a condition has skipped it, %s shows that."
+              .formatted(unit.unit(), journal);
       case STARTING, STOPPING -> "If this continues, see %s on that host.".formatted(journal);
     };
   }
@@ -233,8 +270,7 @@ final class FailoverHealthCheck {
                 .map(vacancy -> vacancy.reason().cause())
                 .map(cause -> cause == Cause.REQUEST || cause == Cause.STOP)
                 .orElse(true);
-    boolean hasSuccessor =
-        record.candidates().stream().anyMatch(host -> host.state() == State.ONLINE);
+    boolean hasSuccessor = !record.successors().isEmpty();
     var finding =
         new HealthFinding(
                 ProblemCode.FAILOVER_NO_HOLDER,

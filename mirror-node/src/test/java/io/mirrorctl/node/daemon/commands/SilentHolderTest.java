@@ -58,6 +58,30 @@ class SilentHolderTest {
   }
 
   @Test
+  void aStandbyThatAbstainsNeedsAResumeInsteadOfAStart() {
+    var failure = Optional.of(new FailoverRecord.Failure("db.service has failed", true));
+    var record =
+        new FailoverRecord(
+            "vol",
+            Map.of(),
+            1,
+            1,
+            record(false).holder(),
+            Optional.empty(),
+            List.of(
+                new Candidate("n1", State.ONLINE, true, Optional.empty(), 1, 1),
+                new Candidate("n2", State.ONLINE, true, failure, 2, 1)),
+            false,
+            Optional.empty(),
+            Optional.empty(),
+            Optional.empty());
+    List<Reason> reasons = new ArrayList<>();
+    OkToStopCheck.checkFailover(
+        "vol", "n1", new FailoverView(record, true), reasons, new ArrayList<>());
+    assertThat(reasons).singleElement().asString().contains("mirrorctl failover vol --resume");
+  }
+
+  @Test
   void anOrdinaryAttachmentDuringAPauseIsShown() {
     assertThat(shownHost("h7", true)).contains("h7");
     assertThat(shownHost(HOLDER, true)).isEmpty();

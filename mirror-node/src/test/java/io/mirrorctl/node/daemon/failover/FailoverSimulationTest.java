@@ -499,6 +499,22 @@ class FailoverSimulationTest {
   }
 
   @Test
+  void aStartThatOutlastsTheAbstentionDoesNotReturnToAFailedHost() {
+    run(
+        1,
+        (world, first) -> {
+          world.hosts.forEach(host -> host.startHangs = true);
+          first.failService();
+          world.run(ofSeconds(15));
+          world.holder().failService();
+          world.run(Timeouts.FAILOVER_ABSTENTION.plusSeconds(15));
+          world.holder().failService();
+          world.run(ofSeconds(15));
+          assertThat(world.record().term()).as("terms").isEqualTo(3);
+        });
+  }
+
+  @Test
   void aHostAbstainsAfterAFailureAndAFailedHolderWaitsForAStandby() {
     run((world, holder) -> {
       holder.failService();

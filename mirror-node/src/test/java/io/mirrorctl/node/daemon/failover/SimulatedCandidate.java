@@ -48,6 +48,7 @@ final class SimulatedCandidate implements FailoverHost {
   boolean receives = true;
   boolean dataPathBroken;
   boolean serviceBroken;
+  boolean startHangs;
   boolean mountBusy;
   boolean shuttingDown;
 
@@ -276,7 +277,7 @@ final class SimulatedCandidate implements FailoverHost {
       after(STEP, this::startServices);
     } else if (serviceBroken) {
       failService();
-    } else {
+    } else if (!startHangs) {
       starts += servicesRun ? 0 : 1;
       servicesRun = true;
       world.checkOverlap();

@@ -27,7 +27,10 @@ class FailoverHealthCheckTest {
 
   /** Returns a record in which h1 is the holder, and h2 has an entry of an earlier release. */
   private static FailoverView view(State standby, InactiveUnit... inactive) {
-    var profile = new HostProfile(Optional.of("localhost"), List.of("--mount-options", "noatime"));
+    var profile =
+        new HostProfile(
+            Optional.of("localhost"),
+            List.of("--mount-options", "noatime", "--via", "nbd", "--force"));
     return new FailoverView(
         new FailoverRecord(
             "vol",
@@ -51,6 +54,40 @@ class FailoverHealthCheckTest {
             Optional.empty(),
             Optional.empty()),
         false);
+  }
+
+  /** Returns a record without profiles, in which h1 holds the array or has left. */
+  private static FailoverView view(long term, Optional<Holder> holder, boolean standbyIsServed) {
+    var left =
+        new FailoverRecord.Vacancy(
+            "h1", new FailoverRecord.Reason(FailoverRecord.Cause.STOP, "h1 left"));
+    return new FailoverView(
+        new FailoverRecord(
+            "vol",
+            Map.of(),
+            term,
+            1,
+            holder,
+            Optional.of(left).filter(_ -> holder.isEmpty()),
+            List.of(
+                new Candidate(
+                    "h1",
+                    holder.isPresent() ? State.ONLINE : State.WITHDRAWN,
+                    true,
+                    Optional.empty(),
+                    1,
+                    1),
+                new Candidate("h2", State.ONLINE, standbyIsServed, Optional.empty(), 2, 1)),
+            false,
+            Optional.empty(),
+            Optional.empty(),
+            Optional.empty()),
+        false);
+  }
+
+  private static FailoverView held(long term, boolean running) {
+    return view(
+        term, Optional.of(new Holder(new UUID(1, term), "h1", 15_000, running, true)), true);
   }
 
   private List<Problem> problems(FailoverView view, Nodes nodes, long millis) {
@@ -92,6 +129,46 @@ class FailoverHealthCheckTest {
     assertThat(problems(view(State.ONLINE), BOTH_RUN, 4 * MARGIN)).isEmpty();
     assertThat(codes(problems(offline, lost, 5 * MARGIN)))
         .containsExactly("failover-no-standby warning");
+  }
+
+  @Test
+  void aStartThatHangsBecomesCritical() {
+    long limit = FailoverHealthCheck.TRANSITION_LIMIT.toMillis();
+    assertThat(codes(problems(held(1, false), BOTH_RUN, 0)))
+        .containsExactly("failover-not-running info");
+    assertThat(codes(problems(held(1, false), BOTH_RUN, limit)))
+        .containsExactly("failover-not-running critical");
+    assertThat(problems(held(1, true), BOTH_RUN, 2 * limit)).isEmpty();
+    assertThat(codes(problems(held(1, false), BOTH_RUN, 3 * limit)))
+        .containsExactly("failover-not-running info");
+    assertThat(codes(problems(held(2, false), BOTH_RUN, 4 * limit)))
+        .containsExactly("failover-not-running info");
+  }
+
+  @Test
+  void aReleaseIsPlannedOnlyIfAStandbyCanTakeOver() {
+    assertThat(codes(problems(view(1, Optional.empty(), true), BOTH_RUN, 0)))
+        .containsExactly("failover-no-holder info");
+    assertThat(codes(problems(view(1, Optional.empty(), false), BOTH_RUN, 0)))
+        .containsExactly("failover-no-holder critical");
+  }
+
+  @Test
+  void aWriteByAnOlderNodeDoesNotEndTheAlarm() {
+    var stopped = new InactiveUnit("db.service", InactiveUnit.State.STOPPED, List.of());
+    var _ = problems(view(State.ONLINE, stopped), BOTH_RUN, 0);
+    assertThat(codes(problems(held(1, true), BOTH_RUN, 1000)))
+        .containsExactly("failover-not-running critical");
+    assertThat(problems(held(1, true), BOTH_RUN, FailoverHealthCheck.REPORT_LIFETIME.toMillis()))
+        .isEmpty();
+  }
+
+  @Test
+  void aFinishedOneShotKeepsTheStateRunning() {
+    FailoverView view =
+        view(State.ONLINE, new InactiveUnit("db.service", InactiveUnit.State.EXITED, List.of()));
+    var shown = ArrayHolder.of(Optional.empty(), Optional.of(view)).failover().orElseThrow();
+    assertThat(shown.state()).isEqualTo("running");
   }
 
   @Test
