@@ -214,6 +214,13 @@ final class HostConfigInstaller {
    */
   private void mount(HostPools.Entry pool, boolean isNew) throws IOException {
     if (pool.disk().isPresent() && (isNew || PoolPreparer.hasDisk(pool))) {
+      var mounter = new PoolMounter(host, pool);
+      // The service of a replaced pool can mount the old disk until the units are reloaded.
+      if (!dryRun && PoolPreparer.holdsInTime(mounter::showsPredecessor)) {
+        steps.accept(new Step("unmount", pool.directory()));
+        mounter.detach();
+        mounter.unmount(); // systemd may not have noticed the detachment yet.
+      }
       try {
         activate(pool.mountUnit().orElseThrow(), false, true);
         if (!dryRun) {

@@ -34,7 +34,8 @@ record PoolLossCheck(HostSystem host, NodeClient node) {
     }
     List<String> lost = new ArrayList<>();
     for (PoolOverview.Volume volume : overview.volumes()) {
-      if (volume.pools().contains(label) && !hasOtherCopy(volume, label, overview)) {
+      if (volume.pools().contains(label)
+          && (volume.flawed() || !hasOtherCopy(volume, label, overview))) {
         lost.add("volume " + volume.name());
       }
     }

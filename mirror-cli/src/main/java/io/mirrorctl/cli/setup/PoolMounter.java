@@ -4,6 +4,7 @@ import io.mirrorctl.cli.host.HostSystem;
 import io.mirrorctl.core.block.MountPoint;
 import io.mirrorctl.core.block.OpenDirectory;
 import io.mirrorctl.core.pool.PoolMarker;
+import io.mirrorctl.core.pool.PoolSuccession;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -29,6 +30,17 @@ record PoolMounter(HostSystem host, HostPools.Entry pool) {
   boolean hasShutDown() throws IOException {
     return OpenDirectory.failsWithIoError(Path.of(pool.directory(), PoolMarker.FILE_NAME))
         && isMounted();
+  }
+
+  /** Returns whether the disk that this pool has replaced is mounted in its place. */
+  boolean showsPredecessor() {
+    try {
+      return PoolMarker.read(Path.of(pool.directory()))
+          .filter(marker -> PoolSuccession.hasReplaced(pool.uuid(), marker.uuid()))
+          .isPresent();
+    } catch (IOException _) {
+      return false; // A file system that has shut down is unmounted anyway.
+    }
   }
 
   /** Mounts the pool, unless another disk has taken the name of its disk. */

@@ -10,13 +10,13 @@ import io.mirrorctl.cli.setup.HostPools.Entry;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.pool.PoolMarker;
 import io.mirrorctl.core.pool.PoolReserve;
+import io.mirrorctl.core.pool.PoolSuccession;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.disks.DiskOpener;
 import io.mirrorctl.node.daemon.disks.OpenDiskSet;
 import io.mirrorctl.node.daemon.disks.PersistentDeviceNameResolver;
 import java.io.IOException;
-import java.nio.charset.StandardCharsets;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.ArrayList;
@@ -141,7 +141,7 @@ final class PoolPlanner {
 
   /** Derives the new UUID, so that a repeated command recognizes the pool of an interrupted one. */
   private static UUID successorOf(Entry old, Path path) {
-    return UUID.nameUUIDFromBytes((old.uuid() + " " + path).getBytes(StandardCharsets.UTF_8));
+    return PoolSuccession.successorOf(old.uuid(), path.toString());
   }
 
   private void replace(Entry old, Path path) throws IOException {
@@ -181,6 +181,13 @@ final class PoolPlanner {
       addDisk(path);
     }
     Entry added = pools.removeLast();
+    checkArgument(
+        !isDirectory
+            || !Path.of(added.directory()).startsWith(old.mountPoint())
+            || Path.of(added.mountPoint()).startsWith(old.mountPoint()),
+        "nothing is mounted at %s, so the new pool would fill the file system %s; mount the new disk there, or choose another directory",
+        old.mountPoint(),
+        added.mountPoint());
     String mount = HostPools.MOUNT_ROOT + "/" + old.name();
     pools.add(
         index,

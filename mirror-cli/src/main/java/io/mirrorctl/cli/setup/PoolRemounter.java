@@ -10,6 +10,7 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.time.Instant;
+import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
 import java.util.UUID;
@@ -36,7 +37,8 @@ public final class PoolRemounter {
   /**
    * The recent failures of a pool.
    *
-   * @param shutdowns when the file system has shut down, in seconds since the epoch
+   * @param shutdowns when each shutdown of the file system was last seen, in seconds since the
+   *     epoch
    * @param ongoing whether the pool has not returned since the last of them
    */
   record History(List<Long> shutdowns, boolean ongoing) {}
@@ -139,6 +141,11 @@ public final class PoolRemounter {
           history.shutdowns().stream().filter(then -> now - then < WINDOW.toSeconds());
       save(new History(Stream.concat(recent, Stream.of(now)).toList(), true));
       warn("has shut down after a disk error, and is being unmounted");
+    } else {
+      // The time for which a program keeps the mount busy says nothing about the disk.
+      List<Long> shutdowns = new ArrayList<>(history.shutdowns());
+      shutdowns.set(shutdowns.size() - 1, now);
+      save(new History(shutdowns, true));
     }
     mounter.unmount();
   }

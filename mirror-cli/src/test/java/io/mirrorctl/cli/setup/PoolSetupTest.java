@@ -10,6 +10,7 @@ import io.mirrorctl.cli.host.FakeSystemd;
 import io.mirrorctl.cli.host.HostSystem;
 import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.DeviceAccess;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.HostPrerequisites;
 import io.mirrorctl.core.block.IoFailure;
@@ -18,9 +19,11 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.pool.DirectoryPool;
 import io.mirrorctl.core.pool.MemberFileName;
 import io.mirrorctl.core.pool.MountedImage;
+import io.mirrorctl.core.pool.OpenMembers;
 import io.mirrorctl.core.pool.PoolMarker;
 import io.mirrorctl.core.pool.PoolReserve;
 import io.mirrorctl.core.pool.PoolSpace;
+import io.mirrorctl.core.pool.PoolSuccession;
 import io.mirrorctl.node.MirrorNode;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
@@ -65,6 +68,7 @@ class PoolSetupTest {
   private HostSystem host;
   private Path pool;
   private String fileSystem = "xfs";
+  private String mountPoint = "/srv/50% x";
 
   @BeforeEach
   void createHost() throws IOException {
@@ -75,9 +79,9 @@ class PoolSetupTest {
             command ->
                 command.getFirst().equals("findmnt")
                     ? """
-                    {"filesystems": [{"fstype": "%s", "maj:min": "9:9", "target": "/srv/50%% x", "options": "rw"}]}
+                    {"filesystems": [{"fstype": "%s", "maj:min": "9:9", "target": "%s", "options": "rw"}]}
                     """
-                        .formatted(fileSystem)
+                        .formatted(fileSystem, mountPoint)
                     : system.host.programs().run(command));
     pool = Files.createDirectory(directory.toRealPath().resolve("a \"$b\" %c"));
   }
@@ -176,8 +180,12 @@ class PoolSetupTest {
         BlockDevice device = node.device("lost");
         device.write(0, ByteBuffer.allocate(4096).putLong(0, 42), WriteOption.ONLY_DURABLE);
         device.write(4096, ByteBuffer.allocate(4096).putLong(0, 43));
-        xfs.crash();
-        xfs.unmount(); // This waits until the node has closed its files.
+        try (var _ =
+            OpenMembers.open(
+                Files.write(dead.resolve("image"), new byte[4096]), new DeviceAccess.ReadOnly())) {
+          xfs.crash();
+          xfs.unmount(); // This waits until the node has closed its files.
+        }
         await()
             .atMost(TestTimeout.AFTER)
             .until(() -> node.pools().pools().getLast().fault().isPresent());
@@ -214,6 +222,7 @@ class PoolSetupTest {
           SetupState.load(host).orElseThrow().settings().pools().entries().getFirst();
       assertThat(next.name()).isEqualTo("a");
       assertThat(next.uuid()).isEqualTo(marker().uuid()).isNotEqualTo(old.uuid());
+      assertThat(PoolSuccession.hasReplaced(next.uuid(), old.uuid())).isTrue();
     }
   }
 
@@ -247,6 +256,15 @@ class PoolSetupTest {
       xfs.mount();
 
       xfs.crash();
+      var busy =
+          new HostSystem(
+              host.root(),
+              _ -> {
+                throw new IOException("busy");
+              });
+      assertThatThrownBy(
+              () -> new PoolRemounter(busy, entry).check(Instant.EPOCH.minusSeconds(3600)))
+          .isInstanceOf(IOException.class);
       system.broken.add(entry.mountUnit().orElseThrow());
       assertThatThrownBy(() -> remounter.check(Instant.EPOCH)).isInstanceOf(IOException.class);
       system.broken.clear();
@@ -368,6 +386,32 @@ class PoolSetupTest {
     setupWithoutChanges(4, "--pool", pool);
 
     assertThat(other).hasContent("data");
+  }
+
+  @Test
+  void aReplacementDoesNotLandBelowAnEmptyMountPoint() throws IOException {
+    mountPoint = directory.toRealPath().toString();
+    setup(0, "--pool", pool);
+    Files.delete(pool.resolve(PoolMarker.FILE_NAME));
+    system.active.clear();
+    mountPoint = "/";
+    setupWithoutChanges(2, "--replace-pool", pool, "--with", pool, "--force");
+    mountPoint = directory.toRealPath().toString();
+    setup(0, "--replace-pool", pool, "--with", pool, "--force");
+  }
+
+  @Test
+  void onlyAReplacedDiskMustLeaveTheDirectoryOfAPool() throws IOException {
+    var first = new UUID(1, 2);
+    UUID second = PoolSuccession.successorOf(first, "/dev/sdb");
+    UUID third = PoolSuccession.successorOf(second, "/dev/sdb");
+    var mounter =
+        new PoolMounter(
+            host, new HostPools.Entry("p", third, pool.toString(), "/", Optional.empty(), 0));
+    for (UUID found : List.of(first, second, third, new UUID(3, 4))) {
+      new PoolMarker(found, Optional.empty(), 1, false).write(pool);
+      assertThat(mounter.showsPredecessor()).isEqualTo(List.of(first, second).contains(found));
+    }
   }
 
   @Test

@@ -1,5 +1,6 @@
 package io.mirrorctl.core.pool;
 
+import com.google.common.collect.MapMaker;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceAccess;
 import io.mirrorctl.core.block.FileDevice;
@@ -9,8 +10,10 @@ import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.nio.file.attribute.BasicFileAttributes;
+import java.util.Collections;
 import java.util.Map;
 import java.util.Optional;
+import java.util.Set;
 import java.util.UUID;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.locks.ReentrantLock;
@@ -25,6 +28,10 @@ import java.util.concurrent.locks.ReentrantLock;
 public final class OpenMembers {
   /** The instances, by the device and inode numbers of their directories. */
   private static final Map<Object, OpenMembers> DIRECTORIES = new ConcurrentHashMap<>();
+
+  /** All opened files, because a read-only one keeps its file system busy too. */
+  private static final Set<FileDevice> FILES =
+      Collections.newSetFromMap(new MapMaker().weakKeys().makeMap());
 
   private final ImageSlot slot = new ImageSlot();
   private final Map<MemberFileName, PreservingDevice> members = new ConcurrentHashMap<>();
@@ -46,6 +53,7 @@ public final class OpenMembers {
   /** Opens a disk like {@link FileDevice#open}. If it is a member file, it supports snapshots. */
   public static BlockDevice open(Path path, DeviceAccess access) throws IOException {
     FileDevice file = FileDevice.open(path, access);
+    FILES.add(file);
     Optional<MemberFileName> name = MemberFileName.tryParse(String.valueOf(path.getFileName()));
     if (name.isEmpty() || !(access instanceof DeviceAccess.Exclusive)) {
       return file;
@@ -62,12 +70,9 @@ public final class OpenMembers {
   /** Closes the files that were opened in a directory whose file system has since shut down. */
   static void releaseIfShutDown(Path directory) throws IOException {
     // Such a directory no longer shows its device and inode numbers.
-    for (OpenMembers open : DIRECTORIES.values()) {
-      for (PreservingDevice member : open.members.values()) {
-        if (member.file() instanceof FileDevice file
-            && Path.of(file.name()).startsWith(directory)) {
-          file.releaseIfShutDown();
-        }
+    for (FileDevice file : FILES) {
+      if (Path.of(file.name()).startsWith(directory)) {
+        file.releaseIfShutDown();
       }
     }
   }

@@ -19,7 +19,8 @@ import java.util.stream.Stream;
  * @param lastError why the last automatic re-add failed, or an empty string
  * @param refused whether the last re-add was refused to protect data on the disk, so that an
  *     operator must decide
- * @param returned whether the disk is in use again after a transient failure
+ * @param returned whether the disk is in use again after a transient failure, or is being
+ *     {@linkplain #isRetry retried}
  * @param spare whether the disk was a spare when it was last in use
  * @param baseline present if the disk's failure was transient, and a spare has taken its role or is
  *     about to. Only then can a former member become a spare automatically
@@ -157,9 +158,14 @@ public record DiskFailureHistory(
 
   /** Returns a copy whose current failure counts as an outage, so that the disk may be re-added. */
   public DiskFailureHistory asOutage() {
-    return with(new DiskFailure(DiskFailureCause.UNREACHABLE, failure.before(), failure.after()))
-        .withReadyNodes(Set.of())
-        .withLastError("", false);
+    var outage = new DiskFailure(DiskFailureCause.UNREACHABLE, failure.before(), failure.after());
+    return new DiskFailureHistory(
+        disk, outage, failureTimes, ImmutableSortedSet.of(), "", false, true, spare, baseline);
+  }
+
+  /** Returns whether the current outage stands for I/O errors; see {@link #asOutage}. */
+  public boolean isRetry() {
+    return returned && cause().isTransient();
   }
 
   /** Adds a cause to the current failure. */
@@ -177,8 +183,10 @@ public record DiskFailureHistory(
   }
 
   private DiskFailureHistory with(DiskFailure next) {
+    // Another cause can end a retry, but never begins one.
+    boolean stillReturned = returned && cause().isTransient() == next.cause().isTransient();
     return new DiskFailureHistory(
-        disk, next, failureTimes, readyNodes, lastError, refused, returned, spare, baseline);
+        disk, next, failureTimes, readyNodes, lastError, refused, stillReturned, spare, baseline);
   }
 
   DiskFailureHistory withDisk(DiskId identified) {

@@ -95,11 +95,19 @@ final class MemberReplacer {
 
   /** Learns how much space the next copy of a running volume needs. This method does not block. */
   void observe(VolumeRecord record, MemberSnapshot members, PoolListings pools) {
+    retries.observe(record, members, pools);
     if (rules(members).isSettled(record)) {
       admission.forget(record.uuid());
     } else {
       admission.observe(record, members, pools);
     }
+  }
+
+  /** Returns the files that are about to be tried again after I/O errors. Does not block. */
+  List<VolumeFile> awaitingRetry(VolumeRecord record, MemberSnapshot members, PoolListings pools) {
+    return record.memberFiles().stream()
+        .filter(file -> retries.isExpected(file, members, pools))
+        .toList();
   }
 
   private FailedAttempts attemptsFor(VolumeFile old) {
@@ -112,7 +120,7 @@ final class MemberReplacer {
     return new ReplacementRules(
         members,
         records.drainedPools(),
-        context.host()::isRemoved,
+        context.host()::isReplaced,
         replaceAfter.get(),
         file -> Duration.ofMillis(now - since.getOrDefault(file, now)),
         overdue::contains,

@@ -30,10 +30,14 @@ final class MemberRetries {
   /** How long a member must work before its earlier retries are forgotten. */
   private static final Duration PROBATION = Duration.ofDays(1);
 
+  /** How long after a member could first be retried the nodes still expect that. */
+  private static final Duration EXPECTED_TIME = Duration.ofSeconds(30);
+
   private record Retries(int count, long lastMillis) {}
 
   private final VolumeContext context;
   private final Map<VolumeFile, Retries> retries = new ConcurrentHashMap<>();
+  private final Map<VolumeFile, Long> eligibleSince = new ConcurrentHashMap<>();
 
   MemberRetries(VolumeContext context) {
     this.context = context;
@@ -41,7 +45,8 @@ final class MemberRetries {
 
   /** Forgets the files that are no longer recorded. */
   void retain(VolumeRecords.Snapshot current) {
-    if (!retries.isEmpty()) {
+    if (!retries.isEmpty() || !eligibleSince.isEmpty()) {
+      eligibleSince.keySet().retainAll(current.claimedFiles());
       retries.keySet().retainAll(current.claimedFiles());
     }
   }
@@ -56,7 +61,7 @@ final class MemberRetries {
       throws IOException {
     Optional<String> disk = rules.members().knownDisk(file);
     PoolListings pools = context.pools().cached();
-    if (disk.isEmpty() || pools.listed(file).isEmpty()) {
+    if (disk.isEmpty()) {
       return;
     }
     long now = context.env().millis();
@@ -67,12 +72,13 @@ final class MemberRetries {
     }
     long elapsed = now - past.lastMillis();
     if (!rules.members().cause(file).equals(Optional.of(DiskFailureCause.DISK_ERROR))) {
-      if (past.lastMillis() > lostMillis && elapsed >= RETRY_TIME.toMillis()) {
+      if (now - Math.max(past.lastMillis(), lostMillis) >= RETRY_TIME.toMillis()) {
         array.reAdd().cancelRetry(disk.get());
       }
     } else if (past.count() < MAX_RETRIES
         && (past.count() == 0 || elapsed >= BASE_DELAY.toMillis() << past.count())
         && now > lostMillis
+        && pools.listed(file).isPresent()
         && array.reAdd().isActive()
         && isLastResort.getAsBoolean()
         && !ReplacedFileRule.hasFlaws(array)
@@ -88,6 +94,29 @@ final class MemberRetries {
           past.count() + 1,
           MAX_RETRIES);
     }
+  }
+
+  /** Notes which members could be retried. This method does not block. */
+  void observe(VolumeRecord record, MemberSnapshot members, PoolListings pools) {
+    for (VolumeFile file : record.memberFiles()) {
+      if (isEligible(file, members, pools)) {
+        eligibleSince.putIfAbsent(file, context.env().millis());
+      } else {
+        eligibleSince.remove(file);
+      }
+    }
+  }
+
+  /** Returns whether a retry is likely soon. Only the maintainer knows how many remain. */
+  boolean isExpected(VolumeFile file, MemberSnapshot members, PoolListings pools) {
+    long now = context.env().millis();
+    return isEligible(file, members, pools)
+        && now - eligibleSince.getOrDefault(file, now) < EXPECTED_TIME.toMillis();
+  }
+
+  private static boolean isEligible(VolumeFile file, MemberSnapshot members, PoolListings pools) {
+    return members.cause(file).equals(Optional.of(DiskFailureCause.DISK_ERROR))
+        && pools.listed(file).isPresent();
   }
 
   private boolean isReadable(VolumeFile file) {

@@ -22,11 +22,11 @@ import java.util.stream.Stream;
  * pure functions of the record and the members.
  *
  * <p>A member that an operator has failed or excluded is neither replaced nor discarded, and a
- * member whose failure has no recorded cause is not replaced. Once its pool has been removed, any
+ * member whose failure has no recorded cause is not replaced. Once its pool has been replaced, any
  * member is replaced without a delay.
  *
  * @param drainedPools the pools whose members are moved without a delay
- * @param isRemoved whether a pool has been {@linkplain VolumeHost#isRemoved removed}
+ * @param isReplaced whether a pool has been {@linkplain VolumeHost#isReplaced replaced}
  * @param replaceAfter how long a member may be lost, or empty if none is replaced automatically
  * @param lostFor the time for which a file has been out of use
  * @param isOverdue whether an attempt to replace a file has failed since it was lost
@@ -36,7 +36,7 @@ import java.util.stream.Stream;
 record ReplacementRules(
     MemberSnapshot members,
     Set<UUID> drainedPools,
-    Predicate<UUID> isRemoved,
+    Predicate<UUID> isReplaced,
     Optional<Duration> replaceAfter,
     Function<VolumeFile, Duration> lostFor,
     Predicate<VolumeFile> isOverdue,
@@ -99,18 +99,20 @@ record ReplacementRules(
     return next;
   }
 
-  /** Returns whether a lost copy cannot return, because its pool has been removed. */
+  /** Returns whether a lost copy cannot return, because its pool has been replaced. */
   private boolean isGone(Copy copy) {
     VolumeFile file = copy.file();
     return !file.isVacancy()
         && !members.isInUse(file)
         && !members.isSpare(file)
-        && isRemoved.test(file.pool());
+        && isReplaced.test(file.pool());
   }
 
+  /** A copy in a replaced pool counts too, so that it is kept if its disk is adopted later. */
   private boolean isExcluded(Copy copy) {
     return !members.isInUse(copy.file())
         && (copy.excluded()
+            || (copy.replaces().isEmpty() && isGone(copy))
             || members
                 .cause(copy.file())
                 .filter(cause -> cause.isCommand() || cause == DiskFailureCause.EXCLUDED)
@@ -125,8 +127,9 @@ record ReplacementRules(
       // The old member can return to the role of another lost one.
       return old.flatMap(copy ->
               members.isInUse(copy.file()) ? displaced(record, file).flatMap(record::copy) : old)
-          .filter(copy -> !copy.excluded())
-          .map(copy -> record.withTrash(copy.file(), Reason.REPLACED))
+          .filter(copy -> !copy.excluded() || isGone(copy))
+          .map(copy ->
+              record.withTrash(copy.file(), copy.excluded() ? Reason.KEPT : Reason.REPLACED))
           .orElseGet(() -> record.withCopy(file, copy -> copy.withReplaces(Optional.empty())));
     }
     if (members.isInUse(file)

@@ -23,10 +23,10 @@ public interface VolumeHost {
   List<KnownPool> pools();
 
   /**
-   * Returns whether a pool is known to be in the configuration of no host, as after a disk swap.
-   * The pool of a host that is down or has been ejected is not removed.
+   * Returns whether an operator has replaced a pool, and no host has adopted it since. A pool that
+   * is merely unknown may be intact.
    */
-  boolean isRemoved(UUID pool);
+  boolean isReplaced(UUID pool);
 
   /** Returns the number of this node's latest incarnation. A single host returns a constant. */
   long incarnation();

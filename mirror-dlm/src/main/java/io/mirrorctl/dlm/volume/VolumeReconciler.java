@@ -328,7 +328,7 @@ final class VolumeReconciler {
   /** The entry of such a file is dropped at once, so that nothing erases a disk that returns. */
   private boolean hasLeftWithItsPool(Trash entry, VolumeRecord record) {
     return !TrashCollector.isUnconditional(entry.reason())
-        && context.host().isRemoved(entry.file().pool())
+        && context.host().isReplaced(entry.file().pool())
         && !entry.file().isVacancy()
         && context.isMaintainer(record.uuid())
         && (entry.reason() == Reason.KEPT

@@ -55,8 +55,8 @@ public record VolumeRecord(
    *
    * @param replaces the file that moves to the trash when this one is in sync
    * @param formerName the name that the file has until a pending rename is finished
-   * @param excluded whether an operator has failed the member or started the array without it, so
-   *     that it is neither replaced nor discarded automatically
+   * @param excluded whether an operator has failed the member, replaced its pool or started the
+   *     array without it, so that it is neither replaced nor discarded automatically
    */
   public record Copy(
       VolumeFile file,

@@ -36,8 +36,19 @@ public record VolumeReport(
       boolean lasting,
       boolean unreachable) {}
 
-  /** One volume, with the reasons why it is waiting. */
-  public record Volume(VolumeRecord record, List<Wait> waits) {}
+  /**
+   * One volume, with the reasons why it is waiting.
+   *
+   * @param awaitingRetry the files that are about to be tried again after I/O errors
+   * @param flawed whether the in-sync copies have errors, so that a lost one may have better data
+   */
+  public record Volume(
+      VolumeRecord record, List<Wait> waits, List<VolumeFile> awaitingRetry, boolean flawed) {
+    /** Creates a volume without known errors. */
+    public Volume(VolumeRecord record, List<Wait> waits) {
+      this(record, waits, List.of(), false);
+    }
+  }
 
   /**
    * Work on a volume that is pending.

@@ -3,6 +3,7 @@ package io.mirrorctl.dlm.volume;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.MirrorArray;
 import io.mirrorctl.core.pool.PoolFile;
+import io.mirrorctl.core.readd.DiskFailureCause;
 import io.mirrorctl.dlm.volume.VolumeRecord.Reason;
 import io.mirrorctl.dlm.volume.VolumeRecord.State;
 import io.mirrorctl.dlm.volume.VolumeRecord.Trash;
@@ -39,7 +40,7 @@ record VolumeReporter(
     List<VolumeReport.Volume> volumes = new ArrayList<>();
     for (VolumeRecord record : current.all()) {
       if (record.exists()) {
-        volumes.add(new VolumeReport.Volume(record, waits(record, unclaimed, pools, current)));
+        volumes.add(volume(record, waits(record, unclaimed, pools, current), pools));
       }
       for (Trash entry : record.trash()) {
         stray(entry, pools).filter(file -> !strays.contains(file)).ifPresent(strays::add);
@@ -48,9 +49,27 @@ record VolumeReporter(
     return new VolumeReport(pools.all(), volumes, strays);
   }
 
+  private VolumeReport.Volume volume(VolumeRecord record, List<Wait> waits, PoolListings pools) {
+    Optional<MirrorArray> array = context.host().running(record.uuid()).map(RunningVolume::array);
+    if (array.isEmpty()) {
+      return new VolumeReport.Volume(record, waits);
+    }
+    MemberSnapshot members = MemberSnapshot.of(array.get());
+    boolean flawed =
+        ReplacedFileRule.hasFlaws(array.get())
+            || members.failures().containsValue(DiskFailureCause.SOURCE_ERRORS);
+    boolean mayRetry = !flawed && array.get().reAdd().isActive();
+    return new VolumeReport.Volume(
+        record,
+        waits,
+        mayRetry ? replacer.awaitingRetry(record, members, pools) : List.of(),
+        flawed);
+  }
+
   private Optional<StrayFile> stray(Trash entry, PoolListings pools) {
     VolumeFile file = entry.file();
-    if (pools.usable(file.pool()).isPresent() && pools.listed(file).isEmpty()) {
+    if (context.host().isReplaced(file.pool())
+        || (pools.usable(file.pool()).isPresent() && pools.listed(file).isEmpty())) {
       return Optional.empty();
     }
     String pending = entry.reason() == Reason.REPLACED ? "it was replaced" : "it was deleted";

@@ -109,20 +109,22 @@ public record PoolOverview(
    *
    * @param obstacle what keeps the volume from starting, or from regaining a copy automatically
    * @param replacing whether a new copy is being rebuilt, or waits for its turn
+   * @param flawed whether the in-sync copies have errors, so that a lost one may have better data
    */
   @JsonIgnoreProperties(ignoreUnknown = true)
   public record Volume(
       String name,
       List<Member> members,
       Optional<Obstacle> obstacle,
-      @JsonInclude(JsonInclude.Include.NON_DEFAULT) boolean replacing) {
+      @JsonInclude(JsonInclude.Include.NON_DEFAULT) boolean replacing,
+      @JsonInclude(JsonInclude.Include.NON_DEFAULT) boolean flawed) {
     public Volume {
       members = List.copyOf(members);
     }
 
     /** Creates a volume that is not getting a new copy. */
     public Volume(String name, List<Member> members, Optional<Obstacle> obstacle) {
-      this(name, members, obstacle, false);
+      this(name, members, obstacle, false, false);
     }
 
     /** Returns the names of the pools that hold the members. */

@@ -27,7 +27,7 @@ class PlantedPoolRepairBugsTest {
             PlantedBug.of(
                 "pool-swap-waits: a copy in a replaced pool is expected to return",
                 "dlm/volume/ReplacementRules",
-                "isRemoved.test(file.pool())",
+                "isReplaced.test(file.pool())",
                 "false"),
             "aNewDiskReplacesACopyThatWasLeftOut",
             "v is in sync"),

@@ -18,6 +18,7 @@ import io.mirrorctl.core.format.MemberMetadata;
 import io.mirrorctl.core.format.SuperblockFeature;
 import io.mirrorctl.core.format.VolumeLayout;
 import io.mirrorctl.core.pool.MemberFileName;
+import io.mirrorctl.core.pool.PoolSuccession;
 import io.mirrorctl.core.resync.SyncSpeed;
 import io.mirrorctl.dlm.simulation.SimulatedZooKeeper;
 import io.mirrorctl.dlm.simulation.SimulatedZooKeeperBackup;
@@ -262,7 +263,13 @@ public final class SimulatedVolumes {
   /** Gives a blank disk the name and the location of a pool, as {@code setup} does. */
   void replacePool(SimulatedPool dead) {
     var fresh =
-        new SimulatedPool(this, dead.host(), dead.config().name(), dead.location(), blankDisk());
+        new SimulatedPool(
+            this,
+            dead.host(),
+            dead.config().name(),
+            dead.location(),
+            new SimulatedPool.Disk(
+                PoolSuccession.successorOf(dead.uuid(), dead.location()), new TreeMap<>()));
     pools.set(pools.indexOf(dead), fresh);
     locations.replaceAll((_, pool) -> pool == dead ? fresh : pool);
     reconfigure(dead.host());

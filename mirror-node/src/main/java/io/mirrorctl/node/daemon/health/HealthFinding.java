@@ -4,6 +4,7 @@ import com.google.common.base.Ascii;
 import com.google.common.base.CharMatcher;
 import com.google.errorprone.annotations.CanIgnoreReturnValue;
 import io.mirrorctl.core.block.ShellQuoter;
+import io.mirrorctl.core.readd.DiskFailureCause;
 import io.mirrorctl.core.readd.DiskRemedy;
 import io.mirrorctl.core.readd.ReAddStatus;
 import io.mirrorctl.core.readd.UnusedDisk;
@@ -28,7 +29,7 @@ final class HealthFinding {
   record Key(ProblemCode code, String array, String subject) {}
 
   private final Key key;
-  private final String headline;
+  private String headline;
   private final List<String> details = new ArrayList<>();
   private Severity severity;
   private Optional<String> automatic = Optional.empty();
@@ -39,6 +40,8 @@ final class HealthFinding {
   private boolean planned;
   private long ageMillis;
   private int missingCopies;
+  private List<String> lostDisks = List.of();
+  private boolean defective;
   private Optional<String> returningDisk = Optional.empty();
 
   /**
@@ -126,6 +129,7 @@ final class HealthFinding {
   /** Sets the advice and the suggested command to the remedy for an unused disk. */
   @CanIgnoreReturnValue
   HealthFinding remedy(UnusedDisk disk) {
+    defective = disk.cause() == DiskFailureCause.DISK_ERROR;
     command = disk.command();
     if (disk.state() != ReAddStatus.State.MANUAL) {
       fallback = command.map(_ -> capitalize(disk.remedy().advice()) + ":");
@@ -174,6 +178,40 @@ final class HealthFinding {
     missingCopies = copies;
     returningDisk = returning;
     return this;
+  }
+
+  /** Records the unused disks that the headline names. */
+  @CanIgnoreReturnValue
+  HealthFinding lostDisks(List<String> disks) {
+    lostDisks = disks;
+    return this;
+  }
+
+  List<String> lostDisks() {
+    return lostDisks;
+  }
+
+  /** Replaces the words "disk NAME" in the headline. */
+  void describeDisk(String disk, String description) {
+    headline = headline.replace("disk " + disk, description);
+  }
+
+  /** Returns whether the remedy is that for a disk with I/O errors. */
+  boolean isDefective() {
+    return defective;
+  }
+
+  boolean hasCommand() {
+    return command.isPresent();
+  }
+
+  /** Replaces the advice and the command with what happens without an operator. */
+  @CanIgnoreReturnValue
+  HealthFinding onlyAutomatic(String text) {
+    advice = Optional.empty();
+    command = Optional.empty();
+    fallback = Optional.empty();
+    return automatic(text);
   }
 
   int missingCopies() {

@@ -10,6 +10,7 @@ import io.mirrorctl.node.daemon.PoolOverview.Pool;
 import io.mirrorctl.node.daemon.PoolOverview.UnusedFile;
 import io.mirrorctl.node.daemon.PoolOverview.Volume;
 import io.mirrorctl.node.daemon.ProblemCode;
+import io.mirrorctl.node.daemon.disks.PoolFileNames;
 import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
@@ -51,6 +52,7 @@ final class PoolHealthCheck {
     List<HealthFinding> result = new ArrayList<>();
     Map<Pool, List<HealthFinding>> symptoms = new HashMap<>();
     for (HealthFinding finding : findings) {
+      overview.volume(finding.key().array()).ifPresent(volume -> accountForRepair(finding, volume));
       Optional<Pool> cause = causeOf(finding);
       if (cause.isPresent()) {
         symptoms.computeIfAbsent(cause.get(), _ -> new ArrayList<>()).add(finding);
@@ -93,6 +95,43 @@ final class PoolHealthCheck {
     SnapshotHealthCheck.of(overview).ifPresent(result::add);
     SnapshotHealthCheck.ofSpace(overview).ifPresent(result::add);
     return result;
+  }
+
+  /** Corrects the finding of an array, which does not know that its volume repairs it. */
+  private void accountForRepair(HealthFinding finding, Volume volume) {
+    HealthFinding.Key key = finding.key();
+    if (key.code() == ProblemCode.ARRAY_DEGRADED) {
+      finding.lostDisks().stream()
+          .filter(disk -> hasLeft(disk, volume))
+          .forEach(disk -> finding.describeDisk(disk, "an old copy"));
+      if (finding.hasCommand()
+          && finding.missingCopies() == 1
+          && volume.obstacle().isEmpty()
+          && !volume.flawed()) {
+        if (volume.replacing()) {
+          finding.onlyAutomatic("A new copy is rebuilt automatically");
+        } else if (finding.isDefective()) {
+          finding.onlyAutomatic("The copy is tried again or replaced automatically");
+        }
+      }
+    } else if (key.code() == ProblemCode.DISK_FAILED && hasLeft(key.subject(), volume)) {
+      finding.describeDisk(key.subject(), "an old copy");
+      if (finding.hasCommand()
+          && files(UnusedFile.KEPT).stream()
+              .noneMatch(file -> key.subject().contains(file.file()))) {
+        finding
+            .onlyAutomatic("It leaves the volume automatically")
+            .fallback("If it stays, run:", "mirrorctl remove %s %s", key.array(), key.subject())
+            .planned(true);
+      }
+    }
+  }
+
+  /** Returns whether a member file has been discarded, or its pool no longer exists. */
+  private static boolean hasLeft(String disk, Volume volume) {
+    return PoolFileNames.isPoolFile(disk)
+        && volume.members().stream()
+            .noneMatch(member -> PoolFileNames.of(member.disk()).equals(PoolFileNames.of(disk)));
   }
 
   private Optional<Pool> pool(String name) {
@@ -200,10 +239,16 @@ final class PoolHealthCheck {
             .advice("Keep the other pools running until then.");
   }
 
-  private boolean isReplacing(List<String> volumes) {
+  private boolean isReplacingAll(List<String> volumes) {
+    return !volumes.isEmpty() && replacing(volumes).equals(volumes);
+  }
+
+  private List<String> replacing(List<String> volumes) {
     return volumes.stream()
         .flatMap(name -> overview.volume(name).stream())
-        .anyMatch(Volume::replacing);
+        .filter(Volume::replacing)
+        .map(Volume::name)
+        .toList();
   }
 
   private static String hostOf(Pool pool) {
@@ -218,8 +263,11 @@ final class PoolHealthCheck {
       return "Some of its copies are not replaced automatically";
     } else if (anyWaits(volumes, Obstacle.Kind.NO_POOL)) {
       return "Its copies are updated if it returns. The other pools cannot take all of them";
-    } else if (isReplacing(volumes)) {
+    } else if (isReplacingAll(volumes)) {
       return "Its copies are being rebuilt in other pools";
+    } else if (!replacing(volumes).isEmpty()) {
+      return "Its copies of %s are being rebuilt in other pools. The others are updated if it returns, or rebuilt after the time in replace-after"
+          .formatted(abbreviate(replacing(volumes)));
     }
     return "Its copies are updated if it returns. Otherwise, they are rebuilt after the time in replace-after, if other pools can take them";
   }
@@ -263,7 +311,7 @@ final class PoolHealthCheck {
           .command("mirrorctl replace --pool %s", pool.name());
     }
     return finding.advice(
-        isReplacing(volumes) || pool.draining()
+        isReplacingAll(volumes) || pool.draining()
             ? check.strip()
             : check
                 + "If that host is gone, mirrorctl replace --pool %s ends the wait."

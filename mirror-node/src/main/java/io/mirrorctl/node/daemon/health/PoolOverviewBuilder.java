@@ -62,13 +62,15 @@ record PoolOverviewBuilder(VolumeReport report) {
         volume.record().name(),
         volume.record().memberFiles().stream().flatMap(file -> member(file).stream()).toList(),
         volume.waits().stream()
+            .filter(wait -> wait.file().filter(volume.awaitingRetry()::contains).isEmpty())
             .flatMap(wait -> obstacle(wait).stream())
             .min(Comparator.comparing(Obstacle::kind)),
         volume.waits().stream()
             .map(VolumeReport.Wait::kind)
             .anyMatch(kind ->
                 kind == VolumeReport.WaitKind.REBUILDING
-                    || kind == VolumeReport.WaitKind.REPLACEMENT_QUEUED));
+                    || kind == VolumeReport.WaitKind.REPLACEMENT_QUEUED),
+        volume.flawed());
   }
 
   /** Returns a member, unless its pool has been removed. */

@@ -148,6 +148,7 @@ final class RedundancyHealthCheck {
                 .map(RedundancyHealthCheck::outOfService)
                 .orElse(OUT_OF_SERVICE)));
     missing.forEach(disk -> states.put(disk.disk(), outOfService(disk)));
+    List<String> lost = List.copyOf(states.keySet());
     rebuilding.forEach(member -> states.put(member.disk(), "is being rebuilt"));
     List<String> reasons = new ArrayList<>();
     states.forEach((disk, state) -> reasons.add("disk %s %s".formatted(disk, state)));
@@ -162,6 +163,7 @@ final class RedundancyHealthCheck {
                 name,
                 "%s has %d of %d copies: %s"
                     .formatted(name, copies, status.raidDisks(), String.join("; ", reasons)))
+            .lostDisks(lost)
             .lacks(status.raidDisks() - copies, returningDisk(status, unused))
             .planned(
                 explained

@@ -4,6 +4,7 @@ import com.google.errorprone.annotations.concurrent.GuardedBy;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.pool.MemberFileName;
+import io.mirrorctl.core.pool.PoolSuccession;
 import io.mirrorctl.dlm.cluster.ClusterNode;
 import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.nbd.NodeIdentity;
@@ -179,9 +180,12 @@ public final class PoolCatalog implements AutoCloseable {
     return pools();
   }
 
-  /** Returns whether no node has the pool any longer, not even an ejected one. */
-  public boolean isRemoved(UUID uuid) {
-    return isLoaded() && probes.keySet().stream().noneMatch(key -> key.pool().uuid().equals(uuid));
+  /** Returns whether a pool has a successor, and no node has it, not even an ejected one. */
+  public boolean isReplaced(UUID uuid) {
+    List<UUID> known = probes.keySet().stream().map(key -> key.pool().uuid()).toList();
+    return isLoaded()
+        && !known.contains(uuid)
+        && known.stream().anyMatch(pool -> PoolSuccession.hasReplaced(pool, uuid));
   }
 
   /** Returns the pool with a UUID. Among several, an available one is preferred. */

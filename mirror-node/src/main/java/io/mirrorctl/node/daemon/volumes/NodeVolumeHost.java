@@ -114,8 +114,8 @@ final class NodeVolumeHost implements VolumeHost {
   }
 
   @Override
-  public boolean isRemoved(UUID pool) {
-    return pools.isRemoved(pool);
+  public boolean isReplaced(UUID pool) {
+    return pools.isReplaced(pool);
   }
 
   @Override

@@ -2,6 +2,11 @@ package io.mirrorctl.node.daemon.health;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
+import io.mirrorctl.core.pool.MemberFileName;
+import io.mirrorctl.core.readd.DiskFailureCause;
+import io.mirrorctl.core.readd.DiskRemedy;
+import io.mirrorctl.core.readd.ReAddStatus;
+import io.mirrorctl.core.readd.UnusedDisk;
 import io.mirrorctl.node.daemon.PoolOverview;
 import io.mirrorctl.node.daemon.PoolOverview.Member;
 import io.mirrorctl.node.daemon.PoolOverview.Obstacle;
@@ -34,7 +39,7 @@ class PoolHealthCheckTest {
   private long usedPercent;
   private boolean lasting;
   private boolean unreachable;
-  private boolean replacing;
+  private List<String> replacing = List.of();
 
   private List<HealthFinding> check() {
     var space = Optional.of(new Space(100, usedPercent, 0, 90));
@@ -57,7 +62,8 @@ class PoolHealthCheckTest {
                     name,
                     List.of(new Member("h1:a", "/a/" + name), new Member("h2:b", "/b/" + name)),
                     obstacle,
-                    replacing))
+                    replacing.contains(name),
+                    false))
             .toList();
     return new PoolHealthCheck(new PoolOverview(pools, volumes, files), Set.of()).apply(findings);
   }
@@ -138,7 +144,7 @@ class PoolHealthCheckTest {
     assertThat(commands()).as("during a brief error").isEmpty();
     lasting = true;
     Problem waiting = check().getFirst().toProblem("h1", Instant.EPOCH, false);
-    replacing = true;
+    replacing = NAMES;
     Problem rebuilding = check().getFirst().toProblem("h1", Instant.EPOCH, false);
 
     assertThat(rebuilding.automatic()).isPresent().isNotEqualTo(waiting.automatic());
@@ -220,5 +226,52 @@ class PoolHealthCheckTest {
 
     assertThat(commands())
         .containsExactly("mirrorctl assemble old --remember", "mirrorctl delete h1:a/v2.4 --force");
+  }
+
+  private Problem firstProblem() {
+    return check().getFirst().toProblem("h1", Instant.EPOCH, false);
+  }
+
+  @Test
+  void theCopiesThatAreRebuiltAreToldFromThoseThatWait() {
+    fault = Optional.of("Input/output error");
+    forEachVolume(name -> degraded(name, 1, Optional.empty()));
+    replacing = List.of("v7");
+    assertThat(firstProblem().automatic().orElseThrow()).contains("v7", "replace-after");
+    replacing = NAMES;
+    assertThat(firstProblem().automatic().orElseThrow()).doesNotContain("replace-after");
+  }
+
+  @Test
+  void anIoErrorNeedsACommandOnlyIfTheVolumeIsStuck() {
+    var disk =
+        new UnusedDisk(
+            "/b/v1",
+            DiskFailureCause.DISK_ERROR,
+            ReAddStatus.State.MANUAL,
+            "errors",
+            DiskRemedy.ADD_NEW,
+            Optional.of("mirrorctl add v1 NEW"));
+    findings.add(degraded("v1", 1, Optional.empty()).remedy(disk));
+    obstacle = Optional.of(new Obstacle(Obstacle.Kind.OPERATOR, "off"));
+    assertThat(commands()).hasSize(1);
+    obstacle = Optional.empty();
+    assertThat(commands()).isEmpty();
+  }
+
+  @Test
+  void theCopyOnASwappedDiskHasNeitherAUrlNorACommand() {
+    String old = "nbd://h2.invalid/" + new MemberFileName("v1", new UUID(1, 2), 1, false);
+    replacing = NAMES;
+    for (ProblemCode code : List.of(ProblemCode.ARRAY_DEGRADED, ProblemCode.DISK_FAILED)) {
+      findings.clear();
+      findings.add(
+          new HealthFinding(code, "v1", old, "disk " + old)
+              .lostDisks(List.of(old))
+              .lacks(1, Optional.empty())
+              .command("mirrorctl remove v1 %s", old));
+      assertThat(firstProblem().headline()).doesNotContain(old);
+      assertThat(commands()).isEmpty();
+    }
   }
 }

@@ -40,6 +40,7 @@ import java.util.Set;
 import java.util.UUID;
 import java.util.concurrent.Future;
 import java.util.function.BooleanSupplier;
+import java.util.function.Predicate;
 import java.util.function.UnaryOperator;
 import java.util.stream.Stream;
 
@@ -251,20 +252,25 @@ public final class AutomaticReAdd {
    * its usual checks. The caller limits how often it does so. This method may block.
    */
   public void beginRetry(String disk) throws IOException {
-    changeFailure(disk, DiskFailureCause.DISK_ERROR, DiskFailureHistory::asOutage);
+    changeFailure(
+        disk, entry -> entry.cause() == DiskFailureCause.DISK_ERROR, DiskFailureHistory::asOutage);
   }
 
-  /** Reverts {@link #beginRetry} for a disk that has not returned. This method may block. */
+  /**
+   * Reverts any node's {@link #beginRetry} for a disk that has not returned. This method may block.
+   */
   public void cancelRetry(String disk) throws IOException {
     changeFailure(
-        disk, DiskFailureCause.UNREACHABLE, entry -> entry.withCause(DiskFailureCause.DISK_ERROR));
+        disk,
+        entry -> entry.isRetry() && entry.cause() == DiskFailureCause.UNREACHABLE,
+        entry -> entry.withCause(DiskFailureCause.DISK_ERROR));
   }
 
   private void changeFailure(
-      String disk, DiskFailureCause cause, UnaryOperator<DiskFailureHistory> change)
+      String disk, Predicate<DiskFailureHistory> applies, UnaryOperator<DiskFailureHistory> change)
       throws IOException {
     for (DiskFailureHistory seen : recorder.read().disks()) {
-      if (seen.disk().name().equals(disk) && seen.cause() == cause && !seen.refused()) {
+      if (seen.disk().name().equals(disk) && applies.test(seen) && !seen.refused()) {
         recorder.update(record -> record.update(seen, change));
       }
     }
