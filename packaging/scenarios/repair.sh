@@ -99,7 +99,7 @@ fail_everywhere() {
 # The loop device fails all writes while its file is immutable.
 break_disk() {
   chattr +i "$work/$1.sdb"
-  await "XFS to shut down" on "$1" "! ls $pool/.mirrorctl-pool*"
+  await "XFS to shut down" on "$1" "touch $pool && sync -f $pool || true; ! ls $pool/.mirrorctl-pool"
 }
 
 interrupt_disk() {
