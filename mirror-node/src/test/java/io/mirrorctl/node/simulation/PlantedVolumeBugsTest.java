@@ -80,8 +80,8 @@ class PlantedVolumeBugsTest {
             PlantedBug.of(
                 "volume-left-out: a member that was left out with --run is replaced",
                 VOLUME + "ReplacementRules",
-                "&& (copy.excluded() || members",
-                "&& (members"),
+                "&& (copy.excluded() || (copy.replaces()",
+                "&& ((copy.replaces()"),
             REPLACEMENT + "aMemberThatWasLeftOutIsNotReplaced",
             "after a start with --run"),
         Arguments.of(
