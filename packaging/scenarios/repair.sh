@@ -155,7 +155,8 @@ reinstall_host() {
 }
 
 check_journal() {
-  ! journal "$1" -o cat | grep -B2 -m5 -E '^\s+at [a-z]+\.' || fail "$1 has logged a stack trace"
+  journal "$1" -o cat >"$work/journal"
+  ! grep -B2 -m5 -E '^\s*at [a-z]+\..*\(' "$work/journal" || fail "$1 has logged a stack trace"
 }
 
 repair() {
