@@ -73,7 +73,7 @@ class MembersAtRiskTest {
   private static void assertReported(NodeRig rig, List<String> alerts) throws Exception {
     Cli.Run status = rig.run("status", "--test");
     assertThat(status.code()).isOne();
-    assertThat(status.out().replaceAll("\n +\\[member-at-risk].*\n +", " "))
+    assertThat(status.out().replaceAll("\n +(.*)\n +\\[member-at-risk].*", " $1"))
         .contains("[UU]")
         .contains(alerts);
     assertThat(rig.run("status", "--json").json().findValue("risks").size()).isEqualTo(3);
