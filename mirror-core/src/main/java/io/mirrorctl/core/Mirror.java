@@ -19,6 +19,14 @@ public interface Mirror extends Closeable {
   BlockDevice device();
 
   /**
+   * Returns a variant of {@link #device} that also works while a rollback is incomplete. Never give
+   * it to a client. This method is not part of the API.
+   */
+  default BlockDevice maintenanceDevice() {
+    return array().maintenanceDevice();
+  }
+
+  /**
    * Stops the array on this node. This method waits for requests in flight, flushes the disks and
    * then closes them. The disks are closed even if the flush fails.
    */

@@ -47,7 +47,7 @@ final class ArrayRules {
       Pattern.compile(
           "(ArrayControl|ArrayEvent|ArrayException|ArrayOptions|ArrayStatus|ArrayWait"
               + "|ChecksumSupport|ClusterPort|MemberState|Mismatch|NextBitmap|PeerChecksumRequestHandler"
-              + "|LateWriteImpact|LateWriteRange|SingleNodeCoordinator"
+              + "|IncompleteArrayException|LateWriteImpact|LateWriteRange|SingleNodeCoordinator"
               + "|ReadPolicy|RefusedByPeerException|SearchTime|WritesInFlightException"
               + "|Patience|RefusedElsewhere|SnapshotHold|SoleWriterControl|SyncSpace"
               + "|Checksums[$](Status|Verify)|SyncWork[$]Action)([$].*)?");

@@ -74,6 +74,7 @@ public final class MirrorArray implements Closeable {
   private final IoLayer.Clients clients;
   private final BusyTime clientBusyTime;
   private final ArrayNote note;
+  private final IncompleteFlag incomplete;
   private final ArrayShutdownMetadataWriter shutdownWriter;
   private final ArrayLifecycle lifecycle;
   private final DiskFailureRecordUpdater recordUpdater;
@@ -109,6 +110,7 @@ public final class MirrorArray implements Closeable {
     IoLayer.Hooks hooks = integrity.createHooks(context, membership, io, bitmap, reads.selector());
     clients = IoLayer.Clients.create(context, member, membership, io, bitmap, reads, hooks);
     clientBusyTime = new BusyTime(env.ticker());
+    incomplete = new IncompleteFlag(context.access(), membership.members(), clients.ioPath());
     atomic = AtomicLayer.create(context, membership.members(), io, metadata, clients.ioPath());
 
     var sync = SyncLayer.create(context, member, membership, io, reads, metadata, checksums);
@@ -273,13 +275,21 @@ public final class MirrorArray implements Closeable {
    * Returns the block device through which clients access the array. The device's minimum block
    * size is the array's {@linkplain #sectorBytes sector size}. However, an array with 512-byte
    * sectors accepts unaligned requests and reports a minimum block size of 1. Closing the device
-   * does nothing.
+   * does nothing. During a rollback, requests fail with {@link IncompleteArrayException}.
    */
   public BlockDevice device() {
-    return device(sectorBytes() > SectorRange.SECTOR_BYTES ? sectorBytes() : 1);
+    return incomplete.guard(maintenanceDevice());
   }
 
-  private BlockDevice device(int alignment) {
+  /**
+   * Returns a variant of {@link #device()} that ignores the {@link #incomplete} flag. Never give it
+   * to a client. This method is not part of the API.
+   */
+  public BlockDevice maintenanceDevice() {
+    return newDevice(sectorBytes() > SectorRange.SECTOR_BYTES ? sectorBytes() : 1);
+  }
+
+  private BlockDevice newDevice(int alignment) {
     return new ArrayDevice(
         context.access(),
         member.sectorSize(),
@@ -300,7 +310,12 @@ public final class MirrorArray implements Closeable {
    * returned device does not advertise the sector size, so do not export the device to hosts.
    */
   public BlockDevice unalignedDevice() {
-    return device(1);
+    return incomplete.guard(newDevice(1));
+  }
+
+  /** Returns the flag of an unfinished rollback. This method is not part of the API. */
+  public IncompleteFlag incomplete() {
+    return incomplete;
   }
 
   /**

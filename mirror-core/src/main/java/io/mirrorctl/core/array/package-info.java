@@ -3,8 +3,8 @@
  *
  * <p>API: {@link NewArray}, {@link NewFiles}, {@link MirrorArray}, {@link Members}, {@link DryRun},
  * {@link ArrayOptions}, {@link ReadPolicy}, {@link ArrayStatus}, {@link MemberState}, {@link
- * ArrayEvent}, {@link ArrayException}, {@link Checksums.Verify} and {@link Scrubbing.Correction}.
- * The rest may change in any release.
+ * ArrayEvent}, {@link ArrayException}, {@link IncompleteArrayException}, {@link Checksums.Verify}
+ * and {@link Scrubbing.Correction}. The rest may change in any release.
  *
  * <p>This package contains the highest and the lowest layer of the array. The highest layer is the
  * facade: {@code MirrorArray}, which creates and connects all layers, and the classes that it

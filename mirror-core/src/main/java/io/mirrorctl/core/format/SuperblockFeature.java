@@ -3,7 +3,10 @@ package io.mirrorctl.core.format;
 import com.google.common.collect.ImmutableSet;
 import java.util.Arrays;
 
-/** The bits of a superblock's {@code feature_map} that Linux defines; see the kernel's md_p.h. */
+/**
+ * The bits of a superblock's {@code feature_map}; see the kernel's md_p.h. Linux defines all except
+ * {@link #INCOMPLETE}.
+ */
 public enum SuperblockFeature {
   /** {@code bitmap_offset} points to a write-intent bitmap on this device. */
   BITMAP_OFFSET(0x1),
@@ -32,7 +35,12 @@ public enum SuperblockFeature {
   /** The array has more than one partial parity log. */
   MULTIPLE_PPLS(0x800),
   /** The superblock field {@code layout} is valid for a RAID 0 array. */
-  RAID0_LAYOUT(0x1000);
+  RAID0_LAYOUT(0x1000),
+  /**
+   * A rollback has not finished, so the data may be a mixture of two states. Linux and earlier
+   * releases do not know this bit, and therefore refuse the member.
+   */
+  INCOMPLETE(0x4000_0000);
 
   /**
    * The mask of all known features. An array must not be assembled if it has a feature bit outside

@@ -80,6 +80,7 @@ public final class ClusterArray implements Mirror {
 
   private final Components components;
   private final ClusterArrayDevice device;
+  private final BlockDevice clientDevice;
   private final Duration ioMargin;
   private final Env env;
   private final Consumer<String> halt;
@@ -111,10 +112,11 @@ public final class ClusterArray implements Mirror {
     this.halt = halt;
     this.device =
         new ClusterArrayDevice(
-            components.array().device(),
+            components.array().maintenanceDevice(),
             components.soleWriterPolicy(),
             components.ranges(),
             this::diagnoseFailure);
+    this.clientDevice = components.array().incomplete().guard(device);
   }
 
   /**
@@ -180,6 +182,11 @@ public final class ClusterArray implements Mirror {
    */
   @Override
   public BlockDevice device() {
+    return clientDevice;
+  }
+
+  @Override
+  public BlockDevice maintenanceDevice() {
     return device;
   }
 

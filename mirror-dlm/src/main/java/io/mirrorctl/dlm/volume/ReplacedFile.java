@@ -87,7 +87,7 @@ record ReplacedFile(VolumeFile file, SuperblockReadResult own, boolean unfinishe
           ByteBuffer former = ByteBuffer.allocate(length);
           ByteBuffer current = ByteBuffer.allocate(length);
           device.read(dataOffset + range.startBytes() + done, former);
-          array.device().read(range.startBytes() + done, current);
+          array.maintenanceDevice().read(range.startBytes() + done, current);
           if (!former.flip().equals(current.flip())) {
             return true;
           }

@@ -1,6 +1,7 @@
 package io.mirrorctl.dlm.volume;
 
 import io.mirrorctl.core.array.MirrorArray;
+import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.pool.MemberFileName;
 import io.mirrorctl.core.pool.Pool;
 import java.io.IOException;
@@ -9,6 +10,12 @@ import java.util.List;
 /** The array of a volume that is running on this node. Only the changes block. */
 public interface RunningVolume {
   MirrorArray array();
+
+  /**
+   * Returns the device through which a rollback reads and writes. It ignores the incomplete flag,
+   * and fails permanently once the array has stopped on this node.
+   */
+  BlockDevice maintenanceDevice();
 
   /** Returns the incarnations that run the array, or an empty list on a single host. */
   List<Long> incarnations();

@@ -42,6 +42,7 @@ final class SnapshotRules {
 
   /** Refuses a volume whose members do not hold a raw image of its data. */
   static void checkContent(SnapshotId id, MirrorArray array) throws ArrayException {
+    array.incomplete().checkClear("get a new snapshot");
     if (array.redo().isReserved()) {
       throw refusal(
           id,

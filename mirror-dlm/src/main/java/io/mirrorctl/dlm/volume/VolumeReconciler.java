@@ -257,7 +257,9 @@ final class VolumeReconciler {
     }
     replacer.reconcile(record, running);
     MemberSnapshot members = MemberSnapshot.of(running.array());
-    if (record.sizeBytes() <= members.sizeBytes() || members.status().degraded()) {
+    if (record.sizeBytes() <= members.sizeBytes()
+        || members.status().degraded()
+        || running.array().incomplete().isSet()) {
       return true;
     }
     return whileOwning(

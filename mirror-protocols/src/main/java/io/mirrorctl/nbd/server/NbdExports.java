@@ -15,6 +15,7 @@ import java.util.Optional;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ConcurrentSkipListMap;
 import java.util.function.BooleanSupplier;
+import java.util.function.Supplier;
 
 /**
  * The devices that an {@link NbdServer} exports, by name. A client that specifies no export sends
@@ -32,6 +33,7 @@ public final class NbdExports {
 
   private final ConcurrentSkipListMap<String, Export> byName = new ConcurrentSkipListMap<>();
   private final Map<String, String> refusals = new ConcurrentHashMap<>();
+  private final Map<String, Supplier<Optional<String>>> admissionChecks = new ConcurrentHashMap<>();
   private volatile Optional<FailoverService> failover = Optional.empty();
   private volatile Optional<ServedPool> pool = Optional.empty();
 
@@ -147,7 +149,7 @@ public final class NbdExports {
                 sharing,
                 writerLock,
                 neverWritten,
-                () -> Optional.ofNullable(refusals.get(name))))
+                () -> refusalOf(name)))
         != null) {
       throw new IllegalArgumentException("an NBD export named \"" + name + "\" already exists");
     }
@@ -186,6 +188,21 @@ public final class NbdExports {
   /** Reverses {@link #refuseNewClients}. */
   public void admitNewClients(String name) {
     refusals.remove(name);
+  }
+
+  /**
+   * Sets a check that each new client must pass, before the export is added. It ends with the
+   * export.
+   *
+   * @param refusal returns why clients are refused at the moment, if they are; it must not block
+   */
+  public void setAdmissionCheck(String name, Supplier<Optional<String>> refusal) {
+    admissionChecks.put(name, refusal);
+  }
+
+  private Optional<String> refusalOf(String name) {
+    return Optional.ofNullable(refusals.get(name))
+        .or(admissionChecks.getOrDefault(name, Optional::empty));
   }
 
   /**
@@ -270,6 +287,7 @@ public final class NbdExports {
    */
   public boolean remove(String name, Duration drainTimeout) throws InterruptedException {
     Export export = byName.remove(name);
+    admissionChecks.remove(name);
     if (export == null) {
       return false;
     }

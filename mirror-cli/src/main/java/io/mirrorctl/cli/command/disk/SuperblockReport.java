@@ -113,6 +113,10 @@ final class SuperblockReport {
   }
 
   private void addState() {
+    if (s.has(SuperblockFeature.INCOMPLETE)) {
+      report.field(
+          "incomplete", "Incomplete", true, "a rollback has not finished; see mirrorctl status");
+    }
     if (s.has(SuperblockFeature.BITMAP_OFFSET)) {
       report.text("Internal Bitmap", s.bitmapOffset() + " sectors from superblock");
     }

@@ -63,6 +63,7 @@ public final class ArrayStatusReportBuilder {
         slots.of(array),
         sync,
         Stream.of(
+                array.mirror().incomplete().clientRefusal().stream(),
                 array.risks().notices().stream(),
                 array.risks().memoryNotices(),
                 array.notices().stream(),

@@ -14,6 +14,7 @@ import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.array.Members;
 import io.mirrorctl.core.array.MirrorArray;
 import io.mirrorctl.core.array.internal.assembly.AssemblyNotice;
+import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.env.BackgroundTasks;
 import io.mirrorctl.core.resync.SyncSpeed;
 import io.mirrorctl.core.resync.SyncThread;
@@ -280,6 +281,11 @@ public final class RunningArray implements StartedArray {
    */
   public MeteredDevice clientDevice() {
     return clientDevice;
+  }
+
+  /** Returns the device of {@link Mirror#maintenanceDevice}. */
+  public BlockDevice maintenanceDevice() {
+    return mirror.maintenanceDevice();
   }
 
   /** Returns the array as a clustered array, if this node shares it with other nodes. */

@@ -49,7 +49,9 @@ final class FailoverCoordinator implements FailoverService {
 
   /** The arrays of this node. Neither method may block. */
   interface Arrays {
-    /** Returns whether this node runs the array as a writable, clustered array. */
+    /**
+     * Returns whether this node runs the array as a writable, clustered array with complete data.
+     */
     boolean runs(UUID array);
 
     /** Returns whether a recent read of the array has succeeded, and starts another one. */

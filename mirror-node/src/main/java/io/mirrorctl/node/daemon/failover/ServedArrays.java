@@ -33,6 +33,7 @@ final class ServedArrays implements FailoverCoordinator.Arrays {
     return arrays
         .find(array)
         .filter(one -> one.isShared() && !one.request().readOnly())
+        .filter(one -> !one.mirror().incomplete().isSet())
         .findFirst();
   }
 

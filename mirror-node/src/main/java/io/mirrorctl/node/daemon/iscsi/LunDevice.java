@@ -91,6 +91,12 @@ final class LunDevice extends RestartTolerantArrayDevice {
   protected RunningArray array() throws DeviceException {
     Optional<RunningArray> usable = usableArray();
     if (usable.isPresent()) {
+      Optional<String> refusal = usable.get().mirror().incomplete().clientRefusal();
+      if (refusal.isPresent()) {
+        // Initiators get NOT READY instead of BUSY, because the state may last until an operator
+        // acts.
+        throw new DeviceException(IoFailure.GONE, refusal.get());
+      }
       return usable.get();
     }
     if (findEligibleArray().isPresent()) {
@@ -110,7 +116,10 @@ final class LunDevice extends RestartTolerantArrayDevice {
 
   @Override
   public long sizeBytes() {
-    return usableArray().map(array -> array.clientDevice().sizeBytes()).orElse(0L);
+    return usableArray()
+        .filter(array -> !array.mirror().incomplete().isSet())
+        .map(array -> array.clientDevice().sizeBytes())
+        .orElse(0L);
   }
 
   @Override

@@ -190,6 +190,7 @@ final class NodeBackingArrayProvider implements BackingArrayProvider {
     if (array.isPresent()) {
       ArrayRedo redo = array.get().mirror().redo();
       if (enabled) {
+        array.get().mirror().incomplete().checkClear("reserve space for atomic writes");
         redo.create(force);
       } else {
         releaseRedoArea(redo, array.get());

@@ -1,6 +1,7 @@
 package io.mirrorctl.node.daemon.meter;
 
 import com.google.common.base.Ticker;
+import io.mirrorctl.core.array.IncompleteArrayException;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.DeviceFeature;
@@ -45,7 +46,8 @@ public final class RequestFailureTracker {
   }
 
   void add(LatencyHistogram kind, IOException cause) {
-    if (!isCausedByClient(cause)) {
+    // An incomplete rollback is reported as a problem of its own.
+    if (!isCausedByClient(cause) && !(cause instanceof IncompleteArrayException)) {
       latest.put(
           kind,
           new LastFailure(

@@ -124,6 +124,7 @@ public final class NbdFrontEnd implements ProtocolFrontEnd {
 
   @Override
   public void offer(RunningArray array) {
+    exports.setAdmissionCheck(array.name(), array.mirror().incomplete()::clientRefusal);
     writeGuard.export(
         array.uuid(),
         array.name(),

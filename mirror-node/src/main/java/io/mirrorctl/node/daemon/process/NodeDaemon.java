@@ -289,6 +289,7 @@ public final class NodeDaemon implements Closeable {
    */
   public BlockDevice device(String array) throws IOException {
     RunningArray running = arrays.find(array);
+    running.mirror().incomplete().admitClient();
     return RestartTolerantArrayDevice.of(running, arrays, volumes.holdOpen(running)::close);
   }
 

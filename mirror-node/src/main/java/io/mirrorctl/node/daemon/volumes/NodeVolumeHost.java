@@ -224,6 +224,11 @@ final class NodeVolumeHost implements VolumeHost {
     }
 
     @Override
+    public BlockDevice maintenanceDevice() {
+      return array.maintenanceDevice();
+    }
+
+    @Override
     public List<Long> incarnations() {
       return array.shared().stream()
           .flatMap(

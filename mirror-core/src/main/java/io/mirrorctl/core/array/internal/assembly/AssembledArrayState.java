@@ -313,7 +313,12 @@ public final class AssembledArrayState {
       }
       legs.add(new MirrorLeg(member, placement.role(), placement.state()));
     }
-    return new MemberSet(legs.build(), freshest.raidDisks(), freshest.size(), freshest.events());
+    return new MemberSet(
+        legs.build(),
+        freshest.raidDisks(),
+        freshest.size(),
+        freshest.events(),
+        freshest.has(SuperblockFeature.INCOMPLETE));
   }
 
   /**

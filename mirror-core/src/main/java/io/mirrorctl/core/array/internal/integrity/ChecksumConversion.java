@@ -83,6 +83,7 @@ public final class ChecksumConversion {
               throw ArrayException.failed(
                   "the checksums were turned off during the conversion; check their state with mirrorctl detail");
             }
+            members.current().checkDataComplete("have its checksums converted");
             preparation.run();
             checksums.writeLabel(subsystem, kind);
           });

@@ -477,7 +477,7 @@ public final class ArrayIoPath {
     zero(start, end, durability, Member::discard);
   }
 
-  void flush() throws IOException {
+  public void flush() throws IOException {
     checkNotInterrupted();
     writes.flush();
     bitmap.onFlushCompleted();

@@ -109,6 +109,7 @@ public final class ArrayShutdownMetadataWriter {
   /** Implements {@link MirrorArray#checkSectorSize}. */
   public void checkSectorSize(int bytes) throws IOException {
     access.checkWritable();
+    members.current().checkDataComplete("change its sector size");
     if (bytes == 0 || !Superblock.isLogicalBlockSize(bytes)) {
       throw ArrayException.failed(
           "the sector size must be 512, 1024, 2048 or 4096 bytes, not " + bytes);

@@ -147,6 +147,7 @@ public final class ArrayResizer {
     if (sectors <= set.sizeSectors()) {
       return;
     }
+    set.checkDataComplete("be resized");
     if (set.writable().size() < set.raidDisks()) {
       throw ArrayException.failed(
           "%s cannot grow while a member is missing, because that member could not be re-added automatically afterwards; try again when it has been re-added or replaced"
@@ -169,6 +170,7 @@ public final class ArrayResizer {
    * size.
    */
   public BitmapGeometry checkSize(MemberSet set, long sectors, boolean force) throws IOException {
+    set.checkDataComplete("be resized");
     DiskCapacity smallest = smallestDisk();
     long largest = alignSizeDown(checksums.largestArray(smallest.sectors()));
     redo.checkNotReserved();
@@ -307,6 +309,7 @@ public final class ArrayResizer {
   private void commitSize(MemberSet before, BitmapGeometry next) throws IOException {
     long sectors = next.syncSizeSectors();
     members.change(current -> {
+      current.checkDataComplete("be resized");
       boolean covered = bitmap.geometry().syncSizeSectors() >= sectors;
       if (current.sizeSectors() != before.sizeSectors() || !covered) {
         throw ArrayException.failed(

@@ -4,7 +4,9 @@ import static com.google.common.collect.ImmutableList.toImmutableList;
 import static com.google.common.collect.ImmutableMap.toImmutableMap;
 
 import com.google.common.collect.ImmutableList;
+import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.ClusterPort;
+import io.mirrorctl.core.array.IncompleteArrayException;
 import io.mirrorctl.core.array.internal.member.Member;
 import io.mirrorctl.core.array.internal.member.MirrorLeg;
 import io.mirrorctl.core.block.SectorRange;
@@ -32,15 +34,22 @@ public final class MemberSet {
   private final int raidDisks;
   private final long sizeSectors;
   private final long events;
+  private final boolean dataIncomplete;
   private final ImmutableList<MirrorLeg> writable;
   private final ImmutableList<MirrorLeg> inSync;
   private final boolean complete;
 
-  public MemberSet(ImmutableList<MirrorLeg> legs, int raidDisks, long sizeSectors, long events) {
+  public MemberSet(
+      ImmutableList<MirrorLeg> legs,
+      int raidDisks,
+      long sizeSectors,
+      long events,
+      boolean dataIncomplete) {
     this.legs = legs;
     this.raidDisks = raidDisks;
     this.sizeSectors = sizeSectors;
     this.events = events;
+    this.dataIncomplete = dataIncomplete;
     this.writable = filter(MirrorLeg::receivesWrites);
     this.inSync = filter(MirrorLeg::isInSync);
     this.complete =
@@ -75,6 +84,23 @@ public final class MemberSet {
 
   public long events() {
     return events;
+  }
+
+  /** Returns whether the superblocks of this event count have the incomplete flag of a rollback. */
+  public boolean isDataIncomplete() {
+    return dataIncomplete;
+  }
+
+  /**
+   * Refuses an action while the array has the incomplete flag.
+   *
+   * @param action the words that follow "cannot", such as "be resized"
+   */
+  public void checkDataComplete(String action) throws ArrayException {
+    if (dataIncomplete) {
+      throw ArrayException.refused(
+          IncompleteArrayException.describe(superblock().arrayName(), action));
+    }
   }
 
   /** Returns the members that receive every write. */
@@ -239,7 +265,7 @@ public final class MemberSet {
   }
 
   public MemberSet withLegs(ImmutableList<MirrorLeg> next) {
-    return new MemberSet(next, raidDisks, sizeSectors, events);
+    return new MemberSet(next, raidDisks, sizeSectors, events, dataIncomplete);
   }
 
   /**
@@ -262,15 +288,19 @@ public final class MemberSet {
   }
 
   public MemberSet withEvents(long next) {
-    return new MemberSet(legs, raidDisks, sizeSectors, next);
+    return new MemberSet(legs, raidDisks, sizeSectors, next, dataIncomplete);
+  }
+
+  public MemberSet withDataIncomplete(boolean next) {
+    return new MemberSet(legs, raidDisks, sizeSectors, events, next);
   }
 
   public MemberSet withRaidDisks(int next) {
-    return new MemberSet(legs, next, sizeSectors, events);
+    return new MemberSet(legs, next, sizeSectors, events, dataIncomplete);
   }
 
   public MemberSet withSize(long nextSectors) {
-    return new MemberSet(legs, raidDisks, nextSectors, events);
+    return new MemberSet(legs, raidDisks, nextSectors, events, dataIncomplete);
   }
 
   /** Returns the list of in-sync members, in the format that the cluster stores. */

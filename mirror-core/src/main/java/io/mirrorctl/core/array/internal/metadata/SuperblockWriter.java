@@ -241,7 +241,12 @@ public final class SuperblockWriter {
   private List<ParallelMemberIo.Failure> updateLaggingMembers(
       MemberSet before, MemberSet set, List<MirrorLeg> behind, Superblock newest) {
     MemberSet recorded =
-        new MemberSet(before.legs(), newest.raidDisks(), newest.size(), newest.events());
+        new MemberSet(
+            before.legs(),
+            newest.raidDisks(),
+            newest.size(),
+            newest.events(),
+            newest.has(SuperblockFeature.INCOMPLETE));
     long leaving = stillLeaving(newest, set);
     return ParallelMemberIo.run(
         behind.stream()
@@ -308,8 +313,13 @@ public final class SuperblockWriter {
             .devRoles(newest.settled().devRoles())
             .without(SuperblockFeature.RECOVERY_BITMAP)
             .without(SuperblockFeature.REPLACEMENT)
+            .without(SuperblockFeature.INCOMPLETE)
             .with(SuperblockFeature.RECOVERY_OFFSET)
             .recoveryOffset(0);
+    // With the newest event count, this superblock may be the one that decides at the next start.
+    if (newest.has(SuperblockFeature.INCOMPLETE)) {
+      next.with(SuperblockFeature.INCOMPLETE);
+    }
     if (state.replacement()) {
       next.with(SuperblockFeature.REPLACEMENT);
     } else if (state.byBitmap()) {
@@ -444,6 +454,9 @@ public final class SuperblockWriter {
     }
     if (kind == BitmapKind.CLUSTERED) {
       next.with(SuperblockFeature.CLUSTERED);
+    }
+    if (set.isDataIncomplete()) {
+      next.with(SuperblockFeature.INCOMPLETE);
     }
     if (!leg.member().badBlocks().isEmpty()) {
       next.with(SuperblockFeature.BAD_BLOCKS);

@@ -14,6 +14,7 @@ import io.mirrorctl.core.array.internal.membership.MemberSet;
 import io.mirrorctl.core.format.BadBlockLog;
 import io.mirrorctl.core.format.RebuildResumePoint;
 import io.mirrorctl.core.format.Superblock;
+import io.mirrorctl.core.format.SuperblockFeature;
 import io.mirrorctl.core.readd.DiskFailureCause;
 import java.io.IOException;
 import java.util.ArrayList;
@@ -280,7 +281,12 @@ final class MemberChangeOutcome {
     if (all.stream().noneMatch(MirrorLeg::isInSync)) {
       throw ArrayException.failed("this node cannot reach any in-sync member");
     }
-    return new MemberSet(all, freshest.raidDisks(), freshest.size(), events);
+    return new MemberSet(
+        all,
+        freshest.raidDisks(),
+        freshest.size(),
+        events,
+        freshest.has(SuperblockFeature.INCOMPLETE));
   }
 
   /**

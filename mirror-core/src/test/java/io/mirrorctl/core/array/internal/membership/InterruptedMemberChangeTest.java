@@ -181,7 +181,8 @@ class InterruptedMemberChangeTest {
     // This is the event count from a node that died after updating one member.
     long events = all.events() + 1;
     var next =
-        new MemberSet(ImmutableList.copyOf(legs), all.raidDisks(), all.sizeSectors(), events);
+        new MemberSet(
+            ImmutableList.copyOf(legs), all.raidDisks(), all.sizeSectors(), events, false);
     Member updatedMember = legs.get(1).member();
     updatedMember.superblock(updatedMember.superblock().toBuilder().events(events).build());
     var superblocks =

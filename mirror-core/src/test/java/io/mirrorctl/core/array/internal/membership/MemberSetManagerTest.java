@@ -68,7 +68,8 @@ public class MemberSetManagerTest {
             new MirrorLeg(b, 1, new MemberState.InSync())),
         2,
         1000,
-        10);
+        10,
+        false);
   }
 
   private static Member member(int number) {

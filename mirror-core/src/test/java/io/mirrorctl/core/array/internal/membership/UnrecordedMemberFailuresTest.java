@@ -31,7 +31,8 @@ class UnrecordedMemberFailuresTest {
               new MirrorLeg(b, 1, new MemberState.InSync())),
           2,
           1000,
-          10);
+          10,
+          false);
   private final UnrecordedMemberFailures failures = new UnrecordedMemberFailures();
 
   private static Member member(int number) {
