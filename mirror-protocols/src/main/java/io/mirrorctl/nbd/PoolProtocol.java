@@ -2,6 +2,7 @@ package io.mirrorctl.nbd;
 
 import com.google.common.base.Ascii;
 import com.google.common.base.CharMatcher;
+import io.mirrorctl.core.env.ClusterFeature;
 import io.mirrorctl.core.env.TextRecordReader;
 import io.mirrorctl.core.pool.ImageProgress;
 import io.mirrorctl.core.pool.MemberFileName;
@@ -49,7 +50,7 @@ public final class PoolProtocol {
     switch (request.operation()) {
       case PoolRequest.Status(boolean withCosts) ->
           text.line("operation", withCosts ? "status-with-costs" : "status");
-      case PoolRequest.CombinedChecksums _ -> text.line("operation", "combined-checksums");
+      case PoolRequest.Supports(var feature) -> text.line("operation", feature.key());
       case PoolRequest.Create(var file, var size) -> writeSized(text, "create", file, size);
       case PoolRequest.Extend(var file, var size) -> writeSized(text, "extend", file, size);
       case PoolRequest.Rename(var from, var to) -> {
@@ -136,7 +137,8 @@ public final class PoolProtocol {
     return switch (lines.value("operation")) {
       case "status" -> new PoolRequest.Status(false);
       case "status-with-costs" -> new PoolRequest.Status(true);
-      case "combined-checksums" -> new PoolRequest.CombinedChecksums();
+      case "combined-checksums" -> new PoolRequest.Supports(ClusterFeature.COMBINED_CHECKSUMS);
+      case "recovery" -> new PoolRequest.Supports(ClusterFeature.RECOVERY);
       case "create" -> new PoolRequest.Create(file(lines, "file"), size(lines));
       case "extend" -> new PoolRequest.Extend(file(lines, "file"), size(lines));
       case "rename" -> new PoolRequest.Rename(file(lines, "file"), file(lines, "to"));

@@ -1,5 +1,6 @@
 package io.mirrorctl.nbd;
 
+import io.mirrorctl.core.env.ClusterFeature;
 import io.mirrorctl.core.pool.MemberFileName;
 import io.mirrorctl.core.pool.MemberFileSize;
 import io.mirrorctl.core.pool.Pool;
@@ -30,8 +31,8 @@ public record PoolRequest(UUID pool, Optional<NodeIdentity> node, Operation oper
    */
   public record Status(boolean withCosts) implements Operation {}
 
-  /** Asks whether the server supports combined checksums. Earlier releases reject it as invalid. */
-  public record CombinedChecksums() implements Operation {}
+  /** Asks whether the server supports a feature. Earlier releases reject it as invalid. */
+  public record Supports(ClusterFeature feature) implements Operation {}
 
   /** The operation {@link Pool#create}. */
   public record Create(MemberFileName file, MemberFileSize size) implements Operation {}

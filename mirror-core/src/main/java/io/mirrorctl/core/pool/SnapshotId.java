@@ -3,6 +3,7 @@ package io.mirrorctl.core.pool;
 import static com.google.common.base.Preconditions.checkArgument;
 
 import java.util.UUID;
+import java.util.random.RandomGenerator;
 
 /**
  * The identity of a snapshot. Names can be used again after a deletion, but the UUID cannot.
@@ -11,6 +12,9 @@ import java.util.UUID;
  * @param name the part after the {@code @}, which follows the same rules as a volume's name
  */
 public record SnapshotId(String volume, String name, UUID uuid) {
+  /** The lower half of the UUID of every snapshot that a schedule has taken. */
+  private static final long SCHEDULED_MARK = 0xa070_5c4e_d01e_d5a9L;
+
   public SnapshotId {
     checkArgument(isValidName(volume), "\"%s\" cannot be a volume's name", volume);
     checkArgument(isValidName(name), "\"%s\" cannot be a snapshot's name", name);
@@ -19,6 +23,16 @@ public record SnapshotId(String volume, String name, UUID uuid) {
   /** Returns whether a text can be the name of a volume or of a snapshot. */
   public static boolean isValidName(String name) {
     return MemberFileName.VOLUME.matcher(name).matches();
+  }
+
+  /** Returns a new UUID for a snapshot that a schedule takes. */
+  public static UUID newScheduledUuid(RandomGenerator random) {
+    return new UUID(random.nextLong(), SCHEDULED_MARK);
+  }
+
+  /** Returns whether a schedule has taken the snapshot with this UUID. Its name proves nothing. */
+  public static boolean isScheduled(UUID uuid) {
+    return uuid.getLeastSignificantBits() == SCHEDULED_MARK;
   }
 
   /** Returns the name that commands use, such as {@code db@monday}. */

@@ -1,5 +1,6 @@
 package io.mirrorctl.dlm.member;
 
+import io.mirrorctl.core.env.ClusterFeature;
 import io.mirrorctl.dlm.member.MembershipRecordFormat.UnreadableRecordException;
 import io.mirrorctl.dlm.store.Store;
 import io.mirrorctl.dlm.store.StoreException;
@@ -64,10 +65,10 @@ public record ClusterRoster(
     return announces(store, member, NodeMembershipRecord::supportsCut);
   }
 
-  /** Works like {@link #supportsCut}, for combined checksums. */
-  public static CompletableFuture<Boolean> supportsCombinedChecksums(
-      Store store, Incarnation member) {
-    return announces(store, member, NodeMembershipRecord::supportsCombinedChecksums);
+  /** Works like {@link #supportsCut}, for any feature. */
+  public static CompletableFuture<Boolean> supports(
+      Store store, Incarnation member, ClusterFeature feature) {
+    return announces(store, member, record -> record.supports(feature));
   }
 
   private static CompletableFuture<Boolean> announces(

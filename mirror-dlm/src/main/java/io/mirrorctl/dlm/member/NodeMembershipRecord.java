@@ -1,5 +1,6 @@
 package io.mirrorctl.dlm.member;
 
+import io.mirrorctl.core.env.ClusterFeature;
 import io.mirrorctl.core.env.TextRecordReader;
 import io.mirrorctl.dlm.member.Diagnostics.Agent;
 import io.mirrorctl.dlm.member.MembershipRecordFormat.UnreadableRecordException;
@@ -25,7 +26,7 @@ record NodeMembershipRecord(
   private static final String FENCE_AGENT = "mirrorctl.fence-agent";
   private static final String ARBITER = "mirrorctl.arbiter";
   private static final String CUT = "mirrorctl.cut";
-  private static final String COMBINED_CHECKSUMS = "mirrorctl.combined-checksums";
+  private static final String FEATURE_PREFIX = "mirrorctl.";
 
   /** Returns the record of a member that has not been ejected. */
   static NodeMembershipRecord of(
@@ -34,7 +35,9 @@ record NodeMembershipRecord(
     parameters.put(FENCE_AGENT, ports.fence().isNone() ? "no" : "yes");
     parameters.put(ARBITER, ports.arbiter().isNone() ? "no" : "yes");
     parameters.put(CUT, "yes");
-    parameters.put(COMBINED_CHECKSUMS, "yes");
+    for (ClusterFeature feature : ClusterFeature.values()) {
+      parameters.put(FEATURE_PREFIX + feature.key(), "yes");
+    }
     return new NodeMembershipRecord(id, timeoutMillis, parameters, Optional.empty());
   }
 
@@ -71,8 +74,8 @@ record NodeMembershipRecord(
     return reportedAgent(ARBITER);
   }
 
-  boolean supportsCombinedChecksums() {
-    return parameters.containsKey(COMBINED_CHECKSUMS);
+  boolean supports(ClusterFeature feature) {
+    return parameters.containsKey(FEATURE_PREFIX + feature.key());
   }
 
   boolean supportsCut() {

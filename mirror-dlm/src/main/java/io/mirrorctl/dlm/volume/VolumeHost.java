@@ -58,6 +58,14 @@ public interface VolumeHost {
   /** Returns which checksums the nodes and the pool servers support. */
   ChecksumSupport checksumSupport();
 
+  /**
+   * Throws unless all nodes, including stopped ones, and all pool servers support scheduled
+   * snapshots and rollback.
+   *
+   * @param what the subject of the refusal, such as "a rollback"
+   */
+  void checkRecoverySupport(String what) throws IOException;
+
   /** Returns the array with this UUID, if it is running on this node. */
   Optional<RunningVolume> running(UUID array);
 

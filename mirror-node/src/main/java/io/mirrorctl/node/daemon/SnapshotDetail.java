@@ -1,6 +1,7 @@
 package io.mirrorctl.node.daemon;
 
 import com.fasterxml.jackson.annotation.JsonIgnoreProperties;
+import io.mirrorctl.core.pool.SnapshotId;
 import java.time.Instant;
 import java.util.Collection;
 import java.util.List;
@@ -93,6 +94,11 @@ public record SnapshotDetail(
     public boolean missing() {
       return state.equals(MISSING);
     }
+  }
+
+  /** Returns whether a schedule has taken the snapshot, and may therefore delete it. */
+  public boolean scheduled() {
+    return SnapshotId.isScheduled(uuid);
   }
 
   /** Returns whether the snapshot has been completed, and has not been deleted. */

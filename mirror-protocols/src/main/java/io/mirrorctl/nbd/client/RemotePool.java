@@ -4,6 +4,7 @@ import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceAccess;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.env.ClusterFeature;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.pool.MemberFileName;
 import io.mirrorctl.core.pool.MemberFileSize;
@@ -21,9 +22,11 @@ import io.mirrorctl.nbd.PoolRequest;
 import io.mirrorctl.net.ProtocolViolation;
 import java.io.IOException;
 import java.time.Duration;
+import java.util.EnumSet;
 import java.util.Map;
 import java.util.Optional;
 import java.util.OptionalLong;
+import java.util.Set;
 import java.util.UUID;
 import java.util.function.BooleanSupplier;
 import org.jspecify.annotations.Nullable;
@@ -216,14 +219,14 @@ public record RemotePool(
    */
   public static final class Poller implements AutoCloseable {
     private @Nullable PoolConnection connection;
-    private volatile boolean earlierRelease;
+    private volatile Set<ClusterFeature> lacking = Set.of();
 
     /**
-     * Returns whether the server lacked combined checksums when it was last reached. Any thread may
-     * call this.
+     * Returns whether the server lacked a feature when it was last reached. Any thread may call
+     * this.
      */
-    public boolean isEarlierRelease() {
-      return earlierRelease;
+    public boolean lacks(ClusterFeature feature) {
+      return lacking.contains(feature);
     }
 
     /** Acts like {@link RemotePool#status}. */
@@ -236,9 +239,14 @@ public record RemotePool(
       try {
         if (connection == null) {
           connection = PoolConnection.open(pool.uri(""), pool.tls, pool.env);
-          earlierRelease =
-              isUnknownOperation(
-                  pool, connection.exchange(pool.encode(new PoolRequest.CombinedChecksums())));
+          Set<ClusterFeature> unknown = EnumSet.noneOf(ClusterFeature.class);
+          for (ClusterFeature feature : ClusterFeature.values()) {
+            if (isUnknownOperation(
+                pool, connection.exchange(pool.encode(new PoolRequest.Supports(feature))))) {
+              unknown.add(feature);
+            }
+          }
+          lacking = unknown;
         }
         return connection.exchange(pool.encode(operation));
       } catch (IOException e) {

@@ -252,7 +252,7 @@ public final class ServedPool implements Closeable {
           "this server serves pool %s instead of %s; check the address"
               .formatted(pool.uuid(), request.pool()));
     }
-    if (request.operation() instanceof PoolRequest.CombinedChecksums) {
+    if (request.operation() instanceof PoolRequest.Supports) {
       return new PoolReply.Done();
     }
     if (request.operation() instanceof PoolRequest.Status(boolean withCosts)) {
@@ -364,7 +364,7 @@ public final class ServedPool implements Closeable {
         }
         case PoolRequest.Fence _,
             PoolRequest.Status _,
-            PoolRequest.CombinedChecksums _,
+            PoolRequest.Supports _,
             PoolRequest.Claim _ -> {}
       }
       return new PoolReply.Done();

@@ -2,6 +2,7 @@ package io.mirrorctl.node.daemon.pools;
 
 import com.google.errorprone.annotations.concurrent.GuardedBy;
 import io.mirrorctl.core.env.Await;
+import io.mirrorctl.core.env.ClusterFeature;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.pool.MemberFileName;
 import io.mirrorctl.core.pool.PoolSuccession;
@@ -227,11 +228,11 @@ public final class PoolCatalog implements AutoCloseable {
     return registry.isPresent() ? registry.get().nodesWithoutSupport() : List.of();
   }
 
-  /** Returns the nodes and pool servers that lack combined checksums. This method blocks. */
-  public List<String> earlierReleases() throws IOException {
+  /** Returns the nodes and pool servers that lack a feature. This method blocks. */
+  public List<String> earlierReleases(ClusterFeature feature) throws IOException {
     Set<String> names = new TreeSet<>();
     if (registry.isPresent()) {
-      registry.get().nodesWithoutCombinedChecksums().forEach(node -> names.add("node " + node));
+      registry.get().nodesWithout(feature).forEach(node -> names.add("node " + node));
       awaitQueries(
           probes.values().stream()
               .filter(
@@ -240,7 +241,7 @@ public final class PoolCatalog implements AutoCloseable {
           REFRESH_WAIT);
     }
     probes.forEach((key, probe) -> {
-      if (probe.isEarlierRelease() && !ejected.contains(key.node())) {
+      if (probe.lacks(feature) && !ejected.contains(key.node())) {
         names.add("the server of pool " + key.label());
       }
     });

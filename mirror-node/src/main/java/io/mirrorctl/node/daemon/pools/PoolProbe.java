@@ -3,6 +3,7 @@ package io.mirrorctl.node.daemon.pools;
 import com.google.errorprone.annotations.concurrent.GuardedBy;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.env.ClusterFeature;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.pool.Pool;
 import io.mirrorctl.core.pool.PoolException;
@@ -113,9 +114,9 @@ final class PoolProbe {
         .isPresent();
   }
 
-  /** Returns whether the pool is served by a release without combined checksums. */
-  boolean isEarlierRelease() {
-    return poller.isEarlierRelease();
+  /** Returns whether the pool is served by a release without a feature. */
+  boolean lacks(ClusterFeature feature) {
+    return poller.lacks(feature);
   }
 
   /** Returns a future that completes when a query that starts after this call has ended. */

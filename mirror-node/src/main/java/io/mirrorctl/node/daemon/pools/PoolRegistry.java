@@ -4,6 +4,7 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 
 import com.google.common.primitives.Longs;
 import io.mirrorctl.core.env.Await;
+import io.mirrorctl.core.env.ClusterFeature;
 import io.mirrorctl.core.env.TextRecordReader;
 import io.mirrorctl.dlm.cluster.ClusterNode;
 import io.mirrorctl.dlm.cluster.DegradedStartSafetyCheck;
@@ -101,12 +102,14 @@ final class PoolRegistry {
   void join(ClusterNode node, String name, List<PoolConfig> pools, Runnable listener)
       throws IOException {
     String text = new Entry(name, node.self().number(), pools).text();
-    checksumRecords(node)
-        .update(
-            keyOf(name),
-            DESCRIPTION,
-            TIMEOUT,
-            _ -> Optional.of(Long.toString(node.self().number())));
+    for (ClusterFeature feature : ClusterFeature.values()) {
+      featureRecords(node, feature)
+          .update(
+              keyOf(name),
+              DESCRIPTION,
+              TIMEOUT,
+              _ -> Optional.of(Long.toString(node.self().number())));
+    }
     records(node).update(keyOf(name), DESCRIPTION, TIMEOUT, _ -> Optional.of(text));
     var _ = await(records(node).watch(listener));
   }
@@ -162,8 +165,8 @@ final class PoolRegistry {
     return List.copyOf(names);
   }
 
-  /** Returns the nodes that run, or last ran, a release without combined checksums. */
-  Set<String> nodesWithoutCombinedChecksums() throws IOException {
+  /** Returns the nodes that run, or last ran, a release without a feature. */
+  Set<String> nodesWithout(ClusterFeature feature) throws IOException {
     ClusterNode self = membership.node();
     // The incarnation that must have written a node's record; an earlier one implies a downgrade.
     Map<String, Long> latest = new HashMap<>();
@@ -174,7 +177,7 @@ final class PoolRegistry {
     for (ClusterMembers.Member member : members) {
       latest.remove(member.name());
       var incarnation = new Incarnation(member.number(), member.incarnation());
-      if (!await(ClusterRoster.supportsCombinedChecksums(self.membership().store(), incarnation))) {
+      if (!await(ClusterRoster.supports(self.membership().store(), incarnation, feature))) {
         latest.put(member.name(), member.incarnation());
       }
     }
@@ -183,7 +186,7 @@ final class PoolRegistry {
     }
     Set<String> names = new HashSet<>();
     for (Map.Entry<String, Long> node : latest.entrySet()) {
-      if (await(checksumRecords(self).read(keyOf(node.getKey())))
+      if (await(featureRecords(self, feature).read(keyOf(node.getKey())))
           .map(record -> Longs.tryParse(record.text()))
           .filter(writer -> writer >= node.getValue())
           .isEmpty()) {
@@ -200,9 +203,8 @@ final class PoolRegistry {
   /**
    * Earlier releases would reject another line in an {@link Entry}, so these records are separate.
    */
-  private static ClusterTextRecordStore checksumRecords(ClusterNode node) {
-    return ClusterTextRecordStore.overwritingUnreadable(
-        node.lockspaceContext(), "combined-checksums");
+  private static ClusterTextRecordStore featureRecords(ClusterNode node, ClusterFeature feature) {
+    return ClusterTextRecordStore.overwritingUnreadable(node.lockspaceContext(), feature.key());
   }
 
   /** Returns the offline nodes that no operator has ejected. */

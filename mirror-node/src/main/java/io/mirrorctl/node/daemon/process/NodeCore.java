@@ -1,6 +1,7 @@
 package io.mirrorctl.node.daemon.process;
 
 import com.google.common.io.Closer;
+import io.mirrorctl.core.env.ClusterFeature;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.PendingTasks;
 import io.mirrorctl.core.pool.Pool;
@@ -120,7 +121,7 @@ public final class NodeCore implements Closeable {
             membership,
             peerDiskLocator,
             new DegradedStartPolicy(config.scan(), membership, env),
-            pools::earlierReleases,
+            () -> pools.earlierReleases(ClusterFeature.COMBINED_CHECKSUMS),
             env);
     var restartState = new RestartStateRecorder(catalog, events, env);
     this.arrays = new RunningArrayRegistry(starter, catalog, restartState, events, env);

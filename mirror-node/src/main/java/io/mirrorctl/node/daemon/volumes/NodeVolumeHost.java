@@ -5,6 +5,7 @@ import io.mirrorctl.core.array.ChecksumSupport;
 import io.mirrorctl.core.array.MirrorArray;
 import io.mirrorctl.core.array.SearchTime;
 import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.env.ClusterFeature;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.pool.MemberFileName;
 import io.mirrorctl.core.pool.Pool;
@@ -129,7 +130,18 @@ final class NodeVolumeHost implements VolumeHost {
 
   @Override
   public ChecksumSupport checksumSupport() {
-    return pools::earlierReleases;
+    return () -> pools.earlierReleases(ClusterFeature.COMBINED_CHECKSUMS);
+  }
+
+  @Override
+  public void checkRecoverySupport(String what) throws IOException {
+    List<String> earlier = pools.earlierReleases(ClusterFeature.RECOVERY);
+    if (!earlier.isEmpty()) {
+      throw ArrayException.failed(
+          "%s needs support from all nodes and pool servers, and %s not announced it; upgrade and start every host, or remove one that is gone with mirrorctl eject"
+              .formatted(
+                  what, String.join(", ", earlier) + (earlier.size() == 1 ? " has" : " have")));
+    }
   }
 
   @Override

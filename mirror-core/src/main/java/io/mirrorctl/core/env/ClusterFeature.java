@@ -1,0 +1,22 @@
+package io.mirrorctl.core.env;
+
+/**
+ * A feature that a cluster may use only if all its nodes and pool servers support it. This release
+ * announces each of them under its {@link #key}; see docs/reference/formats.md.
+ */
+public enum ClusterFeature {
+  COMBINED_CHECKSUMS("combined-checksums"),
+  /** Scheduled snapshots and rollback. */
+  RECOVERY("recovery");
+
+  private final String key;
+
+  ClusterFeature(String key) {
+    this.key = key;
+  }
+
+  /** Returns the name of the feature in records and requests. */
+  public String key() {
+    return key;
+  }
+}
