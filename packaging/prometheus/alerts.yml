@@ -129,6 +129,16 @@ groups:
           summary: "The nodes report {{ $labels.code }}"
           description: "mirrorctl status lists the volumes or files, and the remedy."
 
+      - alert: MirrorSnapshotsNotTaken
+        expr: |
+          max without (instance, severity, array, subject) (
+            mirrorctl_problem{code=~"schedule-missed|schedule-lost", severity!="info"})
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Scheduled snapshots are not being taken ({{ $labels.code }})"
+          description: "mirrorctl status shows the volumes and the cause. If a pool lacks space, delete snapshots, enlarge it, or allow overcommitment."
+
       # The instances are merged, so that the alert continues when failover moves the file system.
       - alert: MirrorFileSystemFilling
         expr: max without (instance, code, severity) (mirrorctl_problem{code="file-system-space-low"})
@@ -195,6 +205,7 @@ groups:
         expr: |
           mirrorctl_problem{severity="warning",
             code!~"array-degraded|node-down|iscsi-path-hidden|sync-paused|node-halted|lease-expired|file-system-space-low",
+            code!~"schedule-missed|schedule-lost",
             code!~"pool-degraded|pool-space-low|volume-waiting|files-unclaimed|files-kept|snapshot-space"}
         for: 1m
         labels: {severity: warning}

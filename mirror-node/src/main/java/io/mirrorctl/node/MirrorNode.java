@@ -21,6 +21,7 @@ import io.mirrorctl.node.daemon.PoolOverview;
 import io.mirrorctl.node.daemon.SnapshotChange;
 import io.mirrorctl.node.daemon.SnapshotDetail;
 import io.mirrorctl.node.daemon.SnapshotName;
+import io.mirrorctl.node.daemon.SnapshotSchedule;
 import io.mirrorctl.node.daemon.VolumeChange;
 import io.mirrorctl.node.daemon.VolumeCopy;
 import io.mirrorctl.node.daemon.disks.DiskOpener;
@@ -280,6 +281,25 @@ public final class MirrorNode implements Closeable {
    */
   public SnapshotDetail createSnapshot(String snapshot) throws IOException {
     return node.execute(SnapshotChange.Create.of(SnapshotName.parse(snapshot)));
+  }
+
+  /**
+   * Makes the nodes take and delete snapshots of a volume automatically, for as long as it runs on
+   * any of them. Only snapshots that the schedule has taken are deleted.
+   *
+   * @param keep how many hourly, daily, weekly and monthly snapshots to keep, such as {@code
+   *     hourly=24,daily=7}; or {@code off}, which deletes nothing
+   * @throws IllegalArgumentException if the policy is malformed
+   * @throws IOException if the volume cannot have snapshots, if the policies would keep too many,
+   *     or if a node or a pool server runs an earlier release
+   */
+  public SnapshotChange.Scheduled scheduleSnapshots(String volume, String keep) throws IOException {
+    return node.execute(new SnapshotChange.Schedule(volume, keep));
+  }
+
+  /** Returns the schedules of all volumes that have or had one. */
+  public List<SnapshotSchedule> snapshotSchedules() throws IOException {
+    return node.execute(new NodeRequest.Schedules());
   }
 
   /** Returns all snapshots, including those of deleted volumes, the oldest first. */

@@ -260,6 +260,18 @@ public final class ClusterTextRecordStore {
     return node.store().watch(parentPath, WatchDepth.SUBTREE, _ -> task.run());
   }
 
+  /** Returns a cache of the records, which lasts as long as the session. */
+  public CompletableFuture<ClusterRecordCache> newCache() {
+    var cache = new ClusterRecordCache(this);
+    node.store().onSession(_ -> cache.clear());
+    return node.store()
+        .watch(
+            parentPath,
+            WatchDepth.SUBTREE,
+            event -> cache.forget(event.path().substring(event.path().lastIndexOf('/') + 1)))
+        .thenApply(_ -> cache);
+  }
+
   /** One change to a record, which is retried until its outcome is known. */
   private final class Commit {
     private final StoreOp change;

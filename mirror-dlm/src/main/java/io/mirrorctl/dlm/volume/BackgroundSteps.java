@@ -60,6 +60,11 @@ final class BackgroundSteps {
     }
   }
 
+  synchronized boolean isRunning(String key) {
+    Progress progress = steps.get(key);
+    return progress != null && progress.running;
+  }
+
   /** Keeps the backoff of a step that cannot be requested in this pass. */
   synchronized void keep(String key) {
     Progress progress = steps.get(key);

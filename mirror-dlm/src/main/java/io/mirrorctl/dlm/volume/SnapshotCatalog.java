@@ -1,5 +1,7 @@
 package io.mirrorctl.dlm.volume;
 
+import com.google.common.collect.HashBasedTable;
+import com.google.common.collect.Table;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.pool.PoolImage;
 import io.mirrorctl.core.pool.SnapshotDescription;
@@ -69,8 +71,13 @@ final class SnapshotCatalog {
   List<SnapshotInfo> combine(Map<UUID, SnapshotRecord> current) {
     PoolInventory.SnapshotListings listings = pools.cachedForSnapshots();
     Map<UUID, SnapshotRecord> all = new LinkedHashMap<>(current);
+    Table<SnapshotId, UUID, PoolImage> images = HashBasedTable.create();
     for (PoolState pool : listings.pools().all()) {
       Map<UUID, SnapshotRecord> before = listings.recordsBefore(pool.pool().uuid());
+      pool.status().stream()
+          .flatMap(status -> status.images().stream())
+          .filter(image -> !image.temporary())
+          .forEach(image -> images.put(image.id(), pool.pool().uuid(), image));
       // An image may have been removed since the listing, together with its record.
       pool.status().stream()
           .flatMap(status -> status.images().stream())
@@ -80,7 +87,10 @@ final class SnapshotCatalog {
     descriptions.keySet().retainAll(all.keySet());
     return all.values().stream()
         .map(record ->
-            new SnapshotInfo(record, current.containsKey(record.uuid()), copies(record, listings)))
+            new SnapshotInfo(
+                record,
+                current.containsKey(record.uuid()),
+                copies(record, images.row(record.id()), listings)))
         .sorted(ORDER)
         .toList();
   }
@@ -101,15 +111,15 @@ final class SnapshotCatalog {
         List.of());
   }
 
-  private List<Copy> copies(SnapshotRecord record, PoolInventory.SnapshotListings listings) {
+  /** Returns the copies of a snapshot, given its finished images by the UUIDs of their pools. */
+  private List<Copy> copies(
+      SnapshotRecord record, Map<UUID, PoolImage> images, PoolInventory.SnapshotListings listings) {
     PoolListings pools = listings.pools();
     Set<UUID> holders = new TreeSet<>(record.pools());
-    pools.all().stream()
-        .filter(pool -> pool.status().flatMap(status -> status.image(record.id())).isPresent())
-        .forEach(pool -> holders.add(pool.pool().uuid()));
+    holders.addAll(images.keySet());
     List<Copy> copies = new ArrayList<>();
     for (UUID pool : holders) {
-      Optional<PoolImage> image = pools.usable(pool).flatMap(status -> status.image(record.id()));
+      Optional<PoolImage> image = pools.usable(pool).map(_ -> images.get(pool));
       copies.add(
           new Copy(
               pool,

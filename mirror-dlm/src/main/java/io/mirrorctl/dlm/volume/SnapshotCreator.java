@@ -15,12 +15,15 @@ import java.util.UUID;
 
 /**
  * Checks and records a new snapshot when it is its turn, and passes it to a {@link SnapshotTaker}.
+ *
+ * @param scheduledBy the UUID of the volume whose schedule takes the snapshot, if any does
  */
 record SnapshotCreator(
     VolumeContext context,
     SnapshotRecords records,
     SnapshotCatalog catalog,
-    SnapshotCleaner cleaner) {
+    SnapshotCleaner cleaner,
+    Optional<UUID> scheduledBy) {
   private static final Duration TURN_POLL_INTERVAL = Duration.ofMillis(100);
 
   /** How often a snapshot begins if its holds take too long. Each hold pauses the volume's I/O. */
@@ -45,9 +48,7 @@ record SnapshotCreator(
     SnapshotRules.checkName(name);
     for (int attempt = 1; ; attempt++) {
       // A late activation may still arrive, so each attempt has its own UUID and images.
-      var id =
-          new SnapshotId(
-              context.records().latest().ready(volume).name(), name, context.env().randomUuid());
+      var id = new SnapshotId(context.records().latest().ready(volume).name(), name, newUuid());
       boolean isTaken;
       records.setOwned(id.uuid(), true);
       try {
@@ -64,6 +65,12 @@ record SnapshotCreator(
       }
       Waits.sleep(ATTEMPT_INTERVAL, context.env());
     }
+  }
+
+  private UUID newUuid() {
+    return scheduledBy.isPresent()
+        ? SnapshotId.newScheduledUuid(context.env().random())
+        : context.env().randomUuid();
   }
 
   private static SnapshotInfo infoOf(SnapshotId id, List<SnapshotInfo> all) throws ArrayException {
@@ -138,11 +145,10 @@ record SnapshotCreator(
       throws IOException {
     VolumeRecord volume = volumes.ready(id.volume());
     SnapshotRules.checkNew(id, catalog.combine(snapshots));
-    if (volume.readOnly()) {
-      throw SnapshotRules.refusal(
-          id,
-          "the volume was started with --readonly; start it without that option, or copy it with nbdcopy");
+    if (!scheduledBy.map(volume.uuid()::equals).orElse(true)) {
+      throw SnapshotRules.refusal(id, "its volume has been deleted");
     }
+    SnapshotRules.checkWritable(id, volume);
     MirrorArray array = context.running(volume).array();
     SnapshotRules.checkContent(id, array);
     MemberSnapshot members = MemberSnapshot.of(array);

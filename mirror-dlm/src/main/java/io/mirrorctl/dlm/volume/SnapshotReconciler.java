@@ -6,19 +6,21 @@ import io.mirrorctl.dlm.volume.SnapshotInfo.Copy;
 import io.mirrorctl.dlm.volume.SnapshotRecord.State;
 import io.mirrorctl.dlm.volume.VolumeReport.PoolState;
 import java.io.IOException;
+import java.util.List;
 import java.util.Map;
 import java.util.UUID;
 import java.util.function.Predicate;
 
 /**
  * The part of a {@link VolumeReconciler} pass that concerns snapshots. It compares values in
- * memory, and requests the steps of the {@link SnapshotCleaner}.
+ * memory, and requests the steps of the {@link SnapshotCleaner} and the {@link SnapshotScheduler}.
  */
 record SnapshotReconciler(
     VolumeContext context,
     SnapshotRecords records,
     SnapshotCatalog catalog,
-    SnapshotCleaner cleaner) {
+    SnapshotCleaner cleaner,
+    SnapshotScheduler scheduler) {
 
   /** A step that is complete unless it throws. */
   @FunctionalInterface
@@ -34,7 +36,9 @@ record SnapshotReconciler(
   void requestSteps(BackgroundSteps steps, Predicate<UUID> isRemoved) throws IOException {
     Map<UUID, SnapshotRecord> current = records.current();
     boolean isCoordinator = context.host().isCoordinator();
-    for (SnapshotInfo snapshot : catalog.combine(current)) {
+    List<SnapshotInfo> all = catalog.combine(current);
+    scheduler.requestSteps(steps, all);
+    for (SnapshotInfo snapshot : all) {
       SnapshotRecord record = snapshot.record();
       SnapshotId id = record.id();
       if (catalog.isUndescribed(snapshot)) {

@@ -40,6 +40,14 @@ final class SnapshotRules {
     }
   }
 
+  static void checkWritable(SnapshotId id, VolumeRecord volume) throws ArrayException {
+    if (volume.readOnly()) {
+      throw refusal(
+          id,
+          "the volume was started with --readonly; start it without that option, or copy it with nbdcopy");
+    }
+  }
+
   /** Refuses a volume whose members do not hold a raw image of its data. */
   static void checkContent(SnapshotId id, MirrorArray array) throws ArrayException {
     array.incomplete().checkClear("get a new snapshot");

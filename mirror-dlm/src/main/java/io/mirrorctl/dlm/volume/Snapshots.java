@@ -29,7 +29,7 @@ public final class Snapshots {
   private static final System.Logger LOG = Slf4jLoggerBridge.of(Snapshots.class);
 
   /** The largest number of snapshots, of all volumes together. */
-  public static final int MAX_SNAPSHOTS = 200;
+  public static final int MAX_SNAPSHOTS = 2000;
 
   private static final Duration POLL_INTERVAL = Duration.ofMillis(100);
 
@@ -45,8 +45,8 @@ public final class Snapshots {
     this.cleaner = new SnapshotCleaner(context.pools(), records, catalog);
   }
 
-  SnapshotReconciler reconciler() {
-    return new SnapshotReconciler(context, records, catalog, cleaner);
+  SnapshotReconciler reconciler(SnapshotScheduler scheduler) {
+    return new SnapshotReconciler(context, records, catalog, cleaner, scheduler);
   }
 
   /**
@@ -68,7 +68,14 @@ public final class Snapshots {
    * pools. The snapshot is ready when this method returns.
    */
   public SnapshotInfo create(String volume, String name, boolean dryRun) throws IOException {
-    return new SnapshotCreator(context, records, catalog, cleaner).create(volume, name, dryRun);
+    return new SnapshotCreator(context, records, catalog, cleaner, Optional.empty())
+        .create(volume, name, dryRun);
+  }
+
+  /** Works like {@link #create} for the schedule of an array, and marks the snapshot as its own. */
+  SnapshotInfo createScheduled(UUID array, String volume, String name) throws IOException {
+    return new SnapshotCreator(context, records, catalog, cleaner, Optional.of(array))
+        .create(volume, name, false);
   }
 
   /** Returns a snapshot that is ready or being taken. */

@@ -237,6 +237,7 @@ final class TrashCollector {
     return records.locked(current -> {
       boolean isUnchanged = current.find(record.uuid()).equals(Optional.of(record));
       if (isUnchanged) {
+        records.setSchedule(record.uuid(), Optional.empty());
         records.updateDepartures(record.uuid(), _ -> Departures.NONE);
       }
       if (isUnchanged && record.state() == State.FORGOTTEN) {

@@ -117,6 +117,7 @@ final class VolumeRecords {
   private final Set<UUID> owned = ConcurrentHashMap.newKeySet();
 
   private volatile Snapshot cached = new Snapshot(Map.of());
+  private volatile Map<UUID, ScheduleRecord> schedules = Map.of();
   private volatile Set<UUID> drainedPools = Set.of();
   private volatile Fills fills = Fills.NONE;
   private volatile long loadedChanges = -1;
@@ -155,6 +156,7 @@ final class VolumeRecords {
       // A new incarnation may have joined an erased or restored store.
       long incarnation = host.incarnation();
       if (count != loadedChanges || incarnation != loadedIncarnation) {
+        schedules = store.readSchedules();
         cached = new Snapshot(store.readAll());
         loadedChanges = count;
         loadedIncarnation = incarnation;
@@ -273,6 +275,24 @@ final class VolumeRecords {
             }
             return after;
           });
+    } finally {
+      invalidate();
+    }
+  }
+
+  /** Returns the schedules as {@link #current} has last read them. */
+  Map<UUID, ScheduleRecord> schedules() {
+    return schedules;
+  }
+
+  Map<UUID, ScheduleRecord> readSchedules() throws IOException {
+    return store.readSchedules();
+  }
+
+  /** Replaces or removes the schedule of a volume. The caller holds the lock. */
+  void setSchedule(UUID array, Optional<ScheduleRecord> schedule) throws IOException {
+    try {
+      store.setSchedule(array, schedule);
     } finally {
       invalidate();
     }

@@ -48,6 +48,12 @@ public interface VolumeStore {
   /** Returns the records of the snapshots, which the same lock guards. Does not block. */
   SnapshotStore snapshots();
 
+  /** Returns the readable records of the schedules, by the UUIDs of their volumes. */
+  Map<UUID, ScheduleRecord> readSchedules() throws IOException;
+
+  /** Replaces or removes a schedule, even an unreadable one. The caller holds the lock. */
+  void setSchedule(UUID array, Optional<ScheduleRecord> schedule) throws IOException;
+
   /** Returns the departures of a volume's files. An unreadable record lists none. */
   Departures readDepartures(UUID array) throws IOException;
 

@@ -42,6 +42,7 @@ public final class Volumes implements AutoCloseable {
   private final VolumeContext context;
   private final CopyAdmission admission;
   private final Snapshots snapshots;
+  private final SnapshotSchedules schedules;
   private final VolumeCopies copies;
   private final VolumeCreator creator;
   private final VolumeDeleter deleter;
@@ -64,6 +65,8 @@ public final class Volumes implements AutoCloseable {
     pools = new PoolInventory(host, records, snapshotRecords, env);
     context = new VolumeContext(records, pools, host, env);
     snapshots = new Snapshots(context, snapshotRecords);
+    var scheduler = new SnapshotScheduler(context, snapshots);
+    schedules = new SnapshotSchedules(context, snapshots, scheduler);
     var collector = new TrashCollector(context);
     deleter = new VolumeDeleter(context);
     admission = new CopyAdmission(context);
@@ -81,7 +84,7 @@ public final class Volumes implements AutoCloseable {
             adopter,
             replacer,
             collector,
-            snapshots.reconciler());
+            snapshots.reconciler(scheduler));
     reporter = new VolumeReporter(context, replacer, collector, reconciler);
   }
 
@@ -117,6 +120,10 @@ public final class Volumes implements AutoCloseable {
   /** Reads the record of the volume that holds a name, whether it is ready or being created. */
   public Optional<VolumeRecord> find(String name) throws IOException {
     return records.latest().named(name);
+  }
+
+  public SnapshotSchedules schedules() {
+    return schedules;
   }
 
   public Snapshots snapshots() {

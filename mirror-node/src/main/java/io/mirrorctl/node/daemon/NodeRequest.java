@@ -73,6 +73,7 @@ public sealed interface NodeRequest<A>
           ArrayRequests.Wait,
           PoolRequests.Pools,
           PoolRequests.CurrentPools,
+          PoolRequests.Schedules,
           PoolRequests.Snapshots,
           PoolRequests.Snapshot,
           PoolRequests.Locate,

@@ -13,13 +13,15 @@ import java.util.UUID;
  *
  * @param files the member files that no volume uses
  * @param snapshots the snapshots, including those of deleted volumes, the oldest first
+ * @param schedules the schedules of the volumes that have or had one
  */
 @JsonIgnoreProperties(ignoreUnknown = true)
 public record PoolOverview(
     List<Pool> pools,
     List<Volume> volumes,
     List<UnusedFile> files,
-    List<SnapshotDetail> snapshots) {
+    List<SnapshotDetail> snapshots,
+    List<SnapshotSchedule> schedules) {
   public static final PoolOverview NONE = new PoolOverview(List.of(), List.of(), List.of());
 
   public PoolOverview {
@@ -27,6 +29,17 @@ public record PoolOverview(
     volumes = List.copyOf(volumes);
     files = List.copyOf(files);
     snapshots = List.copyOf(snapshots);
+    // Nodes of earlier releases omit the key.
+    schedules = schedules == null ? List.of() : List.copyOf(schedules);
+  }
+
+  /** Creates an overview without schedules. */
+  public PoolOverview(
+      List<Pool> pools,
+      List<Volume> volumes,
+      List<UnusedFile> files,
+      List<SnapshotDetail> snapshots) {
+    this(pools, volumes, files, snapshots, List.of());
   }
 
   /** Creates an overview without snapshots. */
@@ -215,6 +228,11 @@ public record PoolOverview(
   /** Returns the snapshots that were taken of volumes with the given name. */
   public List<SnapshotDetail> snapshotsOf(String volume) {
     return snapshots.stream().filter(snapshot -> snapshot.volume().equals(volume)).toList();
+  }
+
+  /** Returns the schedule of a volume. */
+  public Optional<SnapshotSchedule> scheduleOf(String volume) {
+    return schedules.stream().filter(schedule -> schedule.volume().equals(volume)).findFirst();
   }
 
   /** Returns the names of the snapshots that could not be read without the given pools. */

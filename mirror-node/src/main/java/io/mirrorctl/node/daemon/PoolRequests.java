@@ -27,6 +27,10 @@ interface PoolRequests {
   @JsonTypeName("snapshots")
   record Snapshots() implements Query<List<SnapshotDetail>> {}
 
+  /** Lists the current schedules. Nodes of earlier releases reject this request. */
+  @JsonTypeName("snapshot-schedules")
+  record Schedules() implements Query<List<SnapshotSchedule>> {}
+
   /** Describes the snapshot {@code array@name}. Nodes of earlier releases reject this request. */
   @JsonTypeName("snapshot-detail")
   record Snapshot(String array, String name) implements Query<SnapshotDetail> {

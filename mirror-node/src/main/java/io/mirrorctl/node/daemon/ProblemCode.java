@@ -286,6 +286,18 @@ public enum ProblemCode {
       null,
       "The next snapshot of a volume would be refused, because a pool lacks the space for it.",
       "Delete snapshots that you no longer need with `delete VOLUME@NAME`, remove foreign files from the pool, or enlarge the pool."),
+  SCHEDULE_MISSED(
+      Severity.WARNING,
+      Scope.NODE,
+      null,
+      "A scheduled snapshot has been due for at least two hours.",
+      "Start the volume, or remove the cause that `status` shows. If a pool lacks space, delete snapshots or enlarge it. `snapshot VOLUME --keep off` ends the schedule."),
+  SCHEDULE_LOST(
+      Severity.WARNING,
+      Scope.NODE,
+      null,
+      "A volume has scheduled snapshots, but the record of its policy is missing or unreadable. No snapshots are taken or deleted.",
+      "Set the policy again with `snapshot VOLUME --keep POLICY`, or confirm its end with `--keep off`."),
   STATE_SPACE_LOW(
       Severity.WARNING,
       Scope.NODE,

@@ -1,13 +1,16 @@
 package io.mirrorctl.node.daemon;
 
+import static java.util.Objects.requireNonNull;
+
 import com.fasterxml.jackson.annotation.JsonIgnoreProperties;
 import com.fasterxml.jackson.annotation.JsonTypeName;
+import io.mirrorctl.dlm.volume.SnapshotPolicy;
 import java.util.List;
 import java.util.UUID;
 
 /**
- * A {@link NodeRequest} that takes or deletes the snapshot {@code array@name}. Nodes of earlier
- * releases reject these requests.
+ * A {@link NodeRequest} that takes or deletes the snapshot {@code array@name}, or sets a schedule.
+ * Nodes of earlier releases reject these requests.
  *
  * @param <A> the type of the node's response
  */
@@ -36,6 +39,28 @@ public sealed interface SnapshotChange<A> extends NodeRequest.OfVolumes<A> {
       return new Delete(snapshot.volume(), snapshot.name());
     }
   }
+
+  /**
+   * Sets the schedule of a volume.
+   *
+   * @param keep {@code off}, or rules such as {@code hourly=24,daily=7}
+   */
+  @JsonTypeName("schedule-snapshots")
+  record Schedule(String array, String keep) implements SnapshotChange<Scheduled> {
+    public Schedule {
+      ArrayNameValidator.check(array);
+      keep = SnapshotPolicy.parse(requireNonNull(keep, "no policy given")).toString();
+    }
+  }
+
+  /**
+   * A schedule that has been set.
+   *
+   * @param expired the existing snapshots that its policy does not keep. Up to four of them are
+   *     deleted after each new snapshot
+   */
+  @JsonIgnoreProperties(ignoreUnknown = true)
+  record Scheduled(SnapshotSchedule schedule, List<String> expired) {}
 
   /**
    * A snapshot that has been deleted.

@@ -22,9 +22,10 @@
  * <p>API: {@link Health}, {@link Problem}, {@link Severity}, {@link NodeConfig}, {@link
  * ScanConfig}, {@link TargetConfig}, {@link VolumeConfig}, {@link PoolConfig}, {@link
  * PoolOverview}, {@link VolumeChange.Create}, {@link VolumeChange.Created}, {@link
- * VolumeChange.Deleted}, {@link SnapshotDetail}, {@link SnapshotChange.Deleted}, {@link
- * VolumeCopy.Target}, {@link VolumeCopy.Filled}, {@link VolumeCopy.Exported}, {@link WantedArray},
- * {@link NodeRequest.Assemble}, {@link HttpAddress}, {@link ArrayDetail}, {@link SyncState}, {@link
+ * VolumeChange.Deleted}, {@link SnapshotDetail}, {@link SnapshotSchedule}, {@link
+ * SnapshotChange.Scheduled}, {@link SnapshotChange.Deleted}, {@link VolumeCopy.Target}, {@link
+ * VolumeCopy.Filled}, {@link VolumeCopy.Exported}, {@link WantedArray}, {@link
+ * NodeRequest.Assemble}, {@link HttpAddress}, {@link ArrayDetail}, {@link SyncState}, {@link
  * DiskChange} and {@link NodeEvent}. The rest may change in any release.
  */
 package io.mirrorctl.node.daemon;

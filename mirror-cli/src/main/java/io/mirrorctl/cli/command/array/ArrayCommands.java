@@ -56,8 +56,10 @@ public final class ArrayCommands {
                       sendIfSupported(new NodeRequest.DiskNames()).orElse(ShortDiskNames.NONE)));
       sendIfSupported(new NodeRequest.Pools())
           .filter(pools -> pools.volume(name).isPresent())
-          .ifPresent(
-              pools -> report.addAll(SnapshotFormatter.summary(pools.snapshotsOf(name), console)));
+          .ifPresent(pools ->
+              report
+                  .addAll(SnapshotFormatter.summary(pools.snapshotsOf(name), console))
+                  .addAll(SnapshotFormatter.schedules(pools.scheduleOf(name).stream().toList())));
       console.print(report.build());
       return ExitCode.DONE;
     }

@@ -9,6 +9,7 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.ArrayHolder;
 import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.PoolOverview;
 import io.mirrorctl.node.daemon.SnapshotChange;
 import io.mirrorctl.node.daemon.SnapshotDetail;
 import io.mirrorctl.node.daemon.SnapshotName;
@@ -22,21 +23,25 @@ import picocli.CommandLine.Mixin;
 import picocli.CommandLine.Option;
 import picocli.CommandLine.Parameters;
 
-/** The {@code snapshot} command, which takes a snapshot of a volume, or lists the snapshots. */
+/** The {@code snapshot} command, which takes, schedules or lists snapshots. */
 @Command(
     name = "snapshot",
     description = {
-      "Take a snapshot of a volume, or list the snapshots.",
+      "Take, schedule or list the snapshots of a volume.",
       "A snapshot is a read-only image of one point in time, stored beside each in-sync copy of the"
           + " volume. It holds what a power failure could have left, including every flushed write."
           + " If the volume is attached on this host, its cached data is written back first, for up"
           + " to 30 seconds.",
       "The pools must be on XFS with reflinks, and must have space for the data that has changed since the previous snapshot."
           + " An existing name is refused. The snapshot remains until you delete it, even if its"
-          + " volume is deleted."
+          + " volume is deleted.",
+      "With --keep, the nodes take a snapshot at the start of each period, in UTC, while the volume runs on any host."
+          + " It holds every flushed write. They then delete up to four scheduled snapshots that the policy no longer keeps."
+          + " Other snapshots are never deleted automatically."
     },
     customSynopsis = {
       "mirrorctl snapshot VOLUME@NAME [--dry-run] [--socket PATH]",
+      "       mirrorctl snapshot VOLUME --keep POLICY [--dry-run] [--socket PATH]",
       "       mirrorctl snapshot --list [VOLUME] [--socket PATH]"
     },
     footer = {"", "Example: mirrorctl snapshot db@monday"})
@@ -46,7 +51,8 @@ public final class SnapshotCommand extends NodeSubcommand {
   @Parameters(
       arity = "0..1",
       paramLabel = "VOLUME@NAME",
-      description = "The volume and the name of its new snapshot. With --list, only a volume.")
+      description =
+          "The volume and the name of its new snapshot. With --keep or --list, only a volume.")
   private Optional<String> target = Optional.empty();
 
   @Option(
@@ -56,10 +62,21 @@ public final class SnapshotCommand extends NodeSubcommand {
               + " record was lost.")
   private boolean list;
 
+  @Option(
+      names = "--keep",
+      paramLabel = "POLICY",
+      description =
+          "Schedule snapshots, and keep this many hourly, daily, weekly and monthly ones, such as"
+              + " hourly=24,daily=7,weekly=4. The policy off ends the schedule, and deletes nothing.")
+  private Optional<String> keep = Optional.empty();
+
   @Mixin private DryRunOption dryRun = new DryRunOption();
 
   @Override
   protected ExitCode run(Console console) throws IOException, InterruptedException {
+    if (keep.isPresent()) {
+      return schedule(console, keep.get());
+    }
     if (list) {
       return list(console);
     }
@@ -112,6 +129,37 @@ public final class SnapshotCommand extends NodeSubcommand {
     return finished;
   }
 
+  private ExitCode schedule(Console console, String policy)
+      throws IOException, InterruptedException {
+    if (list) {
+      throw usage("--list and --keep cannot be combined");
+    }
+    String volume =
+        target
+            .filter(name -> !SnapshotName.isSnapshot(name))
+            .map(this::array)
+            .orElseThrow(() ->
+                usage(
+                    "--keep takes the name of a volume, as in mirrorctl snapshot db --keep daily=7"));
+    SnapshotChange.Schedule request =
+        parseArgument(() -> new SnapshotChange.Schedule(volume, policy));
+    if (dryRun.isGiven()) {
+      return performDryRun(console, request);
+    }
+    SnapshotChange.Scheduled result = send(console, request);
+    console.print(
+        CommandOutputReport.builder()
+            .addAll(SnapshotFormatter.schedule(result.schedule()))
+            .data("expired", result.expired())
+            .build());
+    if (!result.expired().isEmpty()) {
+      console.note(
+          "this policy does not keep %s; up to four snapshots are deleted after each new one",
+          PoolOverview.abbreviate(result.expired()));
+    }
+    return ExitCode.DONE;
+  }
+
   private ExitCode list(Console console) throws IOException, InterruptedException {
     if (dryRun.isGiven()) {
       throw usage("--list and --dry-run cannot be combined");
@@ -131,6 +179,11 @@ public final class SnapshotCommand extends NodeSubcommand {
     if (snapshots.isEmpty()) {
       report.line("no snapshots");
     }
+    report.addAll(
+        SnapshotFormatter.schedules(
+            sendIfSupported(new NodeRequest.Schedules()).orElse(List.of()).stream()
+                .filter(one -> volume.map(one.volume()::equals).orElse(true))
+                .toList()));
     console.print(report.build());
     console.checkOutputWritten();
     return ExitCode.DONE;

@@ -4,6 +4,8 @@ import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.node.answer.ByteSize;
 import io.mirrorctl.node.daemon.SnapshotDetail;
+import io.mirrorctl.node.daemon.SnapshotSchedule;
+import java.time.Instant;
 import java.time.temporal.ChronoUnit;
 import java.util.List;
 import java.util.Optional;
@@ -58,6 +60,32 @@ final class SnapshotFormatter {
     return report.build();
   }
 
+  /** Returns the report of one schedule. */
+  static CommandOutputReport schedule(SnapshotSchedule schedule) {
+    Optional<String> due = schedule.due().map(Instant::toString);
+    return CommandOutputReport.builder()
+        .field("volume", "Volume", schedule.volume())
+        .field("state", "Schedule", schedule.state())
+        .field("keep", "Keep", schedule.keep(), schedule.keep().orElse("-"))
+        .field("due", "Next snapshot", due, due.orElse("-"))
+        .data("failure", schedule.failure())
+        .build();
+  }
+
+  /** Returns the table of schedules as a part of another report. */
+  static CommandOutputReport schedules(List<SnapshotSchedule> schedules) {
+    CommandOutputReport.Builder report = CommandOutputReport.builder();
+    if (!schedules.isEmpty()) {
+      report.line("");
+    }
+    report.table("schedules", schedules.stream().map(SnapshotFormatter::schedule).toList());
+    schedules.stream()
+        .flatMap(one -> one.failure().stream())
+        .limit(MAX_IN_SUMMARY)
+        .forEach(report::line);
+    return report.build();
+  }
+
   private static CommandOutputReport.Builder fields(SnapshotDetail snapshot) {
     Optional<Long> added =
         snapshot.copies().stream().flatMap(copy -> added(copy).stream()).max(Long::compare);
@@ -70,6 +98,7 @@ final class SnapshotFormatter {
         .field("sizeBytes", "Size", snapshot.sizeBytes(), ByteSize.format(snapshot.sizeBytes()))
         .field("addedBytes", "Added", added, added.map(ByteSize::format).orElse("-"))
         .data("sectorBytes", snapshot.sectorBytes())
+        .data("scheduled", snapshot.scheduled())
         .data("recorded", snapshot.recorded());
   }
 

@@ -115,7 +115,8 @@ public final class StatusCommand extends NodeSubcommand {
                     pools,
                     sendIfSupported(new NodeRequest.DiskIo()).orElse(null)))
             .addAll(PoolStatusFormatter.tables(pools, console))
-            .addAll(SnapshotFormatter.summary(pools.snapshots(), console));
+            .addAll(SnapshotFormatter.summary(pools.snapshots(), console))
+            .addAll(SnapshotFormatter.schedules(pools.schedules()));
     health.ifPresent(known -> report.addAll(HealthReportFormatter.of(known, pools, console)));
     OlderServicesReport older = olderServices(health, await(local));
     report.addAll(console.isHumanReadable() ? older.text() : older.data());

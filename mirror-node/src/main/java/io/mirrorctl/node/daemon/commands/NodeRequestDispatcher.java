@@ -115,7 +115,7 @@ public final class NodeRequestDispatcher {
     this.remembered = remembered;
     this.syncLimits = syncLimits;
     this.volumeCommands = volumes.commands();
-    this.snapshots = volumes.snapshotCommands(events);
+    this.snapshots = volumes.snapshotCommands();
     this.copies = new CopyCommands(volumeCommands, config.name(), env);
     this.volumeRules = volumes.filter();
     this.addressRegistry = addressRegistry;
@@ -144,6 +144,7 @@ public final class NodeRequestDispatcher {
       case VolumeChange<?> r -> volumeCommands.execute(r, this::detail);
       case SnapshotChange<?> r -> snapshots.execute(r);
       case NodeRequest.Snapshots _ -> snapshots.list();
+      case NodeRequest.Schedules _ -> snapshots.schedules();
       case NodeRequest.Snapshot r -> snapshots.find(r);
       case VolumeCopy<?> r -> copies.execute(r, listener);
       case NodeRequest.Locate r -> volumeCommands.locate(r);

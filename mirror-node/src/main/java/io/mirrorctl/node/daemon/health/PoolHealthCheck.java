@@ -94,6 +94,7 @@ final class PoolHealthCheck {
     keptFiles().ifPresent(result::add);
     SnapshotHealthCheck.of(overview).ifPresent(result::add);
     SnapshotHealthCheck.ofSpace(overview).ifPresent(result::add);
+    result.addAll(ScheduleHealthCheck.of(overview));
     return result;
   }
 

@@ -9,6 +9,7 @@ import io.mirrorctl.node.daemon.PoolOverview;
 import io.mirrorctl.node.daemon.PoolOverview.Obstacle;
 import io.mirrorctl.node.daemon.PoolOverview.UnusedFile;
 import io.mirrorctl.node.daemon.SnapshotDetail;
+import io.mirrorctl.node.daemon.SnapshotSchedule;
 import io.mirrorctl.node.daemon.volumes.NodeVolumes;
 import java.util.Comparator;
 import java.util.List;
@@ -19,15 +20,16 @@ import java.util.stream.LongStream;
 /** Converts the report of the volume logic into the form that displays use. */
 record PoolOverviewBuilder(VolumeReport report) {
   static PoolOverview build(NodeVolumes.Report known) {
-    return new PoolOverviewBuilder(known.volumes()).build(known.snapshots());
+    return new PoolOverviewBuilder(known.volumes()).build(known.snapshots(), known.schedules());
   }
 
-  private PoolOverview build(List<SnapshotDetail> snapshots) {
+  private PoolOverview build(List<SnapshotDetail> snapshots, List<SnapshotSchedule> schedules) {
     return new PoolOverview(
         report.pools().stream().map(PoolOverviewBuilder::pool).toList(),
         report.volumes().stream().map(this::volume).toList(),
         report.strayFiles().stream().map(this::file).toList(),
-        snapshots);
+        snapshots,
+        schedules);
   }
 
   private static PoolOverview.Pool pool(PoolState state) {

@@ -2,7 +2,9 @@ package io.mirrorctl.node.daemon.health;
 
 import io.mirrorctl.node.daemon.PoolOverview;
 import io.mirrorctl.node.daemon.ProblemCode;
+import io.mirrorctl.node.daemon.Severity;
 import io.mirrorctl.node.daemon.SnapshotDetail;
+import io.mirrorctl.node.daemon.SnapshotSchedule;
 import java.util.List;
 import java.util.Optional;
 import java.util.Set;
@@ -16,12 +18,12 @@ final class SnapshotHealthCheck {
   private SnapshotHealthCheck() {}
 
   static Optional<HealthFinding> of(PoolOverview overview) {
-    List<String> names =
+    List<SnapshotDetail> degraded =
         overview.snapshots().stream()
             .filter(SnapshotDetail::finished)
             .filter(snapshot -> snapshot.copies().stream().anyMatch(SnapshotDetail.Copy::missing))
-            .map(SnapshotDetail::name)
             .toList();
+    List<String> names = degraded.stream().map(SnapshotDetail::name).toList();
     if (names.isEmpty()) {
       return Optional.empty();
     }
@@ -35,11 +37,32 @@ final class SnapshotHealthCheck {
                 names.size() == 1 ? "1 snapshot has" : names.size() + " snapshots have",
                 PoolOverview.abbreviate(names),
                 lost == 0 ? "" : ". No copy is left of %d of them".formatted(lost));
+    var finding = new HealthFinding(ProblemCode.SNAPSHOT_DEGRADED, "", "snapshots", message);
+    Optional<SnapshotDetail> lasting =
+        degraded.stream().filter(one -> !willExpire(one, overview)).findFirst();
+    if (lasting.isEmpty()) {
+      return Optional.of(
+          finding
+              .severity(Severity.INFO)
+              .automatic("Their schedules replace them with new snapshots over time")
+              .advice(
+                  "Lost copies are not rebuilt. To protect one of these snapshots, save it with mirrorctl export VOLUME@NAME FILE."));
+    }
     return Optional.of(
-        new HealthFinding(ProblemCode.SNAPSHOT_DEGRADED, "", "snapshots", message)
+        finding
             .advice(
                 "Lost copies are not rebuilt. If a snapshot is still needed, first save it with mirrorctl export VOLUME@NAME FILE, or with mirrorctl create CLONE --from VOLUME@NAME. Then delete it:")
-            .command("mirrorctl delete %s --force", names.getFirst()));
+            .command("mirrorctl delete %s --force", lasting.get().name()));
+  }
+
+  /** Returns whether a snapshot is still useful, and a schedule will delete it in due course. */
+  private static boolean willExpire(SnapshotDetail snapshot, PoolOverview overview) {
+    return snapshot.scheduled()
+        && !snapshot.state().equals(SnapshotDetail.LOST)
+        && overview
+            .scheduleOf(snapshot.volume())
+            .filter(one -> !one.state().equals(SnapshotSchedule.OFF))
+            .isPresent();
   }
 
   /** Reports the volumes that have snapshots, and whose next one would not fit. */

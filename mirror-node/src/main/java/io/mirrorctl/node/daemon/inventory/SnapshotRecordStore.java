@@ -6,6 +6,7 @@ import io.mirrorctl.dlm.volume.SnapshotRecord;
 import io.mirrorctl.dlm.volume.SnapshotStore;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
+import java.util.HashMap;
 import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
@@ -28,6 +29,9 @@ final class SnapshotRecordStore implements SnapshotStore {
 
   /** The unreadable records that have been logged. */
   private final Set<String> reported = ConcurrentHashMap.newKeySet();
+
+  /** The records that were read last, by their keys and texts. Few change between two reads. */
+  private volatile Map<Map.Entry<String, String>, SnapshotRecord> decoded = Map.of();
 
   /**
    * Creates the store.
@@ -57,9 +61,12 @@ final class SnapshotRecordStore implements SnapshotStore {
     if (!hasStorage) {
       return all;
     }
+    Map<Map.Entry<String, String>, SnapshotRecord> next = new HashMap<>();
     for (Map.Entry<String, String> stored : records.run().readAll().entrySet()) {
       try {
-        SnapshotRecord record = decode(stored.getKey(), stored.getValue());
+        SnapshotRecord known = decoded.get(stored);
+        SnapshotRecord record = known != null ? known : decode(stored.getKey(), stored.getValue());
+        next.put(Map.Entry.copyOf(stored), record);
         all.put(record.uuid(), record);
       } catch (IOException e) {
         if (reported.add(stored.getKey())) {
@@ -71,6 +78,7 @@ final class SnapshotRecordStore implements SnapshotStore {
         }
       }
     }
+    decoded = next;
     return all;
   }
 

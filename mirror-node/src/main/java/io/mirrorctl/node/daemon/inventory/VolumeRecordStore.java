@@ -4,6 +4,7 @@ import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.dlm.cluster.ClusterNode;
 import io.mirrorctl.dlm.volume.Departures;
 import io.mirrorctl.dlm.volume.Fills;
+import io.mirrorctl.dlm.volume.ScheduleRecord;
 import io.mirrorctl.dlm.volume.SnapshotStore;
 import io.mirrorctl.dlm.volume.VolumeRecord;
 import io.mirrorctl.dlm.volume.VolumeStore;
@@ -36,6 +37,7 @@ public final class VolumeRecordStore implements VolumeStore {
   private static final System.Logger LOG = System.getLogger(VolumeRecordStore.class.getName());
   private static final int VERSION = 2;
   private static final String SETTINGS = "volumes";
+  private static final String SCHEDULE = "schedule-";
   private static final String DRAINED = "drained";
   private static final String DEPARTURES = "departures-";
   private static final String FILLS = "fills";
@@ -75,8 +77,8 @@ public final class VolumeRecordStore implements VolumeStore {
     this.membership = membership;
     if (membership.isPresent()) {
       records = Optional.of(new ZooKeeperRecordStore(membership.get(), "remembered"));
-      settings = Optional.of(new ZooKeeperRecordStore(membership.get(), SETTINGS));
-      snapshotTexts = Optional.of(new ZooKeeperRecordStore(membership.get(), SNAPSHOTS));
+      settings = Optional.of(ZooKeeperRecordStore.cached(membership.get(), SETTINGS));
+      snapshotTexts = Optional.of(ZooKeeperRecordStore.cached(membership.get(), SNAPSHOTS));
     } else {
       records = local.map(store -> store);
       settings = local.map(store -> new FileRecordStore(store.directory().resolve(SETTINGS)));
@@ -251,6 +253,39 @@ public final class VolumeRecordStore implements VolumeStore {
   private static ArrayException noStateDirectory() {
     return ArrayException.failed(
         "the node has no state directory in which to record volumes; a Java program sets one with ScanConfig.withLast");
+  }
+
+  @Override
+  public Map<UUID, ScheduleRecord> readSchedules() throws IOException {
+    Map<UUID, ScheduleRecord> all = new TreeMap<>();
+    if (settings.isEmpty()) {
+      return all;
+    }
+    bound(settings)
+        .readAll()
+        .forEach((key, text) -> {
+          try {
+            if (key.startsWith(SCHEDULE)) {
+              all.put(
+                  UUID.fromString(key.substring(SCHEDULE.length())),
+                  VersionedJsonCodec.decode(text, ScheduleRecord.class));
+            }
+          } catch (IOException | IllegalArgumentException e) {
+            if (reported.add(SETTINGS + "/" + key)) {
+              LOG.log(
+                  Level.WARNING,
+                  "cannot read the record {0}: {1}; repeat mirrorctl snapshot VOLUME --keep POLICY",
+                  key,
+                  e.getMessage());
+            }
+          }
+        });
+    return all;
+  }
+
+  @Override
+  public void setSchedule(UUID array, Optional<ScheduleRecord> schedule) throws IOException {
+    bound(settings).change(SCHEDULE + array, _ -> schedule.map(VersionedJsonCodec::encode));
   }
 
   @Override

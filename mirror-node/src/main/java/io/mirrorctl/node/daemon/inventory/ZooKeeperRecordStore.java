@@ -4,6 +4,7 @@ import com.google.common.collect.Maps;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.dlm.cluster.ClusterNode;
 import io.mirrorctl.dlm.member.Incarnation;
+import io.mirrorctl.dlm.record.ClusterRecordCache;
 import io.mirrorctl.dlm.record.ClusterTextRecord;
 import io.mirrorctl.dlm.record.ClusterTextRecordStore;
 import io.mirrorctl.node.cluster.ClusterMembership;
@@ -22,16 +23,28 @@ final class ZooKeeperRecordStore implements NamedTextRecordStore {
 
   private final Await.Task<ClusterNode> incarnation;
   private final String kind;
+  private final boolean usesCache;
   private final ReentrantLock watchLock = new ReentrantLock();
   private @Nullable Incarnation watchingIncarnation;
+  private volatile Optional<Cache> cache = Optional.empty();
+
+  /** A cache, and the incarnation to whose session it belongs. */
+  private record Cache(ClusterNode node, ClusterRecordCache records) {}
 
   ZooKeeperRecordStore(ClusterMembership membership, String kind) {
-    this(membership::node, kind);
+    this(membership::node, kind, false);
   }
 
-  private ZooKeeperRecordStore(Await.Task<ClusterNode> incarnation, String kind) {
+  private ZooKeeperRecordStore(
+      Await.Task<ClusterNode> incarnation, String kind, boolean usesCache) {
     this.incarnation = incarnation;
     this.kind = kind;
+    this.usesCache = usesCache;
+  }
+
+  /** Returns a store that, once it is watched, fetches only the records that have changed. */
+  static ZooKeeperRecordStore cached(ClusterMembership membership, String kind) {
+    return new ZooKeeperRecordStore(membership::node, kind, true);
   }
 
   /**
@@ -42,9 +55,13 @@ final class ZooKeeperRecordStore implements NamedTextRecordStore {
   void watch(Runnable listener) throws IOException {
     watchLock.lock();
     try {
-      Incarnation self = incarnation.run().self();
+      ClusterNode node = incarnation.run();
+      Incarnation self = node.self();
       if (!self.equals(watchingIncarnation)) {
-        var _ = await(records().watch(listener));
+        if (usesCache) {
+          cache = Optional.of(new Cache(node, await(records(node).newCache())));
+        }
+        var _ = await(records(node).watch(listener));
         watchingIncarnation = self;
         listener.run();
       }
@@ -55,9 +72,14 @@ final class ZooKeeperRecordStore implements NamedTextRecordStore {
 
   @Override
   public Map<String, String> readAll() throws IOException {
-    ClusterTextRecordStore records = records();
+    ClusterNode node = incarnation.run();
+    ClusterTextRecordStore records = records(node);
+    Optional<ClusterRecordCache> known =
+        cache.filter(one -> one.node().equals(node)).map(Cache::records);
     Map<String, Future<Optional<ClusterTextRecord>>> reads =
-        Maps.toMap(await(records.names()), records::read);
+        Maps.toMap(
+            await(records.names()),
+            name -> known.isPresent() ? known.get().read(name) : records.read(name));
     Map<String, String> texts = new TreeMap<>();
     for (var read : reads.entrySet()) {
       await(read.getValue()).ifPresent(record -> texts.put(read.getKey(), record.text()));
@@ -67,16 +89,18 @@ final class ZooKeeperRecordStore implements NamedTextRecordStore {
 
   @Override
   public void change(String name, ClusterTextRecordStore.Change change) throws IOException {
-    records().update(name, description(), TIMEOUT, change);
+    records(incarnation.run()).update(name, description(), TIMEOUT, change);
   }
 
   /** Returns a store whose operations fail once the given incarnation has ended. */
   ZooKeeperRecordStore boundTo(ClusterNode node) {
-    return new ZooKeeperRecordStore(() -> node, kind);
+    var bound = new ZooKeeperRecordStore(() -> node, kind, usesCache);
+    bound.cache = cache;
+    return bound;
   }
 
-  private ClusterTextRecordStore records() throws IOException {
-    return new ClusterTextRecordStore(incarnation.run().lockspaceContext(), kind);
+  private ClusterTextRecordStore records(ClusterNode node) {
+    return new ClusterTextRecordStore(node.lockspaceContext(), kind);
   }
 
   private <T> T await(Future<T> future) throws IOException {

@@ -168,6 +168,7 @@ public final class NodeCore implements Closeable {
             reAdd,
             users,
             access.volumes(),
+            events,
             recordTasks.env());
   }
 

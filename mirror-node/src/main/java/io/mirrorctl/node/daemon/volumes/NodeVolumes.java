@@ -2,6 +2,7 @@ package io.mirrorctl.node.daemon.volumes;
 
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.reconcile.DesiredArray;
+import io.mirrorctl.dlm.volume.SnapshotInfo;
 import io.mirrorctl.dlm.volume.VolumeFile;
 import io.mirrorctl.dlm.volume.VolumeHost;
 import io.mirrorctl.dlm.volume.VolumeRecord;
@@ -11,6 +12,7 @@ import io.mirrorctl.dlm.volume.Volumes;
 import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.SnapshotDetail;
+import io.mirrorctl.node.daemon.SnapshotSchedule;
 import io.mirrorctl.node.daemon.arrays.AutomaticReAddStarter;
 import io.mirrorctl.node.daemon.arrays.RunningArray;
 import io.mirrorctl.node.daemon.arrays.RunningArrayRegistry;
@@ -49,6 +51,7 @@ public final class NodeVolumes implements Closeable {
   private final VolumeRecordStore store;
   private final NodeVolumeHost host;
   private final Volumes volumes;
+  private final SnapshotEvents snapshotEvents;
   private final VolumeDeclarations declarations;
   private final VolumeUsers users;
   private final DeletionGuard guard;
@@ -81,6 +84,7 @@ public final class NodeVolumes implements Closeable {
       AutomaticReAddStarter reAdd,
       VolumeUsers users,
       Factory factory,
+      EventFeed events,
       Env env) {
     this.arrays = arrays;
     this.users = users;
@@ -89,6 +93,8 @@ public final class NodeVolumes implements Closeable {
     store = remembered.newVolumeStore();
     host = new NodeVolumeHost(membership, pools, arrays, remembered, env);
     volumes = factory.create(store, host, config.volumes()::replaceAfter, env);
+    snapshotEvents = new SnapshotEvents(events);
+    volumes.schedules().setListener(snapshotEvents);
     declarations = new VolumeDeclarations(store, arrays, remembered);
     guard = new DeletionGuard(membership, users, new GuardContext(), env);
     eraser = new LocalStateEraser(config, arrays, reAdd, pools);
@@ -114,13 +120,18 @@ public final class NodeVolumes implements Closeable {
   }
 
   /** What a node knows about the pools, the volumes and their snapshots. */
-  public record Report(VolumeReport volumes, List<SnapshotDetail> snapshots) {
-    public static final Report EMPTY = new Report(VolumeReport.EMPTY, List.of());
+  public record Report(
+      VolumeReport volumes, List<SnapshotDetail> snapshots, List<SnapshotSchedule> schedules) {
+    public static final Report EMPTY = new Report(VolumeReport.EMPTY, List.of(), List.of());
   }
 
   /** Returns what this node knows, without any I/O. */
   public Report report() {
-    return new Report(volumes.report(), new SnapshotDetails(pools).of(volumes.snapshots().list()));
+    List<SnapshotInfo> snapshots = volumes.snapshots().list();
+    return new Report(
+        volumes.report(),
+        new SnapshotDetails(pools).of(snapshots),
+        volumes.schedules().list(snapshots).stream().map(SnapshotDetails::schedule).toList());
   }
 
   /** Returns the pools of a volume without any I/O, or nothing if the array is not a volume. */
@@ -137,10 +148,15 @@ public final class NodeVolumes implements Closeable {
         volumes, declarations, starter(), deleter(), names(), arrays, host.cluster().isPresent());
   }
 
-  /** Returns the handler of the requests about snapshots, which reports to the given feed. */
-  public SnapshotCommands snapshotCommands(EventFeed events) {
+  /** Returns the handler of the requests about snapshots. */
+  public SnapshotCommands snapshotCommands() {
     return new SnapshotCommands(
-        volumes.snapshots(), pools, deleter()::isArrayOnDisks, starter(), events);
+        volumes.snapshots(),
+        volumes.schedules(),
+        pools,
+        deleter()::isArrayOnDisks,
+        starter(),
+        snapshotEvents);
   }
 
   private VolumeDeletion deleter() {

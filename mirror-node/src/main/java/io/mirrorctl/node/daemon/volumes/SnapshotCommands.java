@@ -2,23 +2,21 @@ package io.mirrorctl.node.daemon.volumes;
 
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.dlm.volume.SnapshotInfo;
+import io.mirrorctl.dlm.volume.SnapshotPolicy;
 import io.mirrorctl.dlm.volume.SnapshotRecord;
+import io.mirrorctl.dlm.volume.SnapshotSchedules;
 import io.mirrorctl.dlm.volume.Snapshots;
 import io.mirrorctl.dlm.volume.WorkState;
 import io.mirrorctl.node.answer.ByteSize;
-import io.mirrorctl.node.daemon.EventKind;
 import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.PoolOverview;
 import io.mirrorctl.node.daemon.SnapshotChange;
 import io.mirrorctl.node.daemon.SnapshotDetail;
-import io.mirrorctl.node.daemon.SnapshotName;
-import io.mirrorctl.node.daemon.events.EventFeed;
-import io.mirrorctl.node.daemon.events.NodeEventFactory;
+import io.mirrorctl.node.daemon.SnapshotSchedule;
 import io.mirrorctl.node.daemon.pools.PoolCatalog;
 import java.io.IOException;
-import java.lang.System.Logger.Level;
 import java.util.List;
 import java.util.function.Predicate;
-import java.util.stream.Collectors;
 
 /**
  * Executes the requests about snapshots, and their dry runs.
@@ -26,22 +24,24 @@ import java.util.stream.Collectors;
  * <p>Threading: any thread.
  */
 public final class SnapshotCommands {
-  private static final System.Logger LOG = System.getLogger(SnapshotCommands.class.getName());
 
   private final Snapshots snapshots;
+  private final SnapshotSchedules schedules;
   private final PoolCatalog pools;
   private final Predicate<String> isArrayOnDisks;
   private final VolumeStarter starter;
-  private final EventFeed events;
+  private final SnapshotEvents events;
 
   SnapshotCommands(
       Snapshots snapshots,
+      SnapshotSchedules schedules,
       PoolCatalog pools,
       Predicate<String> isArrayOnDisks,
       VolumeStarter starter,
-      EventFeed events) {
+      SnapshotEvents events) {
     this.starter = starter;
     this.snapshots = snapshots;
+    this.schedules = schedules;
     this.pools = pools;
     this.isArrayOnDisks = isArrayOnDisks;
     this.events = events;
@@ -52,6 +52,7 @@ public final class SnapshotCommands {
     return switch (request) {
       case SnapshotChange.Create r -> create(r);
       case SnapshotChange.Delete r -> delete(r);
+      case SnapshotChange.Schedule r -> schedule(r, false);
     };
   }
 
@@ -62,7 +63,19 @@ public final class SnapshotCommands {
         SnapshotInfo plan = take(r, true);
         yield "the snapshot %s of %s would be stored in %s"
             .formatted(
-                plan.record().label(), ByteSize.format(plan.record().sizeBytes()), poolsOf(plan));
+                plan.record().label(),
+                ByteSize.format(plan.record().sizeBytes()),
+                SnapshotEvents.poolsOf(plan));
+      }
+      case SnapshotChange.Schedule r -> {
+        List<String> expired = schedule(r, true).expired();
+        yield "the schedule of %s would be %s%s"
+            .formatted(
+                r.array(),
+                r.keep(),
+                expired.isEmpty()
+                    ? ""
+                    : ", which does not keep " + PoolOverview.abbreviate(expired));
       }
       case SnapshotChange.Delete r -> {
         SnapshotRecord record = snapshots.delete(r.array(), r.name(), true).record();
@@ -84,33 +97,46 @@ public final class SnapshotCommands {
     return new SnapshotDetails(pools).of(found);
   }
 
+  /** Reads the records and the pools, and returns the schedules. */
+  public List<SnapshotSchedule> schedules() throws IOException {
+    return schedules.refresh().stream().map(SnapshotDetails::schedule).toList();
+  }
+
+  private SnapshotChange.Scheduled schedule(SnapshotChange.Schedule request, boolean dryRun)
+      throws IOException {
+    checkIsVolume(request.array());
+    SnapshotSchedules.Change change =
+        schedules.set(request.array(), SnapshotPolicy.parse(request.keep()), dryRun);
+    return new SnapshotChange.Scheduled(
+        SnapshotDetails.schedule(change.status()),
+        change.expired().stream().map(SnapshotRecord::label).toList());
+  }
+
   private SnapshotDetail create(SnapshotChange.Create request)
       throws IOException, InterruptedException {
-    var name = new SnapshotName(request.array(), request.name());
+
     SnapshotInfo taken;
     try {
       taken = take(request, false);
     } catch (IOException e) {
-      publish(
-          EventKind.SNAPSHOT_FAILED,
-          name.volume(),
-          "has no new snapshot %s: %s".formatted(name, e.getMessage()));
+      events.onFailed(request.array(), request.name(), e);
       throw e;
     }
-    publish(
-        EventKind.SNAPSHOT_CREATED,
-        name.volume(),
-        "has the new snapshot %s in %s".formatted(name, poolsOf(taken)));
+    events.onTaken(taken);
     return new SnapshotDetails(pools).of(taken);
+  }
+
+  private void checkIsVolume(String array) throws ArrayException {
+    if (isArrayOnDisks.test(array)) {
+      throw ArrayException.failed(
+          "%s is an array on whole disks, and only a volume has snapshots; to back the array up, stop its writers and copy it with nbdcopy, or move its data to a volume, which needs mirrorctl setup --pool DISK"
+              .formatted(array));
+    }
   }
 
   private SnapshotInfo take(SnapshotChange.Create request, boolean dryRun)
       throws IOException, InterruptedException {
-    if (isArrayOnDisks.test(request.array())) {
-      throw ArrayException.failed(
-          "%s is an array on whole disks, and only a volume has snapshots; to back the array up, stop its writers and copy it with nbdcopy, or move its data to a volume, which needs mirrorctl setup --pool DISK"
-              .formatted(request.array()));
-    }
+    checkIsVolume(request.array());
     // The node may have only just started, or another node may have only just created the volume.
     var _ = starter.awaitRunning(starter.ready(request.array()));
     return snapshots.create(request.array(), request.name(), dryRun);
@@ -118,10 +144,7 @@ public final class SnapshotCommands {
 
   private SnapshotChange.Deleted delete(SnapshotChange.Delete request) throws IOException {
     SnapshotRecord record = snapshots.delete(request.array(), request.name(), false).record();
-    publish(
-        EventKind.SNAPSHOT_DELETED,
-        record.volume(),
-        "no longer has the snapshot " + record.label());
+    events.onDeleted(record);
     return new SnapshotChange.Deleted(
         record.label(),
         record.uuid(),
@@ -130,18 +153,5 @@ public final class SnapshotCommands {
             .stream()
             .map(copy -> copy.label() + "/" + copy.file())
             .toList());
-  }
-
-  private static String poolsOf(SnapshotInfo snapshot) {
-    return snapshot.copies().stream()
-        .map(SnapshotInfo.Copy::label)
-        .collect(Collectors.joining(" and "));
-  }
-
-  private void publish(EventKind kind, String volume, String message) {
-    events.publish(
-        NodeEventFactory.ofSnapshot(events.now(), kind, volume, message),
-        LOG,
-        kind == EventKind.SNAPSHOT_FAILED ? Level.WARNING : Level.INFO);
   }
 }

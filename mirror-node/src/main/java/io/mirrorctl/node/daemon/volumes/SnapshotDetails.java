@@ -1,12 +1,16 @@
 package io.mirrorctl.node.daemon.volumes;
 
 import io.mirrorctl.dlm.volume.SnapshotInfo;
+import io.mirrorctl.dlm.volume.SnapshotPolicy;
 import io.mirrorctl.dlm.volume.SnapshotRecord;
+import io.mirrorctl.dlm.volume.SnapshotSchedules;
 import io.mirrorctl.node.daemon.SnapshotDetail;
 import io.mirrorctl.node.daemon.SnapshotDetail.Copy;
+import io.mirrorctl.node.daemon.SnapshotSchedule;
 import io.mirrorctl.node.daemon.pools.PoolCatalog;
 import io.mirrorctl.node.daemon.pools.PoolView;
 import java.time.Instant;
+import java.time.temporal.ChronoUnit;
 import java.util.Comparator;
 import java.util.HashMap;
 import java.util.List;
@@ -53,6 +57,19 @@ final class SnapshotDetails {
         },
         snapshot.recorded(),
         copies);
+  }
+
+  static SnapshotSchedule schedule(SnapshotSchedules.Status status) {
+    String inForce = status.missed() ? SnapshotSchedule.MISSED : SnapshotSchedule.ACTIVE;
+    return new SnapshotSchedule(
+        status.volume(),
+        status.policy().map(SnapshotPolicy::toString),
+        status
+            .policy()
+            .map(policy -> policy.isOff() ? SnapshotSchedule.OFF : inForce)
+            .orElse(SnapshotSchedule.LOST),
+        status.due().map(time -> time.truncatedTo(ChronoUnit.SECONDS)),
+        status.failure());
   }
 
   private static String stateOfFinished(List<Copy> copies) {
