@@ -2,8 +2,10 @@ package io.mirrorctl.nbd;
 
 import com.google.common.base.Ascii;
 import com.google.common.base.CharMatcher;
+import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.ClusterFeature;
 import io.mirrorctl.core.env.TextRecordReader;
+import io.mirrorctl.core.pool.ImageChanges;
 import io.mirrorctl.core.pool.ImageProgress;
 import io.mirrorctl.core.pool.MemberFileName;
 import io.mirrorctl.core.pool.MemberFileSize;
@@ -48,8 +50,14 @@ public final class PoolProtocol {
     text.line("pool", request.pool());
     request.node().ifPresent(n -> text.line("node", n.cluster(), n.node(), n.incarnation()));
     switch (request.operation()) {
-      case PoolRequest.Status(boolean withCosts) ->
-          text.line("operation", withCosts ? "status-with-costs" : "status");
+      case PoolRequest.Status(var detail) ->
+          text.line(
+              "operation",
+              switch (detail) {
+                case FILES -> "status";
+                case COSTS -> "status-with-costs";
+                case DAMAGE -> "status-with-damage";
+              });
       case PoolRequest.Supports(var feature) -> text.line("operation", feature.key());
       case PoolRequest.Create(var file, var size) -> writeSized(text, "create", file, size);
       case PoolRequest.Extend(var file, var size) -> writeSized(text, "extend", file, size);
@@ -87,6 +95,15 @@ public final class PoolProtocol {
       case PoolRequest.AbandonImage(var id) -> writeImageOperation(text, "abandon-image", id);
       case PoolRequest.RemoveImage(var id) -> writeImageOperation(text, "remove-image", id);
       case PoolRequest.QueryUse(var id) -> writeImageOperation(text, "image-use", id);
+      case PoolRequest.QueryChanges(var id, var other, long from) -> {
+        writeImageOperation(text, "image-changes", id);
+        writeSnapshot(text, other);
+        text.line("from", from);
+      }
+      case PoolRequest.MarkImage(var id, boolean damaged) -> {
+        writeImageOperation(text, "mark-image", id);
+        text.line("damaged", damaged ? "yes" : "no");
+      }
       case PoolRequest.CloneImage(var id, var member, long dataOffset, long from) -> {
         writeImageOperation(text, "clone-image", id);
         text.line("file", member);
@@ -135,8 +152,9 @@ public final class PoolProtocol {
 
   private static PoolRequest.Operation readOperation(TextRecordReader lines) {
     return switch (lines.value("operation")) {
-      case "status" -> new PoolRequest.Status(false);
-      case "status-with-costs" -> new PoolRequest.Status(true);
+      case "status" -> new PoolRequest.Status(PoolRequest.Detail.FILES);
+      case "status-with-costs" -> new PoolRequest.Status(PoolRequest.Detail.COSTS);
+      case "status-with-damage" -> new PoolRequest.Status(PoolRequest.Detail.DAMAGE);
       case "combined-checksums" -> new PoolRequest.Supports(ClusterFeature.COMBINED_CHECKSUMS);
       case "recovery" -> new PoolRequest.Supports(ClusterFeature.RECOVERY);
       case "create" -> new PoolRequest.Create(file(lines, "file"), size(lines));
@@ -167,6 +185,12 @@ public final class PoolProtocol {
       case "abandon-image" -> new PoolRequest.AbandonImage(snapshot(lines));
       case "remove-image" -> new PoolRequest.RemoveImage(snapshot(lines));
       case "image-use" -> new PoolRequest.QueryUse(snapshot(lines));
+      case "image-changes" ->
+          new PoolRequest.QueryChanges(
+              snapshot(lines), snapshot(lines), amount(lines, lines.value("from")));
+      case "mark-image" ->
+          new PoolRequest.MarkImage(
+              snapshot(lines), lines.parseFlag(lines.value("damaged"), "yes", "no"));
       case "clone-image" ->
           new PoolRequest.CloneImage(
               snapshot(lines),
@@ -221,6 +245,10 @@ public final class PoolProtocol {
       }
       case PoolReply.Ticket(long ticket) -> text.line("ticket", ticket);
       case PoolReply.Use(boolean isInUse) -> text.line("open", isInUse ? "yes" : "no");
+      case PoolReply.Changes(var changes) -> {
+        text.line("compared", changes.end());
+        changes.ranges().forEach(range -> text.line("changed", range.start(), range.end()));
+      }
       case PoolReply.Cloned(long position) -> text.line("cloned", position);
     }
     return text.toString();
@@ -249,6 +277,9 @@ public final class PoolProtocol {
       text.line("image", image.temporary() ? "temporary" : "finished", image.sizeBytes());
       text.line("path", printable(image.path()));
       image.addedBytes().ifPresent(bytes -> text.line("added", bytes));
+      if (image.damaged()) {
+        text.line("damaged", "yes");
+      }
     }
   }
 
@@ -310,6 +341,15 @@ public final class PoolProtocol {
     if (lines.nextKeyIs("open")) {
       return new PoolReply.Use(lines.parseFlag(lines.value("open"), "yes", "no"));
     }
+    if (lines.nextKeyIs("compared")) {
+      long end = amount(lines, lines.value("compared"));
+      List<SectorRange> ranges =
+          lines.all(
+              "changed",
+              2,
+              words -> new SectorRange(amount(lines, words.get(0)), amount(lines, words.get(1))));
+      return new PoolReply.Changes(new ImageChanges(ranges, end));
+    }
     return lines.nextKeyIs("cloned")
         ? new PoolReply.Cloned(amount(lines, lines.value("cloned")))
         : new PoolReply.Done();
@@ -348,7 +388,8 @@ public final class PoolProtocol {
         lines.parseFlag(words.get(0), "temporary", "finished"),
         amount(lines, words.get(1)),
         printable(lines.value("path")),
-        optionalAmount(lines, "added"));
+        optionalAmount(lines, "added"),
+        lines.nextKeyIs("damaged") && lines.parseFlag(lines.value("damaged"), "yes", "no"));
   }
 
   private static String printable(String text) {

@@ -1,5 +1,6 @@
 package io.mirrorctl.nbd;
 
+import io.mirrorctl.core.pool.ImageChanges;
 import io.mirrorctl.core.pool.ImageProgress;
 import io.mirrorctl.core.pool.PoolStatus;
 
@@ -22,4 +23,7 @@ public sealed interface PoolReply {
 
   /** The reply to {@link PoolRequest.CloneImage}. */
   record Cloned(long position) implements PoolReply {}
+
+  /** The reply to {@link PoolRequest.QueryChanges}. */
+  record Changes(ImageChanges changes) implements PoolReply {}
 }

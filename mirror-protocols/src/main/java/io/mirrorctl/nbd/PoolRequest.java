@@ -23,13 +23,18 @@ public record PoolRequest(UUID pool, Optional<NodeIdentity> node, Operation oper
   /** What the server is asked to do. */
   public sealed interface Operation {}
 
+  /** The operation {@link Pool#status}. */
+  public record Status(Detail detail) implements Operation {}
+
   /**
-   * The operation {@link Pool#status}.
-   *
-   * @param withCosts whether to include the costs of snapshots. Earlier releases reject this as
-   *     invalid
+   * What a status includes, each in addition to the previous one. A server rejects a detail that
+   * its release lacks as invalid.
    */
-  public record Status(boolean withCosts) implements Operation {}
+  public enum Detail {
+    FILES,
+    COSTS,
+    DAMAGE
+  }
 
   /** Asks whether the server supports a feature. Earlier releases reject it as invalid. */
   public record Supports(ClusterFeature feature) implements Operation {}
@@ -95,4 +100,11 @@ public record PoolRequest(UUID pool, Optional<NodeIdentity> node, Operation oper
   /** The operation {@link PoolImages#cloneInto}. */
   public record CloneImage(SnapshotId id, MemberFileName member, long dataOffset, long from)
       implements ImageOperation {}
+
+  /** The operation {@link PoolImages#changes}. */
+  public record QueryChanges(SnapshotId id, SnapshotId other, long from)
+      implements ImageOperation {}
+
+  /** The operation {@link PoolImages#setDamaged}. */
+  public record MarkImage(SnapshotId id, boolean damaged) implements ImageOperation {}
 }

@@ -24,8 +24,10 @@ public record MappedExtent(long offset, long address, long length, int flags) {
   private static final int LAST = 0x1;
 
   private static final long FS_IOC_FIEMAP = 0xc020660bL;
+  private static final int FIEMAP_FLAG_SYNC = 1;
   private static final long HEADER_BYTES = 32;
   private static final long HEADER_AT_LENGTH = 8;
+  private static final long HEADER_AT_FLAGS = 16;
   private static final long HEADER_AT_FOUND = 20;
   private static final long HEADER_AT_CAPACITY = 24;
   private static final long EXTENT_BYTES = 56;
@@ -33,11 +35,13 @@ public record MappedExtent(long offset, long address, long length, int flags) {
   private static final int PAGE_EXTENTS = 4096;
 
   /** Returns the next page of a file's extents. The first one can begin before the offset. */
-  static List<MappedExtent> read(int descriptor, String name, long offset) throws DeviceException {
+  static List<MappedExtent> read(int descriptor, String name, long offset, boolean sync)
+      throws DeviceException {
     try (Arena arena = Arena.ofConfined()) {
       MemorySegment map = arena.allocate(HEADER_BYTES + PAGE_EXTENTS * EXTENT_BYTES, Long.BYTES);
       map.set(JAVA_LONG, 0, offset);
       map.set(JAVA_LONG, HEADER_AT_LENGTH, Long.MAX_VALUE - offset);
+      map.set(JAVA_INT, HEADER_AT_FLAGS, sync ? FIEMAP_FLAG_SYNC : 0);
       map.set(JAVA_INT, HEADER_AT_CAPACITY, PAGE_EXTENTS);
       int result = Libc.ioctl(descriptor, FS_IOC_FIEMAP, map);
       if (result < 0) {

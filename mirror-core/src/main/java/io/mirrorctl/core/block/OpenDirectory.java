@@ -158,14 +158,18 @@ public final class OpenDirectory implements Closeable {
     return DirectoryFile.open(resolve(entry), name.resolve(entry).toString());
   }
 
-  /** Returns the next extents of a regular file from an offset on, or an empty list at its end. */
-  public List<MappedExtent> map(String entry, long offset) throws DeviceException {
+  /**
+   * Returns the next extents of a regular file from an offset on, or an empty list at its end.
+   *
+   * @param sync whether to write back cached changes first
+   */
+  public List<MappedExtent> map(String entry, long offset, boolean sync) throws DeviceException {
     int fd = Libc.open(resolve(entry), Libc.O_RDONLY);
     if (fd < 0) {
       throw Errno.exception(fd, "opening " + name.resolve(entry));
     }
     try {
-      return MappedExtent.read(fd, name.resolve(entry).toString(), offset);
+      return MappedExtent.read(fd, name.resolve(entry).toString(), offset, sync);
     } finally {
       Libc.close(fd);
     }

@@ -73,6 +73,10 @@ public final class DataFinder {
     return last > offset ? last : limit;
   }
 
+  boolean covers(long offset) {
+    return offset < end;
+  }
+
   private void query(long offset) throws IOException {
     runs.clear();
     long at = offset;

@@ -4,8 +4,11 @@ import static io.mirrorctl.core.format.ChecksumArea.BLOCK_BYTES;
 
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Await;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.pool.ImageChanges;
 import io.mirrorctl.core.pool.Manifest;
 import io.mirrorctl.core.pool.SnapshotId;
 import java.io.IOException;
@@ -13,91 +16,168 @@ import java.nio.ByteBuffer;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
+import java.util.UUID;
+import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicReference;
+import java.util.concurrent.locks.ReentrantLock;
 import org.jspecify.annotations.Nullable;
 
 /**
  * One copy of a snapshot, and the faults that a {@link SnapshotReader} has found in it. The image
  * and the manifest are used independently, so either can serve while the other is damaged.
  *
- * <p>Threading: any thread may read the image and report damage; the rest belongs to the reader's
- * thread.
+ * <p>Threading: thread-safe.
  */
 public final class SnapshotCopy {
+  /** The pause after an attempt to reopen a copy, so that not every read waits for a dead host. */
+  private static final long REOPEN_PAUSE_MILLIS = 1000;
+
+  /** The pool that stores a copy. */
+  public interface Origin {
+    UUID pool();
+
+    /** Returns a page of the ranges in which the copy may differ from another image of its pool. */
+    ImageChanges changesSince(SnapshotId base, long offset) throws IOException;
+
+    /** Is called once, when the copy turns out to be damaged. It must not block. */
+    void onDamage();
+  }
+
   private final String location;
   private final Await.Task<BlockDevice> imageOpener;
   private final Await.Task<BlockDevice> manifestOpener;
-  private final List<BlockDevice> open = new ArrayList<>();
+  private final Optional<Origin> origin;
   private final DamagedSectors damage = new DamagedSectors();
   private final AtomicReference<@Nullable String> error = new AtomicReference<>();
-  private Optional<BlockDevice> image = Optional.empty();
-  private Optional<Manifest> manifest = Optional.empty();
-  private Optional<DataFinder> finder = Optional.empty();
+  private final AtomicBoolean damaged = new AtomicBoolean();
+  private volatile Optional<BlockDevice> image = Optional.empty();
+  private volatile Optional<Manifest> manifest = Optional.empty();
 
   /** Whether the host has stopped responding, so that every further request would time out. */
   private volatile boolean lost;
 
+  private volatile boolean everLost;
+
+  /** Guards the following fields, and is held while the files are reopened. */
+  private final ReentrantLock openLock = new ReentrantLock();
+
+  private final List<BlockDevice> open = new ArrayList<>();
+  private long reopenMillis = Long.MIN_VALUE;
+
   /**
-   * Describes a copy, without opening it.
+   * Describes a copy whose files are read directly, without opening it.
    *
    * @param location how messages name the image
    */
   public SnapshotCopy(
       String location, Await.Task<BlockDevice> image, Await.Task<BlockDevice> manifest) {
+    this(location, image, manifest, Optional.empty());
+  }
+
+  /** Describes a copy together with its pool, without opening it. */
+  public SnapshotCopy(
+      String location,
+      Await.Task<BlockDevice> image,
+      Await.Task<BlockDevice> manifest,
+      Optional<Origin> origin) {
     this.location = location;
     this.imageOpener = image;
     this.manifestOpener = manifest;
+    this.origin = origin;
   }
 
   /** Records that sectors of the image do not match the manifest. */
   public void reportDamage(SectorRange sectors) {
     damage.add(sectors);
+    setDamaged();
   }
 
+  /** Returns whether the files were found to be wrong or unreadable, and not merely unreachable. */
+  public boolean isDamaged() {
+    return damaged.get();
+  }
+
+  private void setDamaged() {
+    if (!damaged.getAndSet(true)) {
+      origin.ifPresent(Origin::onDamage);
+    }
+  }
+
+  /** Returns a failure that counts as damage. */
+  static IOException defect(String message) {
+    return new DeviceException(IoFailure.MEDIUM, message).selfExplanatory();
+  }
+
+  /** Opens the files. The caller holds the lock, or has not shared this object yet. */
   void open(SnapshotId id) {
+    image = Optional.empty();
+    manifest = Optional.empty();
     try {
       open.add(imageOpener.run());
       image = Optional.of(open.getLast());
-      finder =
-          image.map(
-              device -> new DataFinder(device, device.sizeBytes() / BLOCK_BYTES * BLOCK_BYTES));
     } catch (IOException e) {
+      everLost = true;
       note(e);
     }
     try {
       open.add(manifestOpener.run());
       Manifest found = Manifest.read(open.getLast());
       if (!found.description().id().equals(id)) {
-        throw new IOException("its manifest belongs to another snapshot");
+        throw defect("its manifest belongs to another snapshot");
       }
       manifest = Optional.of(found);
     } catch (IOException e) {
       note(e);
     }
+    lost = false;
+  }
+
+  void checkSize(long sizeBytes) {
+    if (image.filter(device -> device.sizeBytes() < sizeBytes).isPresent()) {
+      note(defect("the image is truncated"));
+    }
+  }
+
+  boolean wasEverLost() {
+    return everLost;
+  }
+
+  void reopenIfLost(SnapshotId id, Env env) {
+    openLock.lock();
+    try {
+      if (!isReadable() && env.millis() >= reopenMillis) {
+        closeFiles();
+        open(id);
+        reopenMillis = env.millis() + REOPEN_PAUSE_MILLIS;
+      }
+    } finally {
+      openLock.unlock();
+    }
+  }
+
+  boolean isInPoolOf(SnapshotCopy other) {
+    return origin.isPresent() && origin.map(Origin::pool).equals(other.origin.map(Origin::pool));
+  }
+
+  ImageChanges changesSince(SnapshotId base, long offset) throws IOException {
+    return origin.orElseThrow().changesSince(base, offset);
   }
 
   Optional<Manifest> manifest() {
     return manifest.filter(_ -> !lost);
   }
 
-  /** Returns the end of the hole that the image has at an offset, or empty if it cannot tell. */
-  Optional<Long> skipHole(long offset) {
-    try {
-      return finder.isEmpty() || lost
-          ? Optional.empty()
-          : Optional.of(finder.get().skipHole(offset));
-    } catch (IOException e) {
-      report(e);
-      finder = Optional.empty();
-      return Optional.empty();
-    }
+  Optional<DataFinder> newFinder() {
+    return image.map(
+        device -> new DataFinder(device, device.sizeBytes() / BLOCK_BYTES * BLOCK_BYTES));
   }
 
   Optional<Long> dataBytes() {
+    Optional<BlockDevice> device = image;
     try {
-      return image.isEmpty() || lost
+      return device.isEmpty() || lost
           ? Optional.empty()
-          : Optional.of(DataFinder.countData(image.get()));
+          : Optional.of(DataFinder.countData(device.get()));
     } catch (IOException e) {
       report(e);
       return Optional.empty();
@@ -106,9 +186,10 @@ public final class SnapshotCopy {
 
   /** Reads unverified data, and returns whether that succeeded. */
   boolean read(long offset, ByteBuffer into) {
+    Optional<BlockDevice> device = image;
     try {
-      if (image.isPresent() && !lost) {
-        image.get().read(offset, into.duplicate());
+      if (device.isPresent() && !lost) {
+        device.get().read(offset, into.duplicate());
         return true;
       }
     } catch (IOException e) {
@@ -121,13 +202,19 @@ public final class SnapshotCopy {
   void report(IOException failure) {
     note(failure);
     switch (DeviceException.kindOf(failure)) {
-      case GONE, TIMEOUT, CLOSED -> lost = true;
+      case GONE, TIMEOUT, CLOSED, VOLATILE_LOSS -> {
+        everLost = true;
+        lost = true;
+      }
       default -> {}
     }
   }
 
   private void note(IOException failure) {
     error.compareAndSet(null, String.valueOf(failure.getMessage()));
+    if (DeviceException.kindOf(failure) == IoFailure.MEDIUM) {
+      setDamaged();
+    }
   }
 
   boolean isReadable() {
@@ -138,13 +225,24 @@ public final class SnapshotCopy {
     return !damage.isEmpty() || error.get() != null;
   }
 
-  Optional<CopyFault> fault() {
+  /** Returns what has been found to be wrong so far. */
+  public Optional<CopyFault> fault() {
     return hasFault()
         ? Optional.of(new CopyFault(location, damage.ranges(), Optional.ofNullable(error.get())))
         : Optional.empty();
   }
 
   void close() {
+    openLock.lock();
+    try {
+      reopenMillis = Long.MAX_VALUE;
+      closeFiles();
+    } finally {
+      openLock.unlock();
+    }
+  }
+
+  private void closeFiles() {
     for (BlockDevice device : open) {
       try {
         device.close();

@@ -1,5 +1,6 @@
 package io.mirrorctl.core.copy;
 
+import static com.google.common.base.Preconditions.checkArgument;
 import static io.mirrorctl.core.format.ChecksumArea.BLOCK_BYTES;
 
 import io.mirrorctl.core.array.ArrayException;
@@ -24,41 +25,34 @@ import java.util.stream.Collectors;
  * until that has a fault, and takes the affected blocks from the others. A CRC-32C can match stale
  * data, so a snapshot with such checksums is read from all its copies.
  *
- * <p>A range is skipped only if the image has a hole there <em>and</em> the manifest has the
- * checksum of zeroes. A hole alone can be damage, and a block of data can have that checksum too.
- *
  * <p>All copies stay open until the reader is closed, which keeps the snapshot from being deleted.
  *
- * <p>Threading: one thread at a time.
+ * <p>Threading: thread-safe.
  */
 public final class SnapshotReader implements ImageSource, AutoCloseable {
-  /** A shorter hole is read together with the data around it. */
-  private static final int MIN_HOLE_BYTES = 64 << 10;
-
-  private static final int ZERO_CHECKSUM =
-      BlockChecksums.ofZeroes(SectorRange.coveringBytes(0, BLOCK_BYTES)).get(0);
-
   /** A part of the image, with the numbers within it of the blocks that no copy has. */
   private record Piece(long offset, ByteBuffer data, BitSet missing) {
     ByteBuffer block(int index) {
       return data.slice(index * BLOCK_BYTES, BLOCK_BYTES);
     }
+
+    void addMissingTo(DamagedSectors damage) {
+      missing.stream()
+          .mapToLong(index -> offset + (long) index * BLOCK_BYTES)
+          .forEach(start -> damage.add(SectorRange.coveringBytes(start, BLOCK_BYTES)));
+    }
   }
 
-  private interface ManifestQuery<T> {
+  interface ManifestQuery<T> {
     T run(Manifest manifest) throws IOException;
   }
 
   private final SnapshotId id;
   private final List<SnapshotCopy> copies;
   private final SnapshotDescription description;
-  private final boolean comparesCopies;
+  private final boolean combined;
   private final AlignedBuffers buffers = AlignedBuffers.shared();
-  private final DamagedSectors damage = new DamagedSectors();
   private final Env env;
-
-  /** The offset up to which the sink has received the image. */
-  private long delivered;
 
   /**
    * Opens the copies of a snapshot.
@@ -73,7 +67,8 @@ public final class SnapshotReader implements ImageSource, AutoCloseable {
     copies.forEach(copy -> copy.open(id));
     try {
       description = query(Manifest::description);
-      comparesCopies = copies.size() > 1 && !query(Manifest::isCombined);
+      combined = query(Manifest::isCombined);
+      copies.forEach(copy -> copy.checkSize(description.sizeBytes()));
     } catch (IOException e) {
       close();
       throw e;
@@ -98,88 +93,78 @@ public final class SnapshotReader implements ImageSource, AutoCloseable {
   }
 
   /**
-   * Passes the verified image to a sink. Call this method only once.
+   * Passes the verified image to a sink. It skips the holes, as {@link DataRanges} describes.
    *
    * @throws ArrayException if no copy of some block matches. The sink receives nothing from that
    *     piece on, but the rest is still checked, so that the message lists the extent of the damage
    */
   @Override
   public void transferTo(ImageSink sink) throws IOException {
-    long size = description.sizeBytes();
-    try (var pieces = new TaskWindow<Piece>(env)) {
-      long zeroesEnd = 0;
-      for (long offset = 0; offset < size && !isHopeless(); ) {
-        long start = offset;
-        if (zeroesEnd <= start) {
-          zeroesEnd = endOfZeroes(start);
-        }
-        if (zeroesEnd - start >= MIN_HOLE_BYTES) {
-          offset = Math.min(zeroesEnd, skipHole(start));
-        }
-        if (offset == start) {
-          offset = startPiece(start, pieces);
-          if (pieces.isFull()) {
-            deliver(pieces.take(), sink);
-          }
-        } else if (offset < zeroesEnd) {
-          // A long hole takes many steps, during which the sink must be able to end the transfer.
-          deliverAll(pieces, sink);
-          advance(offset, sink);
-        }
+    var transfer = new ImageTransfer(sink);
+    transfer.walk(DataRanges.of(this), description.sizeBytes(), BLOCK_BYTES, env);
+    checkReadable(transfer.damage);
+    transfer.advance(description.sizeBytes());
+  }
+
+  /**
+   * Fills the remaining bytes of a buffer with verified data, from any offset in the image.
+   *
+   * @throws ArrayException if no copy of some block matches. Other ranges remain readable
+   */
+  public void read(long offset, ByteBuffer into) throws IOException {
+    checkArgument(
+        offset >= 0 && offset <= description.sizeBytes() - into.remaining(),
+        "%s bytes at %s are outside the image",
+        into.remaining(),
+        offset);
+    for (long at = offset; into.hasRemaining(); ) {
+      int skipped = (int) (at % BLOCK_BYTES);
+      int length = Math.min(into.remaining(), ImageSink.MAX_PIECE_BYTES - skipped);
+      ByteBuffer blocks =
+          buffers.acquire(Math.ceilDiv(skipped + length, BLOCK_BYTES) * BLOCK_BYTES);
+      try {
+        readPiece(at - skipped, blocks);
+        into.put(blocks.slice(skipped, length));
+      } finally {
+        buffers.release(blocks);
       }
-      deliverAll(pieces, sink);
+      at += length;
     }
+  }
+
+  /** Fills a buffer of whole blocks, whose position is and stays 0, with verified data. */
+  void readPiece(long offset, ByteBuffer data) throws IOException {
+    try {
+      readOrFail(offset, data);
+    } catch (ArrayException e) {
+      if (copies.stream().noneMatch(SnapshotCopy::wasEverLost)) {
+        throw e;
+      }
+      // A mounted snapshot must outlast the restart of one pool server after the other.
+      copies.forEach(copy -> copy.reopenIfLost(id, env));
+      readOrFail(offset, data);
+    }
+  }
+
+  private void readOrFail(long offset, ByteBuffer data) throws IOException {
+    var damage = new DamagedSectors();
+    assemble(offset, data).addMissingTo(damage);
+    checkReadable(damage);
+  }
+
+  private void checkReadable(DamagedSectors damage) throws ArrayException {
     if (!damage.isEmpty()) {
       throw ArrayException.failed(
           "%s cannot be read, because no available copy has the correct data of sectors %s: %s; restore any pool that is unavailable, or use another snapshot. Each of these files is a raw image, from which you can copy the other sectors"
               .formatted(id.label(), CopyFault.format(damage.ranges()), describeFaults()));
     }
-    advance(size, sink);
   }
 
-  private boolean isHopeless() {
-    return !damage.isEmpty()
-        && (damage.isFull() || copies.stream().noneMatch(SnapshotCopy::isReadable));
-  }
-
-  private long endOfZeroes(long offset) {
-    try {
-      return query(manifest -> manifest.nextNonZero(offset));
-    } catch (IOException _) {
-      // The search can meet different damage in each manifest, which the next piece may not need.
-      return offset;
-    }
-  }
-
-  private long skipHole(long offset) {
-    for (SnapshotCopy copy : inOrderOfTrust()) {
-      Optional<Long> end = copy.skipHole(offset);
-      if (end.isPresent()) {
-        return end.get();
-      }
-    }
-    return offset;
-  }
-
-  /** Starts to read the piece at an offset, and returns its end. */
-  private long startPiece(long offset, TaskWindow<Piece> pieces) throws IOException {
-    long limit =
-        Math.min(
-            description.sizeBytes(),
-            (offset / ImageSink.MAX_PIECE_BYTES + 1) * ImageSink.MAX_PIECE_BYTES);
-    BlockChecksums expected = query(manifest -> manifest.checksums(offset, (int) (limit - offset)));
-    long dataEnd = limit;
-    while (dataEnd > offset && expected.get(dataEnd / BLOCK_BYTES - 1) == ZERO_CHECKSUM) {
-      dataEnd -= BLOCK_BYTES;
-    }
-    long end = dataEnd > offset && limit - dataEnd >= MIN_HOLE_BYTES ? dataEnd : limit;
-    pieces.start(() -> read(offset, (int) (end - offset), expected));
-    return end;
-  }
-
-  private Piece read(long offset, int length, BlockChecksums expected) {
-    var piece = new Piece(offset, buffers.acquire(length), new BitSet());
-    piece.missing().set(0, length / BLOCK_BYTES);
+  /** Takes each block of a piece from the first copy in which it matches. */
+  private Piece assemble(long offset, ByteBuffer data) throws IOException {
+    BlockChecksums expected = checksums(offset, data.remaining());
+    var piece = new Piece(offset, data, new BitSet());
+    piece.missing().set(0, data.remaining() / BLOCK_BYTES);
     List<SnapshotCopy> unreadable = new ArrayList<>();
     List<SnapshotCopy> order = inOrderOfTrust();
     for (SnapshotCopy copy : order) {
@@ -197,7 +182,7 @@ public final class SnapshotReader implements ImageSource, AutoCloseable {
         boolean _ = readBlocks(copy, piece, block, block + 1, expected);
       }
     }
-    if (comparesCopies) {
+    if (!combined && copies.size() > 1) {
       order.stream()
           .skip(unreadable.isEmpty() ? 1 : 0)
           .forEach(copy -> rejectAmbiguous(copy, piece, expected));
@@ -217,13 +202,22 @@ public final class SnapshotReader implements ImageSource, AutoCloseable {
             && !other.block(index).equals(piece.block(index))
             && ChecksumFunction.matches(expected.get(block), other.block(index))) {
           piece.missing().set(index);
-          copy.report(
-              new IOException(
-                  "it differs from another copy, and the checksums do not show which one is correct"));
+          reportAmbiguity();
         }
       }
     } finally {
       buffers.release(other.data());
+    }
+  }
+
+  /**
+   * Records that copies differ in a block although both match. Any of them can be the wrong one.
+   */
+  void reportAmbiguity() {
+    for (SnapshotCopy copy : readableCopies()) {
+      copy.report(
+          SnapshotCopy.defect(
+              "it differs from another copy, and the checksums do not show which one is correct"));
     }
   }
 
@@ -246,35 +240,72 @@ public final class SnapshotReader implements ImageSource, AutoCloseable {
     return true;
   }
 
-  private void deliverAll(TaskWindow<Piece> pieces, ImageSink sink) throws IOException {
-    while (!pieces.isEmpty()) {
-      deliver(pieces.take(), sink);
-    }
-  }
+  private final class ImageTransfer extends PieceWalk<Piece> {
+    private final ImageSink sink;
+    private final DamagedSectors damage = new DamagedSectors();
 
-  private void deliver(Piece piece, ImageSink sink) throws IOException {
-    try {
-      piece.missing().stream()
-          .mapToLong(index -> piece.offset() + (long) index * BLOCK_BYTES)
-          .forEach(offset -> damage.add(SectorRange.coveringBytes(offset, BLOCK_BYTES)));
-      if (damage.isEmpty()) {
-        delivered = piece.offset() + piece.data().remaining();
-        sink.accept(piece.offset(), piece.data().duplicate());
-      } else {
-        sink.advanceTo(delivered);
+    /** The offset up to which the sink has received the image. */
+    private long delivered;
+
+    ImageTransfer(ImageSink sink) {
+      this.sink = sink;
+    }
+
+    @Override
+    Piece read(long offset, int length) throws IOException {
+      return assemble(offset, buffers.acquire(length));
+    }
+
+    @Override
+    void deliver(Piece piece) throws IOException {
+      try {
+        piece.addMissingTo(damage);
+        if (damage.isEmpty()) {
+          delivered = piece.offset() + piece.data().remaining();
+          sink.accept(piece.offset(), piece.data().duplicate());
+        } else {
+          sink.advanceTo(delivered);
+        }
+      } finally {
+        buffers.release(piece.data());
       }
-    } finally {
-      buffers.release(piece.data());
+    }
+
+    @Override
+    void advance(long offset) throws IOException {
+      delivered = damage.isEmpty() ? offset : delivered;
+      sink.advanceTo(delivered);
+    }
+
+    @Override
+    boolean isHopeless() {
+      return !damage.isEmpty() && (damage.isFull() || readableCopies().isEmpty());
     }
   }
 
-  private void advance(long offset, ImageSink sink) throws IOException {
-    delivered = damage.isEmpty() ? offset : delivered;
-    sink.advanceTo(delivered);
+  Env env() {
+    return env;
+  }
+
+  boolean isCombined() {
+    return combined;
+  }
+
+  /** Returns the copies whose images are open, the most trusted one first. */
+  List<SnapshotCopy> readableCopies() {
+    return inOrderOfTrust().stream().filter(SnapshotCopy::isReadable).toList();
+  }
+
+  List<Manifest> manifests() {
+    return inOrderOfTrust().stream().flatMap(copy -> copy.manifest().stream()).toList();
+  }
+
+  BlockChecksums checksums(long offset, int length) throws IOException {
+    return query(manifest -> manifest.checksums(offset, length));
   }
 
   /** Answers a query from the first manifest in which the needed part is intact. */
-  private <T> T query(ManifestQuery<T> query) throws IOException {
+  <T> T query(ManifestQuery<T> query) throws IOException {
     for (SnapshotCopy copy : inOrderOfTrust()) {
       Optional<Manifest> manifest = copy.manifest();
       try {

@@ -18,6 +18,7 @@ import io.mirrorctl.core.pool.PoolException.Reason;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.nio.file.Files;
+import java.nio.file.Path;
 import java.time.Duration;
 import java.time.Instant;
 import java.util.ArrayList;
@@ -188,7 +189,9 @@ final class DirectoryImages implements PoolImages {
     abandon(id);
     pool.change((directory, _) -> {
       try (Closer open = Closer.create()) {
-        for (ImageFileName name : excludeReaders(directory, id, open)) {
+        List<ImageFileName> files = excludeReaders(directory, id, open);
+        Files.deleteIfExists(directory.resolve(ImageFileName.damageMark(id).toString()));
+        for (ImageFileName name : files) {
           Files.delete(directory.resolve(name.toString()));
         }
       }
@@ -250,6 +253,26 @@ final class DirectoryImages implements PoolImages {
       throw pool.noSuchFile(name.toString());
     }
     return pool.open(directory, name.toString(), new DeviceAccess.ReadOnly());
+  }
+
+  @Override
+  public ImageChanges changes(SnapshotId a, SnapshotId b, long offset) throws PoolException {
+    return ImageChanges.find(pool.storage(), a, b, offset);
+  }
+
+  @Override
+  public void setDamaged(SnapshotId id, boolean damaged) throws PoolException {
+    pool.change((directory, _) -> {
+      if (!exists(directory, ImageFileName.image(id))) {
+        throw pool.noSuchFile(id.imageFileName());
+      }
+      ImageFileName mark = ImageFileName.damageMark(id);
+      if (!damaged) {
+        Files.deleteIfExists(directory.resolve(mark.toString()));
+      } else if (!exists(directory, mark)) {
+        Path _ = DirectoryPool.createFile(directory, mark.toString());
+      }
+    });
   }
 
   @Override

@@ -10,9 +10,11 @@ import java.time.Instant;
 import java.util.ArrayList;
 import java.util.Comparator;
 import java.util.HashMap;
+import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
+import java.util.Set;
 
 /** Lists and maps the files of a {@link DirectoryPool}. No file stays open between two calls. */
 record DirectoryStorage(DirectoryPool pool) implements PoolStorage {
@@ -31,7 +33,8 @@ record DirectoryStorage(DirectoryPool pool) implements PoolStorage {
     List<PoolFile> files = new ArrayList<>();
     Map<PoolImage, Instant> images = new HashMap<>();
     Map<SnapshotId, Long> allocated = new HashMap<>();
-    for (String entry : directory.entries()) {
+    Set<String> entries = new HashSet<>(directory.entries());
+    for (String entry : entries) {
       Optional<MemberFileName> member = MemberFileName.tryParse(entry);
       Optional<ImageFileName> part = ImageFileName.tryParse(entry);
       Optional<OpenDirectory.FileSize> size =
@@ -48,10 +51,11 @@ record DirectoryStorage(DirectoryPool pool) implements PoolStorage {
       if (name.kind() == ImageFileName.Kind.IMAGE) {
         images.put(
             new PoolImage(
-                name.snapshot(),
-                name.temporary(),
-                size.get().bytes(),
-                pool.path().resolve(entry).toString()),
+                    name.snapshot(),
+                    name.temporary(),
+                    size.get().bytes(),
+                    pool.path().resolve(entry).toString())
+                .withDamaged(!name.temporary() && isDamaged(name.snapshot(), entries, directory)),
             // A wrong clock only disorders the images, which can raise their charges but hides no
             // block.
             name.temporary()
@@ -76,6 +80,14 @@ record DirectoryStorage(DirectoryPool pool) implements PoolStorage {
             .toList());
   }
 
+  private static boolean isDamaged(SnapshotId id, Set<String> entries, OpenDirectory directory)
+      throws IOException {
+    String manifest = id.manifestFileName();
+    // The entries can lack a manifest that was renamed while they were read.
+    return entries.contains(ImageFileName.damageMark(id).toString())
+        || (!entries.contains(manifest) && directory.sizeOf(manifest).isEmpty());
+  }
+
   @Override
   public void reclaim(boolean surplus) throws PoolException {
     try (OpenDirectory directory = pool.openDirectory()) {
@@ -90,7 +102,10 @@ record DirectoryStorage(DirectoryPool pool) implements PoolStorage {
         Reason.FAILED,
         (directory, _) -> {
           try (Closeable _ = OpenMembers.of(directory).lockMapping()) {
-            return directory.map(file, offset);
+            // A stray write to a finished image shows in its map only after the writeback.
+            boolean isFinished =
+                ImageFileName.tryParse(file).filter(name -> !name.temporary()).isPresent();
+            return directory.map(file, offset, isFinished);
           } catch (DeviceException e) {
             throw e.isNoSuchFile() ? pool.noSuchFile(file) : e;
           }

@@ -86,7 +86,7 @@ final class FileImageStorage implements ImageStorage {
 
   @Override
   public void discard() throws IOException {
-    release(List.of(Kind.values()));
+    release(List.of(Kind.IMAGE, Kind.MANIFEST, Kind.SCRATCH));
   }
 
   private void release(List<Kind> unwanted) throws IOException {

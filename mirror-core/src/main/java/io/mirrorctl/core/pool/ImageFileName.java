@@ -22,7 +22,9 @@ public record ImageFileName(SnapshotId snapshot, Kind kind, boolean temporary) {
     /** The {@link Manifest}. */
     MANIFEST("manifest"),
     /** The preserved metadata of the member, which is only needed to write the manifest. */
-    SCRATCH("scratch");
+    SCRATCH("scratch"),
+    /** An empty file, which records that the image or the manifest is damaged. */
+    DAMAGE_MARK("damaged");
 
     private final String extension;
 
@@ -39,6 +41,10 @@ public record ImageFileName(SnapshotId snapshot, Kind kind, boolean temporary) {
   /** Returns the name of a finished manifest. */
   public static ImageFileName manifest(SnapshotId snapshot) {
     return new ImageFileName(snapshot, Kind.MANIFEST, false);
+  }
+
+  static ImageFileName damageMark(SnapshotId snapshot) {
+    return new ImageFileName(snapshot, Kind.DAMAGE_MARK, false);
   }
 
   static ImageFileName temporary(SnapshotId snapshot, Kind kind) {

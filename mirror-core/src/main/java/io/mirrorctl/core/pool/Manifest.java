@@ -12,32 +12,41 @@ import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.checksum.BlockChecksums;
 import java.io.IOException;
 import java.nio.ByteBuffer;
-import java.util.Arrays;
+import java.nio.ByteOrder;
+import java.util.concurrent.atomic.AtomicReferenceArray;
+import org.jspecify.annotations.Nullable;
 
 /**
  * A reader of the file that describes a snapshot and has the checksum of every block of its image.
- * The reader keeps a few pages in memory, whatever the size of the image is.
+ * The reader keeps at most about 2 MiB of pages in memory, whatever the size of the image is.
  *
  * <p>Every page is verified when it is read. Damage is reported as a {@link DeviceException} of
  * kind {@link IoFailure#MEDIUM}, and affects only the blocks that the page covers.
  *
- * <p>Threading: one thread at a time.
+ * <p>Threading: thread-safe.
  */
 public final class Manifest {
+  private static final int CACHED_PAGES = 256;
+  private static final int PAGES_PER_READ = 64;
+
+  private record Page(long number, ByteBuffer entries) {}
+
+  private interface Entries {
+    int get(int level, long index) throws IOException;
+  }
+
   private final BlockDevice device;
   private final ManifestLayout.Header header;
   private final ManifestLayout layout;
 
-  /** For each level, the page that was read last, and its number. */
-  private final ByteBuffer[] pages = new ByteBuffer[LEVELS];
-
-  private final long[] pageNumbers = new long[LEVELS];
+  /** The verified pages. Each page has one possible place, according to its level and number. */
+  private final AtomicReferenceArray<@Nullable Page> cache =
+      new AtomicReferenceArray<>(LEVELS * CACHED_PAGES);
 
   private Manifest(BlockDevice device, ManifestLayout.Header header) {
     this.device = device;
     this.header = header;
     this.layout = new ManifestLayout(header.description().sizeBytes());
-    Arrays.fill(pageNumbers, -1);
   }
 
   /** Returns the size of the manifest of an image. Only the pages for its data occupy storage. */
@@ -47,7 +56,7 @@ public final class Manifest {
 
   /** Reads the header of a manifest. The caller keeps the device open, and closes it. */
   public static Manifest read(BlockDevice device) throws IOException {
-    ByteBuffer block = readBlock(device, 0);
+    ByteBuffer block = readBlocks(device, 0, 1);
     try {
       return new Manifest(device, ManifestLayout.decode(block));
     } catch (IllegalArgumentException e) {
@@ -85,10 +94,24 @@ public final class Manifest {
    */
   public long nextNonZero(long offset) throws IOException {
     checkRange(offset, 0);
+    return search(offset, layout.blocks(), (_, _) -> 0);
+  }
+
+  /**
+   * Returns the position of the first block from {@code offset} for which another manifest has a
+   * different checksum, or the larger size if there is none. An image counts as zeroes beyond its
+   * end. Pages with equal checksums are not read. Equal checksums never prove that blocks are
+   * equal.
+   */
+  public long nextDifference(Manifest other, long offset) throws IOException {
+    return search(offset, Math.max(layout.blocks(), other.layout.blocks()), other::entry);
+  }
+
+  private long search(long offset, long endBlock, Entries other) throws IOException {
     long block = offset / BLOCK_BYTES;
-    while (block < layout.blocks()) {
+    while (block < endBlock) {
       int level = LEVELS;
-      while (level >= 0 && entry(level, block / ManifestLayout.blocksPerEntry(level)) != 0) {
+      while (level >= 0 && differs(level, block / ManifestLayout.blocksPerEntry(level), other)) {
         level--;
       }
       if (level < 0) {
@@ -97,7 +120,34 @@ public final class Manifest {
       long span = ManifestLayout.blocksPerEntry(level);
       block = (block / span + 1) * span;
     }
-    return layout.imageBytes();
+    return endBlock * BLOCK_BYTES;
+  }
+
+  private boolean differs(int level, long index, Entries other) throws IOException {
+    return entry(level, index) != other.get(level, index);
+  }
+
+  /**
+   * Verifies the next few stored pages.
+   *
+   * @param offset a position in the image: 0, or the previous result
+   * @return the position up to which the pages are verified, which is the image's size at the end
+   */
+  public long verifyPages(long offset) throws IOException {
+    long start = nextNonZero(offset);
+    if (start == layout.imageBytes()) {
+      return start;
+    }
+    long first = start / BLOCK_BYTES / ENTRIES;
+    int count = 1;
+    while (count < PAGES_PER_READ && entry(1, first + count) != 0) {
+      count++;
+    }
+    ByteBuffer pages = readBlocks(device, layout.pageOffset(0, first), count);
+    for (int index = 0; index < count; index++) {
+      checkPage(0, first + index, pages.slice(index * BLOCK_BYTES, BLOCK_BYTES));
+    }
+    return Math.min(layout.imageBytes(), (first + count) * ENTRIES * BLOCK_BYTES);
   }
 
   private void checkRange(long offset, int length) {
@@ -112,37 +162,49 @@ public final class Manifest {
   }
 
   private int entry(int level, long index) throws IOException {
+    if (index * ManifestLayout.blocksPerEntry(level) >= layout.blocks()) {
+      return 0;
+    }
     if (level == LEVELS) {
       return header.root().get((int) index);
     }
     long number = index / ENTRIES;
-    if (pageNumbers[level] != number) {
-      pages[level] = readPage(level, number);
-      pageNumbers[level] = number;
+    int place = level * CACHED_PAGES + (int) (number % CACHED_PAGES);
+    Page page = cache.get(place);
+    if (page == null || page.number() != number) {
+      page = new Page(number, readPage(level, number));
+      cache.set(place, page);
     }
-    return pages[level].getInt((int) (index % ENTRIES) * Integer.BYTES);
+    return page.entries().getInt((int) (index % ENTRIES) * Integer.BYTES);
   }
 
   private ByteBuffer readPage(int level, long number) throws IOException {
-    int expected = entry(level + 1, number);
-    if (expected == 0) {
+    if (entry(level + 1, number) == 0) {
       return ManifestLayout.newBlock();
     }
-    long offset = layout.pageOffset(level, number);
-    ByteBuffer page = readBlock(device, offset);
-    if (ManifestLayout.entryFor(page) != expected) {
-      throw damaged(device, "the page at byte %d does not match its checksum".formatted(offset));
-    }
+    ByteBuffer page = readBlocks(device, layout.pageOffset(level, number), 1);
+    checkPage(level, number, page);
     return page;
   }
 
-  private static ByteBuffer readBlock(BlockDevice device, long offset) throws IOException {
-    if (offset + BLOCK_BYTES > device.sizeBytes()) {
+  private void checkPage(int level, long number, ByteBuffer page) throws IOException {
+    int expected = entry(level + 1, number);
+    if (ManifestLayout.entryFor(page) != expected) {
+      throw damaged(
+          device,
+          "the page at byte %d does not match its checksum"
+              .formatted(layout.pageOffset(level, number)));
+    }
+  }
+
+  private static ByteBuffer readBlocks(BlockDevice device, long offset, int count)
+      throws IOException {
+    ByteBuffer blocks = ByteBuffer.allocate(count * BLOCK_BYTES).order(ByteOrder.LITTLE_ENDIAN);
+    if (offset + blocks.capacity() > device.sizeBytes()) {
       throw damaged(device, "it is truncated");
     }
-    ByteBuffer block = ManifestLayout.newBlock();
-    device.read(offset, block);
-    return block.clear();
+    device.read(offset, blocks);
+    return blocks.clear();
   }
 
   private static DeviceException damaged(BlockDevice device, String why) {

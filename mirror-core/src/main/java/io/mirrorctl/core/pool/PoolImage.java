@@ -9,16 +9,26 @@ import java.util.OptionalLong;
  * @param path the path of the image on the pool's host
  * @param addedBytes what the image can retain beyond the previous one of its volume, if the pool
  *     knows it
+ * @param damaged whether a reader has found damage in this copy, or its manifest is missing
  */
 public record PoolImage(
-    SnapshotId id, boolean temporary, long sizeBytes, String path, OptionalLong addedBytes) {
+    SnapshotId id,
+    boolean temporary,
+    long sizeBytes,
+    String path,
+    OptionalLong addedBytes,
+    boolean damaged) {
 
   /** Creates the entry of an image that has not been measured. */
   public PoolImage(SnapshotId id, boolean temporary, long sizeBytes, String path) {
-    this(id, temporary, sizeBytes, path, OptionalLong.empty());
+    this(id, temporary, sizeBytes, path, OptionalLong.empty(), false);
   }
 
   PoolImage withAddedBytes(OptionalLong bytes) {
-    return new PoolImage(id, temporary, sizeBytes, path, bytes);
+    return new PoolImage(id, temporary, sizeBytes, path, bytes, damaged);
+  }
+
+  public PoolImage withDamaged(boolean value) {
+    return new PoolImage(id, temporary, sizeBytes, path, addedBytes, value);
   }
 }

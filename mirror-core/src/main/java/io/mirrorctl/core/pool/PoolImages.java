@@ -97,4 +97,20 @@ public interface PoolImages {
    */
   long cloneInto(SnapshotId id, MemberFileName member, long dataOffset, long from)
       throws PoolException;
+
+  /**
+   * Returns a page of the ranges in which two finished images may differ. The caller keeps both
+   * open. A write that this pool's member has dropped does not appear as a change.
+   *
+   * @param offset 0, or the end of the previous page
+   * @throws PoolException with {@link Reason#INVALID} if the server runs an earlier release
+   */
+  ImageChanges changes(SnapshotId a, SnapshotId b, long offset) throws PoolException;
+
+  /**
+   * Durably sets what the listing reports as {@link PoolImage#damaged} for a finished image.
+   *
+   * @throws PoolException with {@link Reason#INVALID} if the server runs an earlier release
+   */
+  void setDamaged(SnapshotId id, boolean damaged) throws PoolException;
 }

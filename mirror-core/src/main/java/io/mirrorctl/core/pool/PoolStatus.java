@@ -38,6 +38,17 @@ public record PoolStatus(
     return withCosts(_ -> OptionalLong.empty());
   }
 
+  /** Returns this status without the damage of images, which earlier releases cannot read. */
+  public PoolStatus withoutDamage() {
+    return new PoolStatus(
+        sectorBytes,
+        disks,
+        space,
+        files,
+        reflinks,
+        images.stream().map(image -> image.withDamaged(false)).toList());
+  }
+
   /** Completes the status from an earlier release, which charges a snapshot its full size. */
   public PoolStatus withFullCosts() {
     return withCosts(file -> OptionalLong.of(file.sizeBytes()));

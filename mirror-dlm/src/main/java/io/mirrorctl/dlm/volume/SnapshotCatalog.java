@@ -44,6 +44,7 @@ final class SnapshotCatalog {
   private final VolumeHost host;
   private final PoolInventory pools;
   private final SnapshotRecords records;
+  private final SnapshotDamage damage;
 
   /** What the manifests say about the snapshots without a record. */
   private final Map<UUID, SnapshotDescription> descriptions = new ConcurrentHashMap<>();
@@ -52,6 +53,11 @@ final class SnapshotCatalog {
     this.host = context.host();
     this.pools = context.pools();
     this.records = records;
+    this.damage = new SnapshotDamage(pools);
+  }
+
+  SnapshotDamage damage() {
+    return damage;
   }
 
   /** Implements {@link Snapshots#list}. */
@@ -127,7 +133,9 @@ final class SnapshotCatalog {
               image.isPresent() ? CopyState.PRESENT : absence(record, pool, listings),
               record.id().imageFileName(),
               image.map(PoolImage::path),
-              image.map(PoolImage::addedBytes).orElse(OptionalLong.empty())));
+              image.map(PoolImage::addedBytes).orElse(OptionalLong.empty()),
+              image.isPresent()
+                  && (damage.isUnstored(record.uuid(), pool) || image.get().damaged())));
     }
     copies.sort(Comparator.comparing(Copy::label));
     return copies;

@@ -24,6 +24,7 @@ public record SnapshotInfo(SnapshotRecord record, boolean recorded, List<Copy> c
    * @param file the final name of the image in the pool's directory
    * @param path the path of the image on the pool's host, if the pool has reported it
    * @param addedBytes what the copy adds to the promises of its pool, if the pool has reported it
+   * @param damaged whether the copy is present, and is known to be damaged
    */
   public record Copy(
       UUID pool,
@@ -31,7 +32,8 @@ public record SnapshotInfo(SnapshotRecord record, boolean recorded, List<Copy> c
       CopyState state,
       String file,
       Optional<String> path,
-      OptionalLong addedBytes) {}
+      OptionalLong addedBytes,
+      boolean damaged) {}
 
   /** The state of a copy. */
   public enum CopyState {
@@ -50,5 +52,10 @@ public record SnapshotInfo(SnapshotRecord record, boolean recorded, List<Copy> c
   /** Returns the copies that can be read now. */
   public List<Copy> presentCopies() {
     return copies.stream().filter(copy -> copy.state() == CopyState.PRESENT).toList();
+  }
+
+  /** Returns the present copies in which no damage has been found. */
+  public List<Copy> intactCopies() {
+    return presentCopies().stream().filter(copy -> !copy.damaged()).toList();
   }
 }

@@ -41,6 +41,12 @@ record SnapshotReconciler(
     for (SnapshotInfo snapshot : all) {
       SnapshotRecord record = snapshot.record();
       SnapshotId id = record.id();
+      for (Copy copy : snapshot.copies()) {
+        if (copy.damaged() && catalog.damage().isUnstored(id.uuid(), copy.pool())) {
+          request(
+              steps, id, "damage/" + copy.pool(), () -> catalog.damage().store(id, copy.pool()));
+        }
+      }
       if (catalog.isUndescribed(snapshot)) {
         request(steps, id, "describe", () -> catalog.describe(snapshot));
       } else if (record.state() == State.CREATING

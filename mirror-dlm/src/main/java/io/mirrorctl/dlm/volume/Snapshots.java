@@ -45,6 +45,10 @@ public final class Snapshots {
     this.cleaner = new SnapshotCleaner(context.pools(), records, catalog);
   }
 
+  SnapshotDamage damage() {
+    return catalog.damage();
+  }
+
   SnapshotReconciler reconciler(SnapshotScheduler scheduler) {
     return new SnapshotReconciler(context, records, catalog, cleaner, scheduler);
   }

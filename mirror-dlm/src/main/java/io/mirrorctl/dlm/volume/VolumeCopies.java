@@ -84,11 +84,7 @@ public final class VolumeCopies {
     Map<UUID, SnapshotCopy> copies = new LinkedHashMap<>();
     for (SnapshotInfo.Copy copy : present) {
       copies.put(
-          copy.pool(),
-          new SnapshotCopy(
-              "%s in %s".formatted(copy.path().orElse(copy.file()), copy.label()),
-              () -> pool(copy.pool()).images().openImage(id),
-              () -> pool(copy.pool()).images().openManifest(id)));
+          copy.pool(), new PooledCopy(id, copy, context.pools(), snapshots.damage()).forReader());
     }
     return new Opened(new SnapshotReader(id, List.copyOf(copies.values()), context.env()), copies);
   }

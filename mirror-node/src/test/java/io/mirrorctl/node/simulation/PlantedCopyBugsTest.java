@@ -25,7 +25,7 @@ class PlantedCopyBugsTest {
         Arguments.of(
             PlantedBug.of(
                 "copy-trusted-hole: a hole in an image is skipped without the manifest's consent",
-                "core/copy/SnapshotReader",
+                "core/copy/DataRanges",
                 "Math.min(zeroesEnd, skipHole(start))",
                 "skipHole(start)"),
             "the first wrong byte of the export"),

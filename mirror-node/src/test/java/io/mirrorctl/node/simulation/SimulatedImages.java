@@ -22,6 +22,7 @@ import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
+import java.util.concurrent.atomic.AtomicBoolean;
 import org.jspecify.annotations.Nullable;
 
 /**
@@ -31,7 +32,11 @@ import org.jspecify.annotations.Nullable;
  */
 final class SimulatedImages {
   /** The files of a snapshot. */
-  record Files(SimulatedPoolFile image, SimulatedPoolFile manifest) {
+  record Files(SimulatedPoolFile image, SimulatedPoolFile manifest, AtomicBoolean damaged) {
+    Files(SimulatedPoolFile image, SimulatedPoolFile manifest) {
+      this(image, manifest, new AtomicBoolean());
+    }
+
     boolean isOpen() {
       return image.isOpen(false) || manifest.isOpen(false);
     }
@@ -134,7 +139,8 @@ final class SimulatedImages {
   }
 
   private static PoolImage listed(SnapshotId id, boolean isTemporary, Files files) {
-    return new PoolImage(id, isTemporary, files.image().size(), "/pool/" + id.imageFileName());
+    return new PoolImage(id, isTemporary, files.image().size(), "/pool/" + id.imageFileName())
+        .withDamaged(files.damaged().get());
   }
 
   void prepare(SnapshotId id, SimulatedPoolFile source, long sizeBytes, int sectorBytes)

@@ -3,6 +3,7 @@ package io.mirrorctl.node.simulation;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceAccess;
 import io.mirrorctl.core.block.MappedExtent;
+import io.mirrorctl.core.pool.ImageChanges;
 import io.mirrorctl.core.pool.ImageFileName;
 import io.mirrorctl.core.pool.ImageProgress;
 import io.mirrorctl.core.pool.MemberFileName;
@@ -67,6 +68,7 @@ public final class SimulatedPool {
   private boolean reflinks = true;
   private boolean mapsFiles = true;
   private boolean lists = true;
+  private boolean comparesImages = true;
   private long lastAvailableNanos;
   private CompletableFuture<Void> responding = CompletableFuture.completedFuture(null);
 
@@ -210,6 +212,11 @@ public final class SimulatedPool {
   /** Sets whether measurements finish. Otherwise, each ends as if a file had just been renamed. */
   void setMapsFiles(boolean next) {
     mapsFiles = next;
+  }
+
+  /** Sets whether the server compares and marks images, which earlier releases do not. */
+  void setComparesImages(boolean next) {
+    comparesImages = next;
   }
 
   /** Sets whether listings succeed. The files stay accessible. */
@@ -504,6 +511,27 @@ public final class SimulatedPool {
       return finished(id)
           .manifest()
           .open(label() + "/" + id.manifestFileName(), SimulatedPool.this, caller, false);
+    }
+
+    @Override
+    public ImageChanges changes(SnapshotId a, SnapshotId b, long offset) throws PoolException {
+      arrive();
+      if (!comparesImages) {
+        throw failure(PoolException.Reason.INVALID);
+      }
+      if (!disk.images().containsKey(a) || !disk.images().containsKey(b)) {
+        throw failure(PoolException.Reason.NO_SUCH_FILE);
+      }
+      return ImageChanges.find(storage(), a, b, offset);
+    }
+
+    @Override
+    public void setDamaged(SnapshotId id, boolean damaged) throws PoolException {
+      SimulatedImages.Files files = finished(id);
+      if (!comparesImages) {
+        throw failure(PoolException.Reason.INVALID);
+      }
+      change("mark", () -> files.damaged().set(damaged));
     }
 
     @Override

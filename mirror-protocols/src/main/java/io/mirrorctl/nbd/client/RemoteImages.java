@@ -2,6 +2,9 @@ package io.mirrorctl.nbd.client;
 
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceAccess;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.pool.ImageChanges;
 import io.mirrorctl.core.pool.ImageProgress;
 import io.mirrorctl.core.pool.MemberFileName;
 import io.mirrorctl.core.pool.PoolException;
@@ -62,11 +65,27 @@ record RemoteImages(RemotePool pool) implements PoolImages {
   }
 
   private BlockDevice open(SnapshotId id, String file) throws IOException {
-    // The refusal of an export would not say whether the file or the whole pool is missing.
-    if (pool.status().image(id).isEmpty()) {
-      throw pool.noSuchFile(file);
+    try {
+      return pool.connect(file, new DeviceAccess.ReadOnly());
+    } catch (IOException e) {
+      // The refusal of an export does not say whether the file or the whole pool is missing.
+      if (DeviceException.kindOf(e) != IoFailure.TIMEOUT && pool.status().image(id).isEmpty()) {
+        throw pool.noSuchFile(file);
+      }
+      throw e;
     }
-    return pool.connect(file, new DeviceAccess.ReadOnly());
+  }
+
+  @Override
+  public ImageChanges changes(SnapshotId a, SnapshotId b, long offset) throws PoolException {
+    return pool.require(
+            pool.call(new PoolRequest.QueryChanges(a, b, offset)), PoolReply.Changes.class)
+        .changes();
+  }
+
+  @Override
+  public void setDamaged(SnapshotId id, boolean damaged) throws PoolException {
+    var _ = pool.call(new PoolRequest.MarkImage(id, damaged));
   }
 
   @Override

@@ -23,6 +23,7 @@ import io.mirrorctl.net.ProtocolViolation;
 import java.io.IOException;
 import java.time.Duration;
 import java.util.EnumSet;
+import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.OptionalLong;
@@ -64,16 +65,20 @@ public record RemotePool(
   }
 
   private PoolStatus status(Exchange exchange) throws PoolException {
-    try {
-      return require(exchange.call(new PoolRequest.Status(true)), PoolReply.Status.class).status();
-    } catch (PoolException e) {
-      if (e.reason() != Reason.INVALID) {
-        throw e;
+    for (var detail : List.of(PoolRequest.Detail.DAMAGE, PoolRequest.Detail.COSTS)) {
+      try {
+        return status(exchange, detail);
+      } catch (PoolException e) {
+        if (e.reason() != Reason.INVALID) {
+          throw e;
+        }
       }
-      return require(exchange.call(new PoolRequest.Status(false)), PoolReply.Status.class)
-          .status()
-          .withFullCosts();
     }
+    return status(exchange, PoolRequest.Detail.FILES).withFullCosts();
+  }
+
+  private PoolStatus status(Exchange exchange, PoolRequest.Detail detail) throws PoolException {
+    return require(exchange.call(new PoolRequest.Status(detail)), PoolReply.Status.class).status();
   }
 
   @Override

@@ -22,7 +22,10 @@ record ServedImages(PoolImages images) {
   /** Returns the file that an export's name denotes, if it is a finished image or manifest. */
   static Optional<ImageFileName> exportedFile(String name) {
     return ImageFileName.tryParse(name)
-        .filter(file -> !file.temporary() && file.kind() != ImageFileName.Kind.SCRATCH);
+        .filter(file ->
+            !file.temporary()
+                && (file.kind() == ImageFileName.Kind.IMAGE
+                    || file.kind() == ImageFileName.Kind.MANIFEST));
   }
 
   /** Opens a result of {@link #exportedFile} for reading. */
@@ -35,9 +38,10 @@ record ServedImages(PoolImages images) {
   /**
    * Returns whether an operation changes no file, so that it need not be queued with the changes.
    */
-  static boolean isInMemory(PoolRequest.ImageOperation operation) {
+  static boolean changesNoFile(PoolRequest.ImageOperation operation) {
     return operation instanceof PoolRequest.ActivateImage
-        || operation instanceof PoolRequest.QueryProgress;
+        || operation instanceof PoolRequest.QueryProgress
+        || operation instanceof PoolRequest.QueryChanges;
   }
 
   /** Executes an operation of a node that may change the pool. */
@@ -64,6 +68,10 @@ record ServedImages(PoolImages images) {
       case PoolRequest.QueryUse(var id) -> {
         return new PoolReply.Use(!withdraw(id, exports) || images.isInUse(id));
       }
+      case PoolRequest.QueryChanges(var id, var other, long from) -> {
+        return new PoolReply.Changes(images.changes(id, other, from));
+      }
+      case PoolRequest.MarkImage(var id, boolean damaged) -> images.setDamaged(id, damaged);
       case PoolRequest.CloneImage(var id, var member, long dataOffset, long from) -> {
         return new PoolReply.Cloned(images.cloneInto(id, member, dataOffset, from));
       }

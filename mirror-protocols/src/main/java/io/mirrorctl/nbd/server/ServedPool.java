@@ -255,12 +255,17 @@ public final class ServedPool implements Closeable {
     if (request.operation() instanceof PoolRequest.Supports) {
       return new PoolReply.Done();
     }
-    if (request.operation() instanceof PoolRequest.Status(boolean withCosts)) {
+    if (request.operation() instanceof PoolRequest.Status(var detail)) {
       if (request.node().isPresent()) {
         checkNode(check(), request.node().get());
       }
       PoolStatus status = holding(mountLock, pool::status);
-      return new PoolReply.Status(withCosts ? status : status.withoutCosts());
+      return new PoolReply.Status(
+          switch (detail) {
+            case FILES -> status.withoutDamage().withoutCosts();
+            case COSTS -> status.withoutDamage();
+            case DAMAGE -> status;
+          });
     }
     NodeIdentity node =
         request
@@ -274,7 +279,7 @@ public final class ServedPool implements Closeable {
       return new PoolReply.Done();
     }
     if (request.operation() instanceof PoolRequest.ImageOperation operation
-        && ServedImages.isInMemory(operation)) {
+        && ServedImages.changesNoFile(operation)) {
       checkNode(check(), node);
       return images.execute(operation, _ -> false);
     }

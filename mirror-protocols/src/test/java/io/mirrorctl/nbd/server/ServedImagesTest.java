@@ -107,7 +107,7 @@ class ServedImagesTest {
         ImageRig.await(
             () -> pool.status().images(), all -> all.getFirst().addedBytes().isPresent());
     OptionalLong added = listed.getFirst().addedBytes();
-    assertThat(listed).containsExactly(new PoolImage(MONDAY, false, SIZE, path, added));
+    assertThat(listed).containsExactly(new PoolImage(MONDAY, false, SIZE, path, added, false));
     assertThat(added.orElseThrow()).as("data and manifest").isBetween(SIZE + 1L, (long) SIZE + MIB);
     ImageRig.assertSnapshot(served.anonymous(), MONDAY, OLD);
     assertThatIOException()

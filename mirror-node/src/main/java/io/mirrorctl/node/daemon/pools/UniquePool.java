@@ -2,6 +2,7 @@ package io.mirrorctl.node.daemon.pools;
 
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceAccess;
+import io.mirrorctl.core.pool.ImageChanges;
 import io.mirrorctl.core.pool.ImageProgress;
 import io.mirrorctl.core.pool.MemberFileName;
 import io.mirrorctl.core.pool.MemberFileSize;
@@ -134,6 +135,16 @@ record UniquePool(Pool pool, String label, Supplier<Optional<String>> twin) impl
       @Override
       public BlockDevice openManifest(SnapshotId id) throws IOException {
         return pool.images().openManifest(id);
+      }
+
+      @Override
+      public ImageChanges changes(SnapshotId a, SnapshotId b, long offset) throws PoolException {
+        return pool.images().changes(a, b, offset);
+      }
+
+      @Override
+      public void setDamaged(SnapshotId id, boolean damaged) throws PoolException {
+        unique().images().setDamaged(id, damaged);
       }
 
       @Override

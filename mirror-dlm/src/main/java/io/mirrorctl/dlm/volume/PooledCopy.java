@@ -1,0 +1,43 @@
+package io.mirrorctl.dlm.volume;
+
+import io.mirrorctl.core.copy.SnapshotCopy;
+import io.mirrorctl.core.pool.ImageChanges;
+import io.mirrorctl.core.pool.PoolException;
+import io.mirrorctl.core.pool.PoolImages;
+import io.mirrorctl.core.pool.SnapshotId;
+import java.io.IOException;
+import java.util.Optional;
+import java.util.UUID;
+
+/** Connects the reader of a snapshot's copy to the pool that stores it. */
+record PooledCopy(SnapshotId id, SnapshotInfo.Copy copy, PoolInventory pools, SnapshotDamage damage)
+    implements SnapshotCopy.Origin {
+
+  /** Returns the copy for one reader, which opens it. */
+  SnapshotCopy forReader() {
+    return new SnapshotCopy(
+        "%s in %s".formatted(copy.path().orElse(copy.file()), copy.label()),
+        () -> images().openImage(id),
+        () -> images().openManifest(id),
+        Optional.of(this));
+  }
+
+  private PoolImages images() throws PoolException {
+    return pools.usable(pool()).pool().images();
+  }
+
+  @Override
+  public UUID pool() {
+    return copy.pool();
+  }
+
+  @Override
+  public ImageChanges changesSince(SnapshotId base, long offset) throws IOException {
+    return pools.limited(copy.label(), () -> images().changes(base, id, offset));
+  }
+
+  @Override
+  public void onDamage() {
+    damage.report(id.uuid(), pool());
+  }
+}
