@@ -198,6 +198,22 @@ tests:
               summary: vol has blocks that fail their checksums on every disk
               description: mirrorctl check vol lists the damaged sectors. Restore the affected files from a backup.
 
+  - name: a rollback runs and is then interrupted
+    interval: 1m
+    input_series:
+      - {series: 'mirrorctl_problem{instance="a:9809", code="rollback-incomplete", severity="info", array="db", subject="db"}', values: 1x29 stale}
+      - {series: 'mirrorctl_problem{instance="a:9809", code="rollback-incomplete", severity="critical", array="db", subject="db"}', values: _x30 1x9}
+    alert_rule_test:
+      - {eval_time: 29m, alertname: MirrorRollbackIncomplete}
+      - {eval_time: 32m, alertname: MirrorProblemCritical}
+      - eval_time: 32m
+        alertname: MirrorRollbackIncomplete
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: "a:9809", array: db}
+            exp_annotations:
+              summary: db refuses all clients, because its rollback was interrupted
+              description: mirrorctl status shows the commands that finish or undo the rollback.
+
   - name: a rebuild is left paused
     interval: 1m
     input_series:

@@ -69,6 +69,14 @@ groups:
           summary: "{{ $labels.array }} has blocks that fail their checksums on every disk"
           description: "mirrorctl check {{ $labels.array }} lists the damaged sectors. Restore the affected files from a backup."
 
+      - alert: MirrorRollbackIncomplete
+        expr: max without (code, severity, subject) (mirrorctl_problem{code="rollback-incomplete", severity!="info"})
+        for: 15s
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.array }} refuses all clients, because its rollback was interrupted"
+          description: "mirrorctl status shows the commands that finish or undo the rollback."
+
       - alert: MirrorNodeSilent
         expr: up{job="mirrorctl"} == 0
         for: 2m
@@ -192,7 +200,7 @@ groups:
       # This rule covers the problems that have no rule of their own, including those of later releases.
       - alert: MirrorProblemCritical
         expr: |
-          mirrorctl_problem{severity="critical", code!~"file-system-full|node-not-ready",
+          mirrorctl_problem{severity="critical", code!~"file-system-full|node-not-ready|rollback-incomplete",
             code!~"array-failed|array-overruled|member-at-risk|array-waiting|path-lost|io-stalled|node-halted|lease-expired|data-damaged"}
         for: 15s
         labels: {severity: critical}

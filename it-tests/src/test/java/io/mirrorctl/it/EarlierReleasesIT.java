@@ -6,6 +6,7 @@ import static io.mirrorctl.it.ReleasedProgram.SECOND;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.FreePorts;
+import io.mirrorctl.core.LocalMirror;
 import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.DeviceAccess;
 import io.mirrorctl.core.block.FileDevice;
@@ -21,6 +22,7 @@ import io.mirrorctl.node.targets.IscsiTargetMultipathMode;
 import io.mirrorctl.node.targets.TargetChangeRequest;
 import io.mirrorctl.tiers.RepetitionsAfter;
 import java.io.IOException;
+import java.nio.ByteBuffer;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.ArrayList;
@@ -129,6 +131,46 @@ class EarlierReleasesIT {
       assertThat(written.raidDisks()).isEqualTo(3);
       assertThat(written.ctime()).isEqualTo(seconds);
       assertThat(SuperblockExtension.of(written)).isPresent();
+    }
+  }
+
+  @Test
+  void anOldReleaseRefusesTheMembersUntilARollbackIsComplete() throws Exception {
+    ReleasedProgram old = ReleasedProgram.of(ReleasedProgram.FIFTH);
+    Files.createDirectory(directory.resolve("state"));
+    Tool.of("truncate", "-s", "16M", disks.get(0), disks.get(1)).run();
+    Tool.of(old.command("create", "m", disks.get(0), disks.get(1), "--assume-clean")).run();
+    try (LocalMirror mirror = LocalMirror.assemble(disks.get(0), disks.get(1))) {
+      assertThat(mirror.array().incomplete().isSet()).isFalse();
+      mirror.array().incomplete().set();
+      mirror.maintenanceDevice().write(0, ByteBuffer.allocate(512).put(0, (byte) 7));
+    }
+    Superblock flagged = superblock(disks.getFirst());
+    NodeProcess node = start(old, "n1");
+    Tool assemble =
+        Tool.of(
+            old.command(
+                "assemble",
+                "m",
+                disks.get(0),
+                disks.get(1),
+                "--run",
+                "--force",
+                "--socket",
+                node.ready().socket()));
+    Tool.Output refused = assemble.runUnchecked();
+    assertThat(refused.status()).isNotZero();
+    assertThat(refused.err()).contains("0x40000000");
+    assertThat(superblock(disks.getFirst())).isEqualTo(flagged);
+
+    try (LocalMirror mirror = LocalMirror.assemble(disks.get(0), disks.get(1))) {
+      mirror.array().incomplete().clear();
+    }
+    assemble.run();
+    try (NbdDevice reader = ClusterNodes.connect(node)) {
+      ByteBuffer data = ByteBuffer.allocate(512);
+      reader.read(0, data);
+      assertThat(data.get(0)).isEqualTo((byte) 7);
     }
   }
 

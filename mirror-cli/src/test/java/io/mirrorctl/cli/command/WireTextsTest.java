@@ -193,7 +193,8 @@ class WireTextsTest {
   @Test
   void theStatesKeepTheirJsonValues() {
     assertThat(words(ReportedState.OfArray.values()))
-        .isEqualTo("clean active resyncing degraded recovering failed halted path-lost waiting");
+        .isEqualTo(
+            "clean active resyncing degraded recovering failed halted path-lost waiting incomplete");
     assertThat(words(ReportedState.OfSlot.values())).isEqualTo("active needs-takeover");
     assertThat(words(ReportedState.OfSync.values()))
         .isEqualTo("resync recovery check repair checksums");

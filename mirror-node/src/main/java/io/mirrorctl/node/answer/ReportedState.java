@@ -32,7 +32,8 @@ public sealed interface ReportedState {
     FAILED,
     HALTED,
     PATH_LOST,
-    WAITING
+    WAITING,
+    INCOMPLETE
   }
 
   /** The state of a member disk. */

@@ -11,7 +11,7 @@ import java.util.OptionalLong;
  *
  * @param name the name under which this node knows the array
  * @param setName the name in the superblocks
- * @param state clean, active, degraded, resyncing, recovering or failed
+ * @param state clean, active, incomplete, degraded, resyncing, recovering or failed
  * @param logicalBlockBytes the logical block size recorded in the superblocks, or 0 if the
  *     superblocks record no size. The JSON omits a value of 0 for compatibility with older readers
  * @param slots the bitmap slots that are in use

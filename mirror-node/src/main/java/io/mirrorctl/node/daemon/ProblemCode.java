@@ -52,6 +52,12 @@ public enum ProblemCode {
       EventKind.PATH_LOST,
       "The node has stopped serving an array because it cannot reach the disks.",
       "Restore the connection to the disks, or use another node. The node resumes automatically."),
+  ROLLBACK_INCOMPLETE(
+      Severity.CRITICAL,
+      Scope.ARRAY,
+      null,
+      "A rollback has not finished, so the volume refuses all clients. While the rollback runs, this is only information.",
+      "Finish the rollback by repeating it, or undo it by rolling back to its `before-rollback` snapshot."),
   OUT_OF_SPACE(
       Severity.CRITICAL,
       Scope.NODE,

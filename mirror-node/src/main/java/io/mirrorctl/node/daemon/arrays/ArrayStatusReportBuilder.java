@@ -52,7 +52,7 @@ public final class ArrayStatusReportBuilder {
         MdUuid.format(status.uuid()),
         "raid1",
         status.sizeSectors() * SectorRange.SECTOR_BYTES,
-        state(status, sync),
+        state(array, status, sync),
         status.readOnly(),
         status.events(),
         status.raidDisks(),
@@ -131,7 +131,7 @@ public final class ArrayStatusReportBuilder {
    *
    * @param sync the sync operation that is running on this node or on another node
    */
-  public static String state(ArrayStatus status, Optional<SyncState> sync) {
+  public static String state(RunningArray array, ArrayStatus status, Optional<SyncState> sync) {
     List<MemberState> states =
         status.members().stream().map(ArrayStatus.MemberStatus::state).toList();
     if (states.stream().noneMatch(MemberState.InSync.class::isInstance)) {
@@ -146,6 +146,10 @@ public final class ArrayStatusReportBuilder {
     if (status.neededChunks() > 0
         || sync.filter(one -> OfSync.RESYNC.matches(one.work())).isPresent()) {
       return OfArray.RESYNCING.word();
+    }
+    // Commands and scripts act on the states above, so an incomplete rollback must not hide them.
+    if (array.mirror().incomplete().isSet()) {
+      return OfArray.INCOMPLETE.word();
     }
     return status.dirtyChunks() > 0 ? OfArray.ACTIVE.word() : OfArray.CLEAN.word();
   }
@@ -163,7 +167,7 @@ public final class ArrayStatusReportBuilder {
     return new ArraySummary(
         array.name(),
         Optional.of(status.setName()),
-        state(status, sync),
+        state(array, status, sync),
         status.readOnly(),
         status.sizeSectors() * SectorRange.SECTOR_BYTES,
         status.raidDisks(),

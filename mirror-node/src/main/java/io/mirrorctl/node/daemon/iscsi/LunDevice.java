@@ -95,6 +95,7 @@ final class LunDevice extends RestartTolerantArrayDevice {
       if (refusal.isPresent()) {
         // Initiators get NOT READY instead of BUSY, because the state may last until an operator
         // acts.
+        // The LUN keeps its size, or a new head would wait for it before serving the other LUNs.
         throw new DeviceException(IoFailure.GONE, refusal.get());
       }
       return usable.get();
@@ -116,10 +117,7 @@ final class LunDevice extends RestartTolerantArrayDevice {
 
   @Override
   public long sizeBytes() {
-    return usableArray()
-        .filter(array -> !array.mirror().incomplete().isSet())
-        .map(array -> array.clientDevice().sizeBytes())
-        .orElse(0L);
+    return usableArray().map(array -> array.clientDevice().sizeBytes()).orElse(0L);
   }
 
   @Override

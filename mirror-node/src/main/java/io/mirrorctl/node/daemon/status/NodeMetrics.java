@@ -49,7 +49,8 @@ final class NodeMetrics {
           "failed",
           "halted",
           "path-lost",
-          "waiting");
+          "waiting",
+          "incomplete");
 
   private static final List<String> MEMBER_STATES =
       List.of("in-sync", "recovering", "replacing", "spare", "faulty");
@@ -85,7 +86,7 @@ final class NodeMetrics {
               array.name(),
               health
                   .outageState(array, current)
-                  .orElseGet(() -> ArrayStatusReportBuilder.state(array.status(), sync)),
+                  .orElseGet(() -> ArrayStatusReportBuilder.state(array, array.status(), sync)),
               families);
           addArray(array, families);
         });

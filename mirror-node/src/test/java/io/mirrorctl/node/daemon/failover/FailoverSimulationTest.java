@@ -8,6 +8,7 @@ import static java.time.Duration.ofSeconds;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.Seeds;
+import io.mirrorctl.core.array.IncompleteFlag;
 import io.mirrorctl.core.env.Timeouts;
 import io.mirrorctl.nbd.failover.FailoverLease.Phase;
 import io.mirrorctl.nbd.failover.FailoverRecord;
@@ -16,6 +17,7 @@ import io.mirrorctl.nbd.failover.FailoverReply;
 import io.mirrorctl.nbd.failover.FailoverReply.Refusal;
 import io.mirrorctl.nbd.failover.FailoverRequest;
 import io.mirrorctl.nbd.failover.InactiveUnit;
+import io.mirrorctl.node.simulation.SimulatedNodeProcess;
 import io.mirrorctl.node.simulation.SimulatedPool;
 import io.mirrorctl.node.simulation.SimulatesNodes;
 import io.mirrorctl.tiers.Shard;
@@ -132,6 +134,39 @@ class FailoverSimulationTest {
   }
 
   // ---- The holder fails
+
+  @Test
+  void standbysWaitForAnIncompleteRollback() {
+    run(
+        1,
+        (world, holder) -> {
+          holder.powerOff();
+          SimulatedNodeProcess node = world.cluster.nodeRunning("vol");
+          IncompleteFlag flag = node.running("vol").orElseThrow().mirror().incomplete();
+          accept(world, new FailoverRequest.Pause(world.array, true));
+          var _ =
+              world.cluster.submit(
+                  node,
+                  _ -> {
+                    flag.set();
+                    return true;
+                  });
+          world.await("the flag is set", ofSeconds(60), flag::isSet);
+          world.run(ofSeconds(1));
+          accept(world, new FailoverRequest.Pause(world.array, false));
+          world.run(TAKEOVER.multipliedBy(2));
+          assertThat(world.record().term()).as("terms").isEqualTo(1);
+          assertThat(world.record().hosts()).allMatch(host -> host.failure().isEmpty());
+          var _ =
+              world.cluster.submit(
+                  node,
+                  _ -> {
+                    flag.clear();
+                    return true;
+                  });
+          var _ = world.awaitSuccessor(holder, ofSeconds(10));
+        });
+  }
 
   @Test
   void aDeadHolderIsReplacedInTimeAndDoesNotFailBack() {
