@@ -61,6 +61,7 @@ class ExportIT {
   @Test
   void onlyACompleteImageEndsWithSuccess() throws Exception {
     HostPrerequisites.requireRoot();
+    HostPrerequisites.requirePrograms("qemu-img");
     byte[] data = new byte[2 * MIB];
     new SplittableRandom(1).nextBytes(data);
     byte[] image = ByteBuffer.allocate(8 * MIB).put(3 * MIB, data).array();
@@ -88,6 +89,12 @@ class ExportIT {
         assertThatThrownBy(() -> node.exportSnapshot("c@a", pool.resolve("x")))
             .isInstanceOf(IOException.class);
 
+        var _ = node.createSnapshot("c@b");
+        VolumeCopy.Backup first = node.exportQcow2("c@a", backups);
+        VolumeCopy.Backup increment = node.exportQcow2("c@b", backups, "a");
+        assertThat(increment.backingFile()).contains(first.path().getFileName().toString());
+        Tool.of("qemu-img", "compare", original, increment.path()).run();
+
         assertThat(inShell("\"$@\" --json | cmp - original.img", "-").status()).isZero();
         assertThat(inShell("\"$@\" | head -c 1 >/dev/null", "-").status()).isEqualTo(1);
         Path pipe = directory.resolve("pipe");
@@ -105,6 +112,7 @@ class ExportIT {
         Tool.of("mount", "-t", "tmpfs", "-o", "size=1m", "tmpfs", small).run();
         try {
           assertThat(inShell("\"$@\"", small.resolve("db.img")).status()).isEqualTo(1);
+          assertThatThrownBy(() -> node.exportQcow2("c@a", small)).isInstanceOf(IOException.class);
           assertThat(list(small)).isEmpty();
           assertThat(inShell("\"$@\" >" + small.resolve("db.img"), "-").status()).isEqualTo(1);
 

@@ -5,6 +5,7 @@ import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.ArrayException.Option;
 import io.mirrorctl.core.array.NewArray;
 import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.copy.ImageSink;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.net.Endpoint;
@@ -26,6 +27,7 @@ import io.mirrorctl.node.daemon.VolumeChange;
 import io.mirrorctl.node.daemon.VolumeCopy;
 import io.mirrorctl.node.daemon.disks.DiskOpener;
 import io.mirrorctl.node.daemon.process.NodeDaemon;
+import io.mirrorctl.node.image.BackupExport;
 import io.mirrorctl.node.image.EmbeddedCopyClient;
 import io.mirrorctl.node.image.ExportFile;
 import io.mirrorctl.node.image.ImportFile;
@@ -37,6 +39,7 @@ import java.time.Duration;
 import java.util.Arrays;
 import java.util.List;
 import java.util.Map;
+import java.util.Optional;
 import java.util.OptionalInt;
 import java.util.OptionalLong;
 import java.util.function.Consumer;
@@ -330,10 +333,48 @@ public final class MirrorNode implements Closeable {
   public VolumeCopy.Exported exportSnapshot(String snapshot, Path file) throws IOException {
     var request = new VolumeCopy.Export(SnapshotName.parse(snapshot));
     try (var target = new ExportFile(file, false, Env.system())) {
-      VolumeCopy.Exported image = node.execute(request, EmbeddedCopyClient.exporting(target));
+      VolumeCopy.Exported image = download(request, target);
       target.finish(image.sizeBytes());
       return image;
     }
+  }
+
+  /**
+   * Writes the verified data of a snapshot to a qcow2 file, and its SHA-256 to a second file. Both
+   * are durable when this method returns, and {@link #importVolume} verifies and restores them. A
+   * repeated call verifies or completes the files.
+   *
+   * @param snapshot {@code VOLUME@NAME}
+   * @param directory an existing directory outside the pools
+   * @throws IOException if no copy of some block is correct, or if an existing file differs
+   */
+  public VolumeCopy.Backup exportQcow2(String snapshot, Path directory) throws IOException {
+    return exportBackup(SnapshotName.parse(snapshot), Optional.empty(), directory);
+  }
+
+  /**
+   * Works like {@link #exportQcow2(String, Path)}, but writes only the changes since another
+   * snapshot, whose export becomes the backing file.
+   *
+   * @param since the base snapshot, as {@code NAME} or {@code VOLUME@NAME}
+   * @throws IOException also if the base is missing or belongs to another volume, if the directory
+   *     lacks its hash file, or if its chain already has 400 files
+   */
+  public VolumeCopy.Backup exportQcow2(String snapshot, Path directory, String since)
+      throws IOException {
+    SnapshotName name = SnapshotName.parse(snapshot);
+    return exportBackup(name, Optional.of(BackupExport.parseBase(name, since)), directory);
+  }
+
+  private VolumeCopy.Backup exportBackup(
+      SnapshotName snapshot, Optional<SnapshotName> base, Path directory) throws IOException {
+    try (var export = new BackupExport(this::download, snapshot, base, directory, Env.system())) {
+      return export.run();
+    }
+  }
+
+  private <A> A download(NodeRequest<A> request, ImageSink pieces) throws IOException {
+    return node.execute(request, EmbeddedCopyClient.exporting(pieces));
   }
 
   /**

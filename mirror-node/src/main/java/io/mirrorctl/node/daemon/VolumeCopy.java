@@ -6,7 +6,9 @@ import static java.util.Objects.requireNonNull;
 import com.fasterxml.jackson.annotation.JsonIgnoreProperties;
 import com.fasterxml.jackson.annotation.JsonInclude;
 import com.fasterxml.jackson.annotation.JsonTypeName;
+import java.nio.file.Path;
 import java.util.List;
+import java.util.Optional;
 import java.util.UUID;
 
 /**
@@ -124,6 +126,46 @@ public sealed interface VolumeCopy<A> extends NodeRequest.OfVolumes<A> {
       requireNonNull(snapshot, "no snapshot given");
     }
   }
+
+  /**
+   * Works like {@link Export}, but sends only the clusters that differ from another snapshot of the
+   * volume. It sends each of them whole, even if it contains only zeroes.
+   */
+  @JsonTypeName("export-changes")
+  record ExportChanges(SnapshotName snapshot, UUID base) implements VolumeCopy<Exported> {
+    /** The size of a cluster. Only the last cluster of a snapshot can be shorter. */
+    public static final int CLUSTER_BYTES = 16 << 10;
+
+    public ExportChanges {
+      requireNonNull(snapshot, "no snapshot given");
+      requireNonNull(base, "no base given");
+    }
+
+    /** Returns the message for a base that cannot be used. */
+    public static String refusal(String snapshot, String reason) {
+      return "%s cannot be exported as an increment: %s. To start a new chain with a full export, omit --since"
+          .formatted(snapshot, reason);
+    }
+  }
+
+  /**
+   * A qcow2 file that an export has written.
+   *
+   * @param hashPath the file for {@code sha256sum -c}, which belongs beside the qcow2 file
+   * @param fileBytes the length of the qcow2 file
+   * @param increment the number of earlier files that a restore needs, which is 0 for a full backup
+   * @param backingFile the name of the previous file of the chain
+   * @param existed whether both files already existed, and were only verified
+   */
+  record Backup(
+      Exported snapshot,
+      Path path,
+      Path hashPath,
+      String sha256,
+      long fileBytes,
+      int increment,
+      Optional<String> backingFile,
+      boolean existed) {}
 
   /**
    * A snapshot that has been exported completely.

@@ -13,7 +13,8 @@ import tools.jackson.databind.node.ObjectNode;
  * image.
  */
 record ContainerChain(SourceFiles files) {
-  private static final int MAX_DEPTH = 64;
+  /** Allows a year of nightly increments. QEMU opens and reads the layers recursively. */
+  static final int MAX_DEPTH = 400;
 
   /** Returns a file name for QEMU, in its {@code json:} syntax. */
   String describe(RawFile image) throws IOException {
@@ -67,7 +68,8 @@ record ContainerChain(SourceFiles files) {
 
   private static ObjectNode raw(RawFile file) throws IOException {
     // A backing file may be shorter than the disk, so only its contents can show a truncation.
-    Optional<String> objection = new DiskCheck(file, file.name(), OptionalInt.empty()).objection();
+    Optional<String> objection =
+        new DiskCheck(file, file.name(), Optional.empty(), OptionalInt.empty()).objection();
     if (objection.isPresent()) {
       throw ArrayException.failed("the backing file " + objection.get());
     }

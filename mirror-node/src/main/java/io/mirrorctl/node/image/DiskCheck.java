@@ -25,13 +25,17 @@ final class DiskCheck {
   private final boolean hasGpt;
 
   /**
-   * Reads the geometry. The sector size of the contents takes precedence over that of the device.
+   * Reads the geometry. The sector size that a backup has recorded takes precedence over that of
+   * the contents, and that over the device's.
    */
-  DiskCheck(BlockDevice disk, String name, OptionalInt deviceSectorBytes) throws IOException {
+  DiskCheck(
+      BlockDevice disk, String name, Optional<BackupName> backup, OptionalInt deviceSectorBytes)
+      throws IOException {
     this.disk = disk;
     this.name = name;
     contents = new ImageContents(disk);
-    OptionalInt shown = contents.sectorBytes();
+    OptionalInt shown =
+        backup.isPresent() ? OptionalInt.of(backup.get().sectorBytes()) : contents.sectorBytes();
     sectorBytes = shown.isPresent() ? shown : deviceSectorBytes;
     hasGpt = contents.gptSectorBytes().isPresent();
   }

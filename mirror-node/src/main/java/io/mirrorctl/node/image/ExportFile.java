@@ -1,5 +1,6 @@
 package io.mirrorctl.node.image;
 
+import static java.nio.charset.StandardCharsets.UTF_8;
 import static java.nio.file.LinkOption.NOFOLLOW_LINKS;
 
 import io.mirrorctl.core.array.ArrayException;
@@ -10,10 +11,13 @@ import io.mirrorctl.core.pool.PoolMarker;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.nio.ByteBuffer;
+import java.nio.CharBuffer;
 import java.nio.channels.FileChannel;
+import java.nio.file.DirectoryStream;
 import java.nio.file.FileAlreadyExistsException;
 import java.nio.file.FileSystemException;
 import java.nio.file.Files;
+import java.nio.file.NoSuchFileException;
 import java.nio.file.Path;
 import java.nio.file.StandardCopyOption;
 import java.nio.file.StandardOpenOption;
@@ -22,6 +26,7 @@ import java.util.HexFormat;
 import java.util.Objects;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
+import java.util.regex.Pattern;
 import org.jspecify.annotations.Nullable;
 
 /**
@@ -34,8 +39,8 @@ public final class ExportFile implements ExportTarget {
   /** The amount of data after which writeback starts, so that little remains for the end. */
   private static final long WRITEBACK_BYTES = 32 << 20;
 
-  /** Leaves room for the suffix within 255 bytes, even if every character takes three. */
-  private static final int MAX_PREFIX_CHARACTERS = 64;
+  /** Leaves room for the suffix within 255 bytes. */
+  private static final int MAX_PREFIX_BYTES = 230;
 
   private final Path target;
   private final Path temporary;
@@ -58,14 +63,13 @@ public final class ExportFile implements ExportTarget {
     this.env = env;
     target = resolve(path.toAbsolutePath());
     check();
-    String name = target.getFileName().toString();
-    int kept = Math.min(name.codePointCount(0, name.length()), MAX_PREFIX_CHARACTERS);
+    CharBuffer name = CharBuffer.wrap(target.getFileName().toString());
+    // The encoder stops after the last character that fits.
+    var _ = UTF_8.newEncoder().encode(name, ByteBuffer.allocate(MAX_PREFIX_BYTES), true);
     temporary =
         target.resolveSibling(
             "%s.%s.partial"
-                .formatted(
-                    name.substring(0, name.offsetByCodePoints(0, kept)),
-                    HexFormat.of().toHexDigits(env.random().nextInt())));
+                .formatted(name.flip(), HexFormat.of().toHexDigits(env.random().nextInt())));
   }
 
   /** Follows symbolic links, so that the checks apply to the file that would be replaced. */
@@ -110,6 +114,24 @@ public final class ExportFile implements ExportTarget {
     return target;
   }
 
+  /**
+   * Removes the files that killed exports to the same path have left. If such an export is still
+   * running, it fails.
+   */
+  void removeAbandoned() throws IOException {
+    Pattern partial =
+        Pattern.compile(
+            Pattern.quote(target.getFileName().toString()) + "\\.[0-9a-f]{8}\\.partial");
+    try (DirectoryStream<Path> files =
+        Files.newDirectoryStream(
+            target.resolveSibling("."),
+            file -> partial.matcher(file.getFileName().toString()).matches())) {
+      for (Path file : files) {
+        Files.deleteIfExists(file);
+      }
+    }
+  }
+
   private synchronized FileChannel channel() throws IOException {
     if (closed) {
       throw new IOException("the export was interrupted");
@@ -118,7 +140,8 @@ public final class ExportFile implements ExportTarget {
       channel =
           FileChannel.open(
               temporary,
-              Set.of(StandardOpenOption.CREATE_NEW, StandardOpenOption.WRITE),
+              Set.of(
+                  StandardOpenOption.CREATE_NEW, StandardOpenOption.READ, StandardOpenOption.WRITE),
               PosixFilePermissions.asFileAttribute(PosixFilePermissions.fromString("rw-------")));
     }
     return channel;
@@ -155,6 +178,23 @@ public final class ExportFile implements ExportTarget {
 
   @Override
   public void finish(long sizeBytes) throws IOException {
+    var _ = flush(sizeBytes);
+    publish();
+  }
+
+  /** Writes and publishes a small file, which need not consist of whole blocks. */
+  void finishWith(ByteBuffer contents) throws IOException {
+    FileChannel file = channel();
+    try {
+      write(file, 0, contents);
+    } catch (IOException e) {
+      throw writeFailure(e);
+    }
+    finish(endOfData);
+  }
+
+  /** Makes the file durable, and returns a view of it that is valid until {@link #publish}. */
+  RawFile flush(long sizeBytes) throws IOException {
     FileChannel file = channel();
     try {
       if (endOfData < sizeBytes) {
@@ -164,7 +204,16 @@ public final class ExportFile implements ExportTarget {
       }
       boolean _ = Await.join(writeback);
       file.force(true);
-      file.close();
+      return RawFile.of(temporary, file);
+    } catch (IOException e) {
+      throw writeFailure(e);
+    }
+  }
+
+  /** Gives the flushed file its name. */
+  void publish() throws IOException {
+    try {
+      channel().close();
     } catch (IOException e) {
       throw writeFailure(e);
     }
@@ -186,6 +235,11 @@ public final class ExportFile implements ExportTarget {
       Files.deleteIfExists(temporary);
     } catch (FileAlreadyExistsException _) {
       throw exists();
+    } catch (NoSuchFileException e) {
+      throw ArrayException.failed(
+          "%s was removed before it was complete, perhaps by another export of the same snapshot; wait for that export, or repeat the command"
+              .formatted(temporary),
+          e);
     } catch (FileSystemException noHardLinks) {
       Files.move(temporary, target);
     }

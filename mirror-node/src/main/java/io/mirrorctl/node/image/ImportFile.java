@@ -40,10 +40,16 @@ public final class ImportFile implements ImageSource, Closeable {
    *
    * @param view has the size of the disk, and at least the data at both of its ends
    * @param isWhole whether the view has all the data
+   * @param backup the name of the file, if it is a verified backup
    */
-  private record Disk(BlockDevice view, boolean isWhole, ImageSource data) {
+  private record Disk(
+      BlockDevice view, boolean isWhole, ImageSource data, Optional<BackupName> backup) {
     static Disk of(BlockDevice device) {
-      return new Disk(device, true, sink -> copy(device, sink));
+      return of(device, Optional.empty());
+    }
+
+    static Disk of(BlockDevice device, Optional<BackupName> backup) {
+      return new Disk(device, true, sink -> copy(device, sink), backup);
     }
   }
 
@@ -75,8 +81,12 @@ public final class ImportFile implements ImageSource, Closeable {
         new DiskCheck(
             disk.view(),
             decoded.isPresent() ? "the content of " + path : path.toString(),
+            disk.backup(),
             sectorBytes);
-    judge(force, decoded.isPresent());
+    // A verified backup is what the volume held, even if that does not look like a disk.
+    if (disk.backup().isEmpty()) {
+      judge(force, decoded.isPresent());
+    }
   }
 
   /**
@@ -110,25 +120,38 @@ public final class ImportFile implements ImageSource, Closeable {
 
   /** Returns the disk in a compressed file or a container, or empty for any other file. */
   private Optional<Disk> decode(RawFile file) throws IOException {
+    // The name comes first, because a backup with a damaged header would pass as a raw image.
+    Optional<BackupName> backup =
+        BackupName.tryParse(String.valueOf(Files.readSymbolicLink(file.path()).getFileName()));
+    if (backup.isPresent()) {
+      return Optional.of(openContainer(file, backup));
+    }
     Optional<RawFile> fixed = fixedVhd(file);
     Optional<FileFormat> format = FileFormat.of(file);
     if (fixed.isPresent() || format.isEmpty()) {
       return fixed.map(Disk::of);
     }
     return switch (format.get().kind) {
-      case CONTAINER -> Optional.of(Disk.of(QemuDisk.open(file, files)));
+      case CONTAINER -> Optional.of(openContainer(file, BackupChain.recordedName(file)));
       case COMPRESSED -> Optional.of(decompress(new CompressedImage(file, format.get(), files)));
       case WRAPPER, OTHER -> Optional.empty();
     };
   }
 
+  private Disk openContainer(RawFile file, Optional<BackupName> backup) throws IOException {
+    if (backup.isPresent()) {
+      new BackupChain(files, listener).verify(file, backup.get());
+    }
+    return Disk.of(QemuDisk.open(file, files), backup);
+  }
+
   private Disk decompress(CompressedImage image) throws IOException {
     RawFile content = image.scan(listener);
     if (FileFormat.of(content).isPresent()) {
-      return Disk.of(QemuDisk.open(content, files));
+      return openContainer(content, BackupChain.recordedName(content));
     }
     RawFile raw = fixedVhd(content).orElse(content);
-    return new Disk(raw, false, sink -> image.transferTo(sink, raw.sizeBytes()));
+    return new Disk(raw, false, sink -> image.transferTo(sink, raw.sizeBytes()), Optional.empty());
   }
 
   private Optional<RawFile> fixedVhd(RawFile file) throws IOException {

@@ -8,8 +8,8 @@ public interface ImportListener {
   void note(String text);
 
   /**
-   * Reports how much of a compressed file has been checked. The first call, and only that, has 0 as
-   * {@code doneBytes}. An exception cancels the import.
+   * Reports how much of a compressed file or a backup has been checked. Only the first call of a
+   * check has 0 as {@code doneBytes}. An exception cancels the import.
    */
   default void checking(long doneBytes, long totalBytes) throws IOException {}
 }

@@ -16,14 +16,18 @@ import java.util.zip.Inflater;
  * overlooks a last cluster that is cut short.
  */
 final class Qcow2Layout {
-  private static final int BACKING_FORMAT = 0xe2792aca;
+  /** The header extension in which an export records the name of its file. QEMU ignores it. */
+  static final int BACKUP_NAME = 0x6d63746c; // "mctl"
+
+  static final int BACKING_FORMAT = 0xe2792aca;
+  static final long READS_AS_ZEROES = 1;
+
   private static final int DATA_FILE = 0x44415441;
   private static final long FEATURE_CORRUPT = 2;
   private static final long FEATURE_DATA_FILE = 4;
   private static final long FEATURE_SUBCLUSTERS = 16;
   private static final long OFFSET_MASK = 0x00fffffffffffe00L;
   private static final long COMPRESSED = 1L << 62;
-  private static final long READS_AS_ZEROES = 1;
 
   private final RawFile file;
   private final ByteBuffer header;
@@ -62,7 +66,7 @@ final class Qcow2Layout {
       if (type == 0) {
         return;
       }
-      if (type == BACKING_FORMAT || type == DATA_FILE) {
+      if (type == BACKING_FORMAT || type == DATA_FILE || type == BACKUP_NAME) {
         extensions.put(type, text(at + 8, length));
       }
       at += 8 + Math.ceilDiv(length, 8) * 8;
@@ -90,6 +94,10 @@ final class Qcow2Layout {
   /** Returns QEMU's name for the format of the backing file, or "" if the image records none. */
   String backingFormat() {
     return extensions.getOrDefault(BACKING_FORMAT, "");
+  }
+
+  Optional<BackupName> backupName() {
+    return BackupName.tryParse(extensions.getOrDefault(BACKUP_NAME, ""));
   }
 
   Optional<String> dataFile() {

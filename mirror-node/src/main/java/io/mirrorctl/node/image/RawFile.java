@@ -26,6 +26,11 @@ record RawFile(
   /** The maximum size of a table, which equals QEMU's limit for qcow2. */
   private static final int MAX_TABLE_BYTES = 32 << 20;
 
+  /** Returns a view of an open file, which the caller closes. */
+  static RawFile of(Path path, FileChannel channel) throws IOException {
+    return new RawFile(path.toString(), path, channel, channel.size(), Optional.empty());
+  }
+
   /** Returns the first bytes of this file as a file. */
   RawFile prefix(long bytes) {
     return new RawFile(name, path, channel, bytes, device);

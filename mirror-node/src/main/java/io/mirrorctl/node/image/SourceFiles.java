@@ -54,6 +54,16 @@ final class SourceFiles implements Closeable {
    * Opens and reports a file that an image names, which must be a regular file beside the image.
    */
   RawFile openNamed(RawFile namer, String name) throws IOException {
+    int before = opened.size();
+    RawFile file = openNamedSilently(namer, name);
+    if (opened.size() > before) {
+      listener.note("%s refers to %s, which is also read".formatted(namer.name(), file.name()));
+    }
+    return file;
+  }
+
+  /** Works like {@link #openNamed}, but does not report the file. */
+  RawFile openNamedSilently(RawFile namer, String name) throws IOException {
     Path real = resolve(namer, name);
     Opened known = opened.get(real);
     if (known != null) {
@@ -62,12 +72,16 @@ final class SourceFiles implements Closeable {
     if (opened.size() == MAX_FILES) {
       throw namer.unsupported("consists of more than %d files".formatted(MAX_FILES));
     }
-    listener.note("%s refers to %s, which is also read".formatted(namer.name(), real));
     return open(real, false);
   }
 
+  /** Returns the directory that contains the image itself, rather than a link to it. */
+  Path directory() throws IOException {
+    return Objects.requireNonNull(image.toRealPath().getParent());
+  }
+
   private Path resolve(RawFile namer, String name) throws IOException {
-    Path directory = Objects.requireNonNull(image.toRealPath().getParent());
+    Path directory = directory();
     Path named;
     try {
       named = directory.resolve(name).normalize();

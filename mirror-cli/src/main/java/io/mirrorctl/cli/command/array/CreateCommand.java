@@ -114,7 +114,7 @@ public final class CreateCommand extends DiskSubcommand {
           "Fill the volume from the snapshot VOLUME@NAME, an unused block device, or an image:"
               + " raw, qcow2, VMDK, VHD, VHDX or VDI, which may be compressed with gzip, xz, zstd or"
               + " bzip2. If both a snapshot and a file are named a@b, write ./a@b for the file. The"
-              + " volume has the size of the source, unless --size is larger.")
+              + " volume has the size of the source, unless --size is larger. For a backup from export --qcow2, name the newest file; its whole chain is verified first.")
   private @Nullable String source;
 
   @Option(

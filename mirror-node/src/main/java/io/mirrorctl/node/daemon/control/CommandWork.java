@@ -66,7 +66,11 @@ public record CommandWork(Kind kind, String subject, String watch) {
   /** Returns the work of a request, or empty if the request leaves none behind. */
   public static Optional<CommandWork> of(NodeRequest<?> request) {
     return switch (request) {
-      case NodeRequest.Query<?> _, NodeRequest.Damage _, VolumeCopy.Export _ -> Optional.empty();
+      case NodeRequest.Query<?> _,
+          NodeRequest.Damage _,
+          VolumeCopy.Export _,
+          VolumeCopy.ExportChanges _ ->
+          Optional.empty();
       case NodeRequest.Sync r when r.cancel() -> Optional.empty();
       case NodeRequest.Grow r ->
           onArray(

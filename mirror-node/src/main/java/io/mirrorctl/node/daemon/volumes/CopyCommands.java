@@ -1,7 +1,9 @@
 package io.mirrorctl.node.daemon.volumes;
 
+import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.copy.CopyFault;
 import io.mirrorctl.core.copy.ImageSource;
+import io.mirrorctl.core.copy.SnapshotDifference;
 import io.mirrorctl.core.copy.SnapshotReader;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.pool.SnapshotDescription;
@@ -15,6 +17,7 @@ import io.mirrorctl.node.daemon.VolumeCopy;
 import io.mirrorctl.node.daemon.control.ControlServer;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
+import java.util.ArrayList;
 import java.util.List;
 
 /**
@@ -53,6 +56,7 @@ public final class CopyCommands {
       }
       case VolumeCopy.Import r -> start(importImage(r, client, false), r.volume(), List.of());
       case VolumeCopy.Export r -> export(r.snapshot(), client);
+      case VolumeCopy.ExportChanges r -> exportChanges(r, client);
     };
   }
 
@@ -62,7 +66,7 @@ public final class CopyCommands {
     return switch (request) {
       case VolumeCopy.Clone r -> describe(cloneSnapshot(r, nobody, true).volume(), r.volume());
       case VolumeCopy.Import r -> describe(importImage(r, nobody, true), r.volume());
-      case VolumeCopy.Export _ ->
+      case VolumeCopy.Export _, VolumeCopy.ExportChanges _ ->
           throw new CommandException(ExitCode.USAGE, "an export has no dry run");
     };
   }
@@ -119,6 +123,36 @@ public final class CopyCommands {
           snapshot.sizeBytes(),
           snapshot.sectorBytes(),
           report(name, reader.faults()));
+    }
+  }
+
+  private VolumeCopy.Exported exportChanges(
+      VolumeCopy.ExportChanges request, ControlServer.Listener client) throws IOException {
+    var baseName = new SnapshotName(request.snapshot().volume(), request.base().toString());
+    try (SnapshotReader reader = copies.open(sourceOf(request.snapshot()))) {
+      SnapshotDescription snapshot = reader.description();
+      try (SnapshotReader base = copies.open(sourceOf(baseName))) {
+        if (!base.description().id().uuid().equals(request.base())
+            || !base.description().array().equals(snapshot.array())) {
+          throw ArrayException.failed(
+              "%s is a snapshot of another volume that had the same name"
+                  .formatted(base.description().id().label()));
+        }
+        client.progress(new VolumeCopy.Progress(0, snapshot.sizeBytes()));
+        new SnapshotDifference(base, reader)
+            .toleratingDamagedBase()
+            .transferTo(
+                VolumeCopy.ExportChanges.CLUSTER_BYTES,
+                new ChangeSender(client::sendPiece, snapshot.sizeBytes()));
+        List<String> faults = new ArrayList<>(report(request.snapshot(), reader.faults()));
+        faults.addAll(report(baseName, base.faults()));
+        return new VolumeCopy.Exported(
+            snapshot.id().uuid(), snapshot.sizeBytes(), snapshot.sectorBytes(), faults);
+      } catch (ArrayException e) {
+        throw ArrayException.failed(
+            VolumeCopy.ExportChanges.refusal(snapshot.id().label(), String.valueOf(e.getMessage())),
+            e);
+      }
     }
   }
 
