@@ -25,6 +25,7 @@ import io.mirrorctl.node.daemon.SnapshotName;
 import io.mirrorctl.node.daemon.SnapshotSchedule;
 import io.mirrorctl.node.daemon.VolumeChange;
 import io.mirrorctl.node.daemon.VolumeCopy;
+import io.mirrorctl.node.daemon.VolumeRollback;
 import io.mirrorctl.node.daemon.disks.DiskOpener;
 import io.mirrorctl.node.daemon.process.NodeDaemon;
 import io.mirrorctl.node.image.BackupExport;
@@ -402,6 +403,55 @@ public final class MirrorNode implements Closeable {
       VolumeCopy.Import request = image.measure(image.request(volume), node::execute, sink -> sink);
       return node.execute(request, EmbeddedCopyClient.importing(image));
     }
+  }
+
+  /**
+   * Rolls a volume back with an undo snapshot; see {@link #rollback(String, VolumeRollback.Undo)}.
+   */
+  public VolumeRollback.Result rollback(String snapshot) throws IOException {
+    return rollback(snapshot, VolumeRollback.Undo.SNAPSHOT);
+  }
+
+  /**
+   * Gives a volume the data of one of its snapshots. The volume keeps its identity, its size, its
+   * settings and all its snapshots. It must be detached and closed on all nodes. First stop any
+   * iSCSI initiator or third-party NBD client that is disconnected, because it could resend its
+   * writes.
+   *
+   * <p>A crash, an interrupt or a lasting I/O error can leave the volume <em>incomplete</em>. It
+   * then serves no client until another rollback has finished, and {@link #health} names the
+   * snapshots.
+   *
+   * @param snapshot {@code VOLUME@NAME}
+   * @throws ArrayException if the rollback was refused before any data changed. The reason is
+   *     {@code PROTECTED} if the volume has a client or a reservation
+   */
+  public VolumeRollback.Result rollback(String snapshot, VolumeRollback.Undo undo)
+      throws IOException {
+    return sendRollback(
+        new VolumeRollback.Run(SnapshotName.parse(snapshot), undo == VolumeRollback.Undo.NONE));
+  }
+
+  /** Returns what a rollback would do, or throws its refusal. It reads and changes no data. */
+  public VolumeRollback.Plan planRollback(String snapshot, VolumeRollback.Undo undo)
+      throws IOException {
+    return sendRollback(
+        new VolumeRollback.Check(
+            SnapshotName.parse(snapshot), undo == VolumeRollback.Undo.NONE, Optional.empty()));
+  }
+
+  private <T> T sendRollback(VolumeRollback<T> request) throws IOException {
+    return withApiErrorMessages(
+        new ApiOptionNames(Map.of(Option.NO_UNDO, "VolumeRollback.Undo.NONE")),
+        () -> node.execute(request, EmbeddedCopyClient.CLONE));
+  }
+
+  /**
+   * Lets clients use the mixture of old and new data that an interrupted rollback has left. This is
+   * the last resort if no snapshot of the volume can be read.
+   */
+  public void acceptIncompleteRollback(String volume) throws IOException {
+    var _ = node.execute(new VolumeRollback.Accept(volume));
   }
 
   /**

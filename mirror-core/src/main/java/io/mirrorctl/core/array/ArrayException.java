@@ -43,7 +43,8 @@ public final class ArrayException extends IOException {
     RUN("--run"),
     FORCE("--force"),
     READ_ONLY("--readonly"),
-    SIZE("--size");
+    SIZE("--size"),
+    NO_UNDO("--no-undo");
 
     private final String flag;
 

@@ -7,6 +7,7 @@ import io.mirrorctl.core.array.internal.integrity.ChecksumIoInterceptor;
 import io.mirrorctl.core.array.internal.integrity.ChecksumSubsystem;
 import io.mirrorctl.core.array.internal.integrity.ChecksumVerifier;
 import io.mirrorctl.core.array.internal.integrity.CommonHoles;
+import io.mirrorctl.core.array.internal.integrity.ContentComparison;
 import io.mirrorctl.core.array.internal.integrity.MemberRangeBuffers;
 import io.mirrorctl.core.array.internal.io.BadBlockRepair;
 import io.mirrorctl.core.array.internal.io.MemberWriteDispatcher;
@@ -28,6 +29,7 @@ import io.mirrorctl.core.format.ChecksumArea;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.ArrayList;
+import java.util.BitSet;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
@@ -169,6 +171,16 @@ public final class Scrubbing {
    */
   public List<SectorRange> holes(SectorRange range) throws IOException {
     return holes.find(range);
+  }
+
+  /** Implements {@link ContentComparison#intactHoles} for callers outside the array. */
+  public BadBlockLog intactHoles(SectorRange range) throws IOException {
+    return new ContentComparison(holes, reader.io()).intactHoles(range);
+  }
+
+  /** Implements {@link ContentComparison#differingBlocks} for callers outside the array. */
+  public BitSet differingBlocks(long offset, ByteBuffer wanted) throws IOException {
+    return new ContentComparison(holes, reader.io()).differingBlocks(offset, wanted);
   }
 
   private interface RangeCheck {

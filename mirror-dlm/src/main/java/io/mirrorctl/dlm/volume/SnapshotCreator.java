@@ -45,6 +45,13 @@ record SnapshotCreator(
 
   /** Implements {@link Snapshots#create}. */
   SnapshotInfo create(String volume, String name, boolean dryRun) throws IOException {
+    return create(volume, name, Optional.empty(), dryRun);
+  }
+
+  /** Takes a snapshot, which does not wait for the given owner of the volume. */
+  SnapshotInfo create(
+      String volume, String name, Optional<VolumeRecords.Ownership> owner, boolean dryRun)
+      throws IOException {
     SnapshotRules.checkName(name);
     for (int attempt = 1; ; attempt++) {
       // A late activation may still arrive, so each attempt has its own UUID and images.
@@ -52,7 +59,7 @@ record SnapshotCreator(
       boolean isTaken;
       records.setOwned(id.uuid(), true);
       try {
-        Recorded plan = awaitTurn(id, dryRun);
+        Recorded plan = awaitTurn(id, owner, dryRun);
         if (dryRun) {
           return infoOf(id, catalog.combine(Map.of(id.uuid(), plan.record())));
         }
@@ -103,7 +110,8 @@ record SnapshotCreator(
     }
   }
 
-  private Recorded awaitTurn(SnapshotId id, boolean dryRun) throws IOException {
+  private Recorded awaitTurn(SnapshotId id, Optional<VolumeRecords.Ownership> owner, boolean dryRun)
+      throws IOException {
     Duration delay = Duration.ZERO;
     long deadline = context.env().millis() + SnapshotTaker.RETRY_TIME.toMillis();
     while (true) {
@@ -113,7 +121,7 @@ record SnapshotCreator(
         }
       }
       var _ = context.pools().refresh();
-      switch (records.locked((volumes, snapshots) -> plan(id, volumes, snapshots, dryRun))) {
+      switch (records.locked((volumes, snapshots) -> plan(id, volumes, snapshots, owner, dryRun))) {
         case Recorded recorded -> {
           return recorded;
         }
@@ -141,6 +149,7 @@ record SnapshotCreator(
       SnapshotId id,
       VolumeRecords.Snapshot volumes,
       Map<UUID, SnapshotRecord> snapshots,
+      Optional<VolumeRecords.Ownership> owner,
       boolean dryRun)
       throws IOException {
     VolumeRecord volume = volumes.ready(id.volume());
@@ -164,7 +173,10 @@ record SnapshotCreator(
         return new Queued(other.uuid());
       }
     }
-    if (context.records().isBusy(volume)) {
+    if (owner.isPresent()) {
+      // This fails if the ownership has ended, or if the name now belongs to another volume.
+      var _ = owner.get().change(volumes, now -> now);
+    } else if (context.records().isBusy(volume)) {
       return new Blocked("another operation on the volume is in progress; try again later");
     }
     PoolListings pools = context.pools().cached();

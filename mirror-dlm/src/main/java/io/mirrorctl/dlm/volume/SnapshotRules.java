@@ -100,18 +100,21 @@ final class SnapshotRules {
   }
 
   static ArrayException refusal(SnapshotId id, Obstacle obstacle) {
-    return refusal(
-        id,
-        switch (obstacle) {
-          case RESYNC ->
-              "the members may differ until a resync has finished; try again when mirrorctl status shows none";
-          case TAKEOVER -> "a node has failed or has stopped using the volume; try again";
-          case MEMBER ->
-              "a member has failed or is unreachable; try again when mirrorctl status shows no change";
-          case TIMEOUT ->
-              "a node or a disk responded too slowly; try again when the volume is less busy";
-          case UNSUPPORTED -> "a node runs a release without snapshots; upgrade every node";
-        });
+    return refusal(id, describe(obstacle));
+  }
+
+  /** Returns the cause of an obstacle, and the advice. */
+  static String describe(Obstacle obstacle) {
+    return switch (obstacle) {
+      case RESYNC ->
+          "the members may differ until a resync has finished; try again when mirrorctl status shows none";
+      case TAKEOVER -> "a node has failed or has stopped using the volume; try again";
+      case MEMBER ->
+          "a member has failed or is unreachable; try again when mirrorctl status shows no change";
+      case TIMEOUT ->
+          "a node or a disk responded too slowly; try again when the volume is less busy";
+      case UNSUPPORTED -> "a node runs a release without snapshots; upgrade every node";
+    };
   }
 
   /** Returns the exception for a snapshot that was not taken, given the cause and the advice. */

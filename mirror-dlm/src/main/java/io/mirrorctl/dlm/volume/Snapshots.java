@@ -82,6 +82,12 @@ public final class Snapshots {
         .create(volume, name, false);
   }
 
+  /** Takes a snapshot of a volume that the calling thread owns. */
+  SnapshotInfo createAsOwner(VolumeRecords.Ownership owner, String name) throws IOException {
+    return new SnapshotCreator(context, records, catalog, cleaner, Optional.empty())
+        .create(owner.record().name(), name, Optional.of(owner), false);
+  }
+
   /** Returns a snapshot that is ready or being taken. */
   public SnapshotInfo find(String volume, String name) throws IOException {
     List<SnapshotInfo> found = SnapshotCatalog.named(refresh(), volume, name);

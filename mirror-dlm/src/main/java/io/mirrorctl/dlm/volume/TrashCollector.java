@@ -239,6 +239,7 @@ final class TrashCollector {
       if (isUnchanged) {
         records.setSchedule(record.uuid(), Optional.empty());
         records.updateDepartures(record.uuid(), _ -> Departures.NONE);
+        records.writeRollback(record.uuid(), Optional.empty());
       }
       if (isUnchanged && record.state() == State.FORGOTTEN) {
         records.releaseName(current, record.name());

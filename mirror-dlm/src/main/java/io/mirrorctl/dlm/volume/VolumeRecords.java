@@ -338,6 +338,14 @@ final class VolumeRecords {
     }
   }
 
+  Optional<RollbackRecord> readRollback(UUID array) throws IOException {
+    return store.readRollback(array);
+  }
+
+  void writeRollback(UUID array, Optional<RollbackRecord> record) throws IOException {
+    store.writeRollback(array, record);
+  }
+
   Departures readDepartures(UUID array) throws IOException {
     return store.readDepartures(array);
   }

@@ -60,6 +60,12 @@ public interface VolumeStore {
   /** Changes the departures of a volume's files by compare-and-set, which needs no lock. */
   void updateDepartures(UUID array, UnaryOperator<Departures> change) throws IOException;
 
+  /** Returns the record of a volume's rollback. An unreadable record counts as absent. */
+  Optional<RollbackRecord> readRollback(UUID array) throws IOException;
+
+  /** Replaces or removes the record of a volume's rollback, which needs no lock. */
+  void writeRollback(UUID array, Optional<RollbackRecord> record) throws IOException;
+
   /** Returns what imports and clones expect to write. An unreadable record lists nothing. */
   Fills readFills() throws IOException;
 

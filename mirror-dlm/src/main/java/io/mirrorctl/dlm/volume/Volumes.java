@@ -44,6 +44,7 @@ public final class Volumes implements AutoCloseable {
   private final Snapshots snapshots;
   private final SnapshotSchedules schedules;
   private final VolumeCopies copies;
+  private final Rollbacks rollbacks;
   private final VolumeCreator creator;
   private final VolumeDeleter deleter;
   private final VolumeGrower grower;
@@ -72,6 +73,7 @@ public final class Volumes implements AutoCloseable {
     admission = new CopyAdmission(context);
     creator = new VolumeCreator(context, deleter, admission);
     copies = new VolumeCopies(context, creator, snapshots);
+    rollbacks = new Rollbacks(context, snapshots, copies);
     grower = new VolumeGrower(context, snapshots);
     adopter = new FileAdopter(context);
     replacer = new MemberReplacer(context, collector, admission, replaceAfter);
@@ -133,6 +135,10 @@ public final class Volumes implements AutoCloseable {
   /** Returns the commands that clone, export and import. */
   public VolumeCopies copies() {
     return copies;
+  }
+
+  public Rollbacks rollbacks() {
+    return rollbacks;
   }
 
   /** Returns what this node knows about the pools and volumes, without any I/O. */

@@ -160,6 +160,9 @@ public enum EventKind {
       "action"),
   SNAPSHOT_CREATED(Severity.INFO, "This node has taken a snapshot. `message` contains its name."),
   SNAPSHOT_DELETED(Severity.INFO, "This node has deleted a snapshot. `message` contains its name."),
+  ROLLED_BACK(
+      Severity.INFO,
+      "This node has rolled a volume back, or has accepted an incomplete rollback. `message` says which."),
   NODE_UP(Severity.INFO, "A node joined the cluster.", "node"),
   IO_HELD(
       Severity.INFO,

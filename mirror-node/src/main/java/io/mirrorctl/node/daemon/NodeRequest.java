@@ -115,7 +115,7 @@ public sealed interface NodeRequest<A>
 
   /** Admits the requests about volumes, which have files of their own, to this family. */
   sealed interface OfVolumes<A> extends Previewable<A>
-      permits SnapshotChange, VolumeChange, VolumeCopy {}
+      permits SnapshotChange, VolumeChange, VolumeCopy, VolumeRollback {}
 
   /** Starts an array. */
   @JsonTypeName("assemble")

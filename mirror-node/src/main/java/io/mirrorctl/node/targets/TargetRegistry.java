@@ -222,6 +222,14 @@ public final class TargetRegistry {
     return served().flatMap(targets -> Stream.ofNullable(targets.units().get(array))).findFirst();
   }
 
+  /** Returns whether a SANITIZE of an array's LUN is unfinished. It needs no session. */
+  public boolean isSanitizing(UUID array) {
+    return unit(array)
+        .flatMap(one -> one.state().record().sanitizing())
+        .filter(wipe -> !wipe.failed())
+        .isPresent();
+  }
+
   /** Returns whether the cluster lists the named node as a head, even if that node is down. */
   public boolean hasHead(String name) {
     return heads.get().all().values().stream().anyMatch(one -> one.entry().node().equals(name));
@@ -280,7 +288,7 @@ public final class TargetRegistry {
   }
 
   /** Returns the LUN mapping of an array, or empty if the array is not a LUN on any node. */
-  Optional<LunUsage> usageOnAnyNode(UUID array) {
+  public Optional<LunUsage> usageOnAnyNode(UUID array) {
     Stream<LunUsage> elsewhere =
         clusterTargets.stream()
             .flatMap(target ->

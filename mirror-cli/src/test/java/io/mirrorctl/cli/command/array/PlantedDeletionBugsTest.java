@@ -19,7 +19,7 @@ class PlantedDeletionBugsTest {
     PlantedBug.of(
             "volume-delete-objection: a delete ignores the clients of other nodes",
             "node/daemon/volumes/DeletionGuard",
-            "refuseIfUsed(request.volume(), answer.orElse(\"\"));",
+            "refuseIfUsed(request, answer.orElse(\"\"));",
             "")
         .assertFoundBy(TEST + "anOpenVolumeIsNotDeleted", "[delete, db, --force]");
   }
@@ -40,7 +40,7 @@ class PlantedDeletionBugsTest {
     PlantedBug.of(
             "volume-delete-bar: a node admits a client after it has agreed to a delete",
             "node/daemon/volumes/VolumeUsers",
-            "volumes.forEach(name -> exports.refuseNewClients(name, beingDeleted(name)));",
+            "volumes.forEach((name, purpose) -> exports.refuseNewClients(name, purpose.refusal(name)));",
             "")
         .assertFoundBy(
             TEST + "noClientIsAdmittedWhileADeletionIsInProgress", "a client is admitted");

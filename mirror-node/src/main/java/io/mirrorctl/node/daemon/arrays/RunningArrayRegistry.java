@@ -24,6 +24,7 @@ import java.util.Collection;
 import java.util.Comparator;
 import java.util.List;
 import java.util.Optional;
+import java.util.Set;
 import java.util.UUID;
 import java.util.function.Consumer;
 import java.util.stream.Stream;
@@ -44,6 +45,7 @@ public final class RunningArrayRegistry implements ClusterMembership.MembershipL
   private final Env env;
   private final NodeArrayHost host;
   private final ArrayReconciler<RunningArray> reconciler;
+  private volatile Set<String> barred = Set.of();
 
   public RunningArrayRegistry(
       ArrayAssembler starter,
@@ -160,6 +162,18 @@ public final class RunningArrayRegistry implements ClusterMembership.MembershipL
       }
     }
     return Optional.empty();
+  }
+
+  /** Sets the names of the arrays that a command needs for itself. */
+  public void setBarred(Set<String> names) {
+    barred = Set.copyOf(names);
+  }
+
+  /**
+   * Returns whether a LUN must not use an array now. Other clients are refused when they connect.
+   */
+  public boolean isBarred(String name) {
+    return barred.contains(name);
   }
 
   /** Returns whether an array with this name is in use. */

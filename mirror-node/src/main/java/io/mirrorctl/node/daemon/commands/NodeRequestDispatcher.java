@@ -22,6 +22,7 @@ import io.mirrorctl.node.daemon.SnapshotChange;
 import io.mirrorctl.node.daemon.SyncState;
 import io.mirrorctl.node.daemon.VolumeChange;
 import io.mirrorctl.node.daemon.VolumeCopy;
+import io.mirrorctl.node.daemon.VolumeRollback;
 import io.mirrorctl.node.daemon.arrays.ArrayScanCommand;
 import io.mirrorctl.node.daemon.arrays.ArrayStatusReportBuilder;
 import io.mirrorctl.node.daemon.arrays.AtRiskMemberMonitor;
@@ -41,6 +42,7 @@ import io.mirrorctl.node.daemon.inventory.RememberedSyncLimits;
 import io.mirrorctl.node.daemon.iscsi.IscsiFrontEnd;
 import io.mirrorctl.node.daemon.volumes.CopyCommands;
 import io.mirrorctl.node.daemon.volumes.NodeVolumes;
+import io.mirrorctl.node.daemon.volumes.RollbackCommands;
 import io.mirrorctl.node.daemon.volumes.SnapshotCommands;
 import io.mirrorctl.node.daemon.volumes.VolumeCommands;
 import io.mirrorctl.node.daemon.volumes.VolumeRequestFilter;
@@ -80,6 +82,7 @@ public final class NodeRequestDispatcher {
   private final VolumeCommands volumeCommands;
   private final SnapshotCommands snapshots;
   private final CopyCommands copies;
+  private final RollbackCommands rollbacks;
   private final VolumeRequestFilter volumeRules;
   private final NodeAddressRegistry addressRegistry;
 
@@ -117,6 +120,7 @@ public final class NodeRequestDispatcher {
     this.volumeCommands = volumes.commands();
     this.snapshots = volumes.snapshotCommands();
     this.copies = new CopyCommands(volumeCommands, config.name(), env);
+    this.rollbacks = volumes.rollbackCommands(config.name(), events);
     this.volumeRules = volumes.filter();
     this.addressRegistry = addressRegistry;
     this.management = new ArrayManagementCommands(slots, arrays, iscsi, peerDiskLocator, env);
@@ -148,6 +152,7 @@ public final class NodeRequestDispatcher {
       case NodeRequest.Snapshot r -> snapshots.find(r);
       case VolumeCopy<?> r -> copies.execute(r, listener);
       case NodeRequest.Locate r -> volumeCommands.locate(r);
+      case VolumeRollback<?> r -> rollbacks.execute(r, listener);
       case NodeRequest.Assemble r -> detail(assemble(r));
       case NodeRequest.Scan _ -> scan.run();
       case NodeRequest.Stop r -> {
@@ -216,6 +221,7 @@ public final class NodeRequestDispatcher {
       case NodeRequest.DryRun(VolumeChange<?> change) -> new Outcome(volumeCommands.dryRun(change));
       case NodeRequest.DryRun(SnapshotChange<?> change) -> new Outcome(snapshots.dryRun(change));
       case NodeRequest.DryRun(VolumeCopy<?> copy) -> new Outcome(copies.dryRun(copy));
+      case NodeRequest.DryRun(VolumeRollback<?> change) -> new Outcome(rollbacks.dryRun(change));
       case NodeRequest.DryRun(NodeRequest.Grow grow) when volumeRules.isResize(grow) ->
           new Outcome(volumeRules.grow(grow, true));
       case NodeRequest.DryRun r -> new Outcome(management.dryRun(r.change()));

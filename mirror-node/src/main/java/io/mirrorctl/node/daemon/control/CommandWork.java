@@ -9,6 +9,7 @@ import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.SnapshotChange;
 import io.mirrorctl.node.daemon.VolumeChange;
 import io.mirrorctl.node.daemon.VolumeCopy;
+import io.mirrorctl.node.daemon.VolumeRollback;
 import java.io.IOException;
 import java.util.Optional;
 import java.util.concurrent.TimeoutException;
@@ -45,6 +46,10 @@ public record CommandWork(Kind kind, String subject, String watch) {
     CREATION(GOES_ON, ALL_OR_NOTHING),
     /** Like {@link #CREATION}, but it also needs its command while data is copied. */
     COPY("Unless all data has been copied, %s is cancelled and leaves no volume", ALL_OR_NOTHING),
+    /** It needs its command until it begins to write, and its node until the end. */
+    ROLLBACK(
+        "If it has begun to write, %s continues without this command, and otherwise it is cancelled",
+        "Nothing resumes %s automatically, and the volume serves no client while it is incomplete"),
     /** It waits for a rebuild, which needs neither the command nor this node. */
     AFTER_REBUILD(REBUILD_ONLY, REBUILD_ONLY),
     /** It ends with its command. */
@@ -101,6 +106,8 @@ public record CommandWork(Kind kind, String subject, String watch) {
           onSnapshot(Kind.CREATION, "the snapshot ", r.array(), r.name());
       case SnapshotChange.Delete r ->
           onSnapshot(Kind.RECORDED, "the deletion of ", r.array(), r.name());
+      case VolumeRollback.Check _, VolumeRollback.State _ -> Optional.empty();
+      case VolumeRollback.Run r -> inStatus(Kind.ROLLBACK, "the rollback to " + r.snapshot());
       default -> inStatus(Kind.STEP, "the last request");
     };
   }
@@ -123,7 +130,7 @@ public record CommandWork(Kind kind, String subject, String watch) {
   public boolean outlastsReply() {
     return switch (kind) {
       case RECORDED, NEW_DISK, CREATION, COPY -> true;
-      case AFTER_REBUILD, FOREGROUND, STEP -> false;
+      case ROLLBACK, AFTER_REBUILD, FOREGROUND, STEP -> false;
     };
   }
 

@@ -2,13 +2,16 @@ package io.mirrorctl.node.daemon.inventory;
 
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.dlm.cluster.ClusterNode;
+import io.mirrorctl.dlm.store.Change;
 import io.mirrorctl.dlm.volume.Departures;
 import io.mirrorctl.dlm.volume.Fills;
+import io.mirrorctl.dlm.volume.RollbackRecord;
 import io.mirrorctl.dlm.volume.ScheduleRecord;
 import io.mirrorctl.dlm.volume.SnapshotStore;
 import io.mirrorctl.dlm.volume.VolumeRecord;
 import io.mirrorctl.dlm.volume.VolumeStore;
 import io.mirrorctl.node.cluster.ClusterMembership;
+import io.mirrorctl.node.daemon.SnapshotName;
 import java.io.Closeable;
 import java.io.IOException;
 import java.io.InterruptedIOException;
@@ -40,6 +43,7 @@ public final class VolumeRecordStore implements VolumeStore {
   private static final String SCHEDULE = "schedule-";
   private static final String DRAINED = "drained";
   private static final String DEPARTURES = "departures-";
+  private static final String ROLLBACK = "rollback-";
   private static final String FILLS = "fills";
   private static final String SNAPSHOTS = "snapshots";
   private static final Duration LOCK_TIMEOUT = Duration.ofSeconds(60);
@@ -322,6 +326,30 @@ public final class VolumeRecordStore implements VolumeStore {
             e.getMessage());
       }
       return Departures.NONE;
+    }
+  }
+
+  @Override
+  public Optional<RollbackRecord> readRollback(UUID array) throws IOException {
+    return Optional.ofNullable(bound(settings).readAll().get(ROLLBACK + array))
+        .flatMap(VolumeRecordStore::rollbackIn);
+  }
+
+  @Override
+  public void writeRollback(UUID array, Optional<RollbackRecord> record) throws IOException {
+    bound(settings).change(ROLLBACK + array, _ -> record.map(VersionedJsonCodec::encode));
+  }
+
+  static Optional<RollbackRecord> rollbackIn(String text) {
+    try {
+      RollbackRecord record = VersionedJsonCodec.decode(text, RollbackRecord.class);
+      // The names become parts of commands that operators copy.
+      var _ = SnapshotName.parse(record.target());
+      var _ = record.undo().map(SnapshotName::parse);
+      return Optional.of(record);
+    } catch (IOException | IllegalArgumentException e) {
+      LOG.log(Level.DEBUG, "cannot read the record of a rollback", e);
+      return Optional.empty();
     }
   }
 

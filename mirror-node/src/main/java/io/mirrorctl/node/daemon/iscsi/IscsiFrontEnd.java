@@ -267,6 +267,16 @@ public final class IscsiFrontEnd implements ProtocolFrontEnd {
     return targets.isPresent() ? targets.get().registry().refreshedUsage(array) : Optional.empty();
   }
 
+  /** Returns the mapping of an array, even if only other nodes serve its target. */
+  public Optional<TargetRegistry.LunUsage> lunOnAnyNode(UUID array) {
+    return registry().flatMap(all -> all.usageOnAnyNode(array));
+  }
+
+  /** Returns whether an initiator has begun to erase an array that this node serves as a LUN. */
+  public boolean isSanitizing(UUID array) {
+    return registry().filter(all -> all.isSanitizing(array)).isPresent();
+  }
+
   @Override
   public int clientCount(RunningArray array) {
     return targets

@@ -98,6 +98,9 @@ final class LunDevice extends RestartTolerantArrayDevice {
         // The LUN keeps its size, or a new head would wait for it before serving the other LUNs.
         throw new DeviceException(IoFailure.GONE, refusal.get());
       }
+      if (arrays.isBarred(usable.get().name())) {
+        throw new DeviceException(IoFailure.GONE, name() + " is being rolled back or deleted");
+      }
       return usable.get();
     }
     if (findEligibleArray().isPresent()) {

@@ -9,6 +9,7 @@ import io.mirrorctl.dlm.cluster.ClusterNode;
 import io.mirrorctl.dlm.member.Incarnation;
 import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.daemon.volumes.DeletionRequests.Request;
+import io.mirrorctl.node.daemon.volumes.VolumeUsers.Purpose;
 import java.io.Closeable;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
@@ -26,16 +27,17 @@ import java.util.stream.Collectors;
 import org.jspecify.annotations.Nullable;
 
 /**
- * Ensures that no client uses a volume while it is being deleted. The deleting node publishes a
- * request. Every node then {@linkplain VolumeUsers bars} the volume, and answers whether it has a
- * user. The bar remains until the request has ended and, if the volume was deleted, until the node
- * has stopped it.
+ * Ensures that no client uses a volume while it is being deleted or rolled back. The command's node
+ * publishes a request. Every node then {@linkplain VolumeUsers bars} the volume, and answers
+ * whether it has a user. The bar remains until the request has ended and, if the volume was
+ * deleted, until the node has stopped it.
  *
  * <p>Threading: any thread.
  */
 final class DeletionGuard {
   private static final System.Logger LOG = System.getLogger(DeletionGuard.class.getName());
   private static final Duration ANSWER_TIMEOUT = Duration.ofSeconds(60);
+  private static final Duration RELEASE_TIMEOUT = Duration.ofSeconds(5);
   private static final Backoff POLLS = new Backoff(Duration.ofMillis(5), Duration.ofMillis(200));
 
   /** What the guard needs to know about the node's volumes. */
@@ -85,36 +87,53 @@ final class DeletionGuard {
    *
    * @throws ArrayException if the volume has a user, or a node does not answer
    */
-  Closeable hold(String volume, UUID uuid) throws IOException, InterruptedException {
+  Closeable hold(String volume, UUID uuid, Purpose purpose)
+      throws IOException, InterruptedException {
     // A bar can make a takeover fail, so a volume that is known to be in use never gets one.
-    checkUnused(volume, uuid);
-    return ask(volume, uuid, true);
+    checkUnused(volume, uuid, purpose, Optional.empty());
+    return ask(volume, uuid, purpose, Optional.empty(), true);
   }
 
-  /** Fails like {@link #hold}, but no node refuses a client, so the result can be outdated. */
-  void checkUnused(String volume, UUID uuid) throws IOException, InterruptedException {
-    ask(volume, uuid, false).close();
+  /**
+   * Fails like {@link #hold}, but no node refuses a client, so the result can be outdated.
+   *
+   * @param detaching a host that will detach the volume before a rollback
+   */
+  void checkUnused(String volume, UUID uuid, Purpose purpose, Optional<String> detaching)
+      throws IOException, InterruptedException {
+    ask(volume, uuid, purpose, detaching, false).close();
   }
 
-  private Closeable ask(String volume, UUID uuid, boolean bars)
+  private Closeable ask(
+      String volume, UUID uuid, Purpose purpose, Optional<String> detaching, boolean bars)
       throws IOException, InterruptedException {
     Optional<ClusterNode> node =
         membership.isPresent() ? Optional.of(membership.get().node()) : Optional.empty();
     Request request =
-        node.map(self -> requests(self).newRequest(volume, uuid, bars))
-            .orElseGet(() -> new Request(env.randomUuid().toString(), volume, uuid, bars));
+        node.map(self -> requests(self).newRequest(volume, uuid, purpose, bars))
+            .orElseGet(() -> new Request(env.randomUuid().toString(), volume, uuid, purpose, bars));
     own.add(request);
     try {
       if (node.isPresent()) {
         requests(node.get()).publish(request);
       }
       refresh();
-      refuseIfUsed(volume, users.find(volume, uuid).orElse(""));
+      refuseIfUsed(request, objectionTo(request));
       if (node.isPresent()) {
         awaitAnswers(node.get(), request);
       }
-      refuseIfUsed(volume, users.findReservation(volume, uuid, node).orElse(""));
-      return () -> release(request);
+      Optional<String> reservation =
+          switch (purpose) {
+            case DELETION -> users.findReservation(volume, uuid, node);
+            case ROLLBACK -> users.findReturningHost(volume, uuid, node, detaching);
+          };
+      refuseIfUsed(request, reservation.orElse(""));
+      return () -> {
+        release(request);
+        if (bars && purpose == Purpose.ROLLBACK) {
+          node.ifPresent(self -> awaitAdmission(self, request));
+        }
+      };
     } catch (IOException | InterruptedException | RuntimeException | Error e) {
       release(request);
       throw e;
@@ -126,9 +145,37 @@ final class DeletionGuard {
     refreshQuietly();
   }
 
-  private static void refuseIfUsed(String volume, String objection) throws ArrayException {
+  /** Waits briefly until the other nodes have lifted their bars, because clients return next. */
+  private void awaitAdmission(ClusterNode node, Request request) {
+    long deadline = env.millis() + RELEASE_TIMEOUT.toMillis();
+    try {
+      for (Duration pause = POLLS.first();
+          env.millis() < deadline && requests(node).hasAnswers(request);
+          pause = POLLS.after(pause)) {
+        env.sleep(pause);
+      }
+    } catch (IOException e) {
+      LOG.log(Level.DEBUG, "cannot determine whether all nodes admit clients again", e);
+    } catch (InterruptedException e) {
+      Thread.currentThread().interrupt();
+    }
+  }
+
+  /** Returns how this node's clients prevent a request, or an empty text. */
+  private String objectionTo(Request request) throws IOException {
+    Optional<String> user =
+        switch (request.purpose()) {
+          case DELETION -> users.find(request.volume(), request.uuid());
+          case ROLLBACK -> users.findConnected(request.volume(), request.uuid(), request.bars());
+        };
+    return user.orElse("");
+  }
+
+  private static void refuseIfUsed(Request request, String objection) throws ArrayException {
     if (!objection.isEmpty()) {
-      throw ArrayException.refused("%s cannot be deleted, because %s".formatted(volume, objection));
+      throw ArrayException.refused(
+          "%s cannot be %s, because %s"
+              .formatted(request.volume(), request.purpose().participle(), objection));
     }
   }
 
@@ -145,7 +192,7 @@ final class DeletionGuard {
       String name = membership.orElseThrow().nameOf(peer.node());
       for (Duration pause = POLLS.first(); !peer.equals(node.self()); pause = POLLS.after(pause)) {
         Optional<String> answer = requests.answerOf(request, peer.number());
-        refuseIfUsed(request.volume(), answer.orElse(""));
+        refuseIfUsed(request, answer.orElse(""));
         if (answer.isPresent()
             || node.lockspaceContext().standing().isGone(peer.number())
             || (pause.equals(POLLS.max()) && context.nodesWithoutSupport().contains(name))) {
@@ -153,8 +200,8 @@ final class DeletionGuard {
         }
         if (env.millis() - start >= ANSWER_TIMEOUT.toMillis()) {
           throw ArrayException.failed(
-              "%s was not deleted, because node %s has not reported whether it is in use; check that node with mirrorctl status, and try again"
-                  .formatted(request.volume(), name));
+              "%s was not %s, because node %s has not reported whether it is in use; check that node with mirrorctl status, and try again"
+                  .formatted(request.volume(), request.purpose().participle(), name));
         }
         env.sleep(pause);
       }
@@ -209,7 +256,8 @@ final class DeletionGuard {
       watching = node;
     }
     Set<Request> current = new LinkedHashSet<>();
-    for (Request request : requests.read()) {
+    DeletionRequests.Entries entries = requests.read();
+    for (Request request : entries.requests()) {
       if (requests.isOwn(request) && !own.contains(request)) {
         requests.withdraw(request);
       } else {
@@ -217,6 +265,7 @@ final class DeletionGuard {
       }
     }
     honour(current);
+    requests.removeOutdatedAnswers(entries);
     answered.retainAll(current);
     for (Request request : current) {
       if (!requests.isOwn(request) && answered.add(request)) {
@@ -239,14 +288,13 @@ final class DeletionGuard {
       users.bar(
           honoured.stream()
               .filter(request -> !context.isTakenByOther(request.volume(), request.uuid()))
-              .map(Request::volume)
-              .collect(Collectors.toSet()));
+              .collect(Collectors.toMap(Request::volume, Request::purpose, (first, _) -> first)));
     }
   }
 
   private void answer(DeletionRequests requests, Request request) {
     try {
-      requests.answer(request, users.find(request.volume(), request.uuid()).orElse(""));
+      requests.answer(request, objectionTo(request));
     } catch (IOException e) {
       answered.remove(request);
       outdated.set(true);

@@ -8,6 +8,7 @@ import io.mirrorctl.dlm.store.Reconnection;
 import io.mirrorctl.dlm.store.StoreEntry;
 import io.mirrorctl.dlm.store.StoreOp;
 import io.mirrorctl.dlm.store.WatchDepth;
+import io.mirrorctl.node.daemon.volumes.VolumeUsers.Purpose;
 import java.io.IOException;
 import java.util.ArrayList;
 import java.util.List;
@@ -15,9 +16,9 @@ import java.util.Optional;
 import java.util.UUID;
 
 /**
- * The ZooKeeper entries with which a node asks the other nodes whether a volume may be deleted, as
- * one incarnation sees them. All entries are ephemeral, so a request ends with its sender. See
- * docs/reference/formats.md.
+ * The ZooKeeper entries with which a node asks the other nodes whether a volume may be deleted or
+ * rolled back, as one incarnation sees them. All entries are ephemeral, so a request ends with its
+ * sender. See docs/reference/formats.md.
  *
  * <p>Threading: any thread except the event loop.
  */
@@ -29,13 +30,16 @@ record DeletionRequests(Lockspace.Node node) {
   /** Ends the ID of a request that bars nothing. Earlier releases answer it like any other. */
   private static final String QUERY_SUFFIX = ".query";
 
+  /** Follows the random part of the ID of a rollback's request. */
+  private static final String ROLLBACK_MARK = ".rollback";
+
   /**
    * A request to report the clients of a volume.
    *
    * @param id distinguishes this request from all others
    * @param bars whether the nodes must also refuse new clients
    */
-  record Request(String id, String volume, UUID uuid, boolean bars) {}
+  record Request(String id, String volume, UUID uuid, Purpose purpose, boolean bars) {}
 
   /** Calls a listener, which must not block, whenever an entry may have changed. */
   void watch(Runnable listener) throws IOException {
@@ -45,9 +49,9 @@ record DeletionRequests(Lockspace.Node node) {
   }
 
   /** Returns a request that has not been published yet. */
-  Request newRequest(String volume, UUID uuid, boolean bars) {
-    return new Request(
-        ownPrefix() + node.env().randomUuid() + (bars ? "" : QUERY_SUFFIX), volume, uuid, bars);
+  Request newRequest(String volume, UUID uuid, Purpose purpose, boolean bars) {
+    String suffix = (purpose == Purpose.ROLLBACK ? ROLLBACK_MARK : "") + (bars ? "" : QUERY_SUFFIX);
+    return new Request(ownPrefix() + node.env().randomUuid() + suffix, volume, uuid, purpose, bars);
   }
 
   /** Publishes a request. If this method fails, the request may exist nevertheless. */
@@ -63,10 +67,13 @@ record DeletionRequests(Lockspace.Node node) {
     return request.id().startsWith(ownPrefix());
   }
 
-  /** Returns all requests, and removes this incarnation's answers to the withdrawn ones. */
-  List<Request> read() throws IOException {
+  /** All requests, and the names of this incarnation's answers to withdrawn ones. */
+  record Entries(List<Request> requests, List<String> outdatedAnswers) {}
+
+  Entries read() throws IOException {
     List<String> names = Await.response(node.store().children(ROOT), ACTION);
     List<Request> requests = new ArrayList<>();
+    List<String> outdated = new ArrayList<>();
     for (String name : names) {
       int separator = name.indexOf(ANSWER_SEPARATOR);
       if (separator < 0) {
@@ -74,20 +81,34 @@ record DeletionRequests(Lockspace.Node node) {
       } else {
         String id = name.substring(0, separator);
         if (name.equals(answerName(id, self())) && !names.contains(id)) {
-          remove(name);
+          outdated.add(name);
         }
       }
     }
-    return requests;
+    return new Entries(requests, outdated);
+  }
+
+  /** Shows the senders of withdrawn requests that this node admits clients again. */
+  void removeOutdatedAnswers(Entries entries) throws IOException {
+    for (String name : entries.outdatedAnswers()) {
+      remove(name);
+    }
+  }
+
+  boolean hasAnswers(Request request) throws IOException {
+    return Await.response(node.store().children(ROOT), ACTION).stream()
+        .anyMatch(name -> name.startsWith(request.id() + ANSWER_SEPARATOR));
   }
 
   private static Optional<Request> decode(String id, String text) {
     int space = text.indexOf(' ');
     String name = text.substring(space + 1);
+    Purpose purpose = id.contains(ROLLBACK_MARK) ? Purpose.ROLLBACK : Purpose.DELETION;
     boolean bars = !id.endsWith(QUERY_SUFFIX);
     try {
       return Optional.of(
-          new Request(id, name, UUID.fromString(text.substring(0, Math.max(0, space))), bars));
+          new Request(
+              id, name, UUID.fromString(text.substring(0, Math.max(0, space))), purpose, bars));
     } catch (IllegalArgumentException unreadable) {
       return Optional.empty();
     }

@@ -2,6 +2,7 @@ package io.mirrorctl.node.daemon.volumes;
 
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.reconcile.DesiredArray;
+import io.mirrorctl.dlm.volume.RollbackAdvice;
 import io.mirrorctl.dlm.volume.SnapshotInfo;
 import io.mirrorctl.dlm.volume.VolumeFile;
 import io.mirrorctl.dlm.volume.VolumeHost;
@@ -121,8 +122,12 @@ public final class NodeVolumes implements Closeable {
 
   /** What a node knows about the pools, the volumes and their snapshots. */
   public record Report(
-      VolumeReport volumes, List<SnapshotDetail> snapshots, List<SnapshotSchedule> schedules) {
-    public static final Report EMPTY = new Report(VolumeReport.EMPTY, List.of(), List.of());
+      VolumeReport volumes,
+      List<SnapshotDetail> snapshots,
+      List<SnapshotSchedule> schedules,
+      List<RollbackAdvice> rollbacks) {
+    public static final Report EMPTY =
+        new Report(VolumeReport.EMPTY, List.of(), List.of(), List.of());
   }
 
   /** Returns what this node knows, without any I/O. */
@@ -131,7 +136,8 @@ public final class NodeVolumes implements Closeable {
     return new Report(
         volumes.report(),
         new SnapshotDetails(pools).of(snapshots),
-        volumes.schedules().list(snapshots).stream().map(SnapshotDetails::schedule).toList());
+        volumes.schedules().list(snapshots).stream().map(SnapshotDetails::schedule).toList(),
+        volumes.rollbacks().advice());
   }
 
   /** Returns the pools of a volume without any I/O, or nothing if the array is not a volume. */
@@ -157,6 +163,11 @@ public final class NodeVolumes implements Closeable {
         deleter()::isArrayOnDisks,
         starter(),
         snapshotEvents);
+  }
+
+  /** Returns the handler of rollbacks, which prefers the snapshots' copies on the given host. */
+  public RollbackCommands rollbackCommands(String localHost, EventFeed events) {
+    return new RollbackCommands(volumes, starter(), guard, users, arrays, localHost, events, env);
   }
 
   private VolumeDeletion deleter() {
@@ -213,6 +224,7 @@ public final class NodeVolumes implements Closeable {
         attempt(() -> recordCoherence(records.get()));
         attempt(() -> deleted.update(records.get().values()));
         attempt(() -> eraser.run(records.get()));
+        attempt(volumes.rollbacks()::refreshAdvice);
       }
     } finally {
       maintenance.unlock();

@@ -36,7 +36,7 @@ record VolumeDeletion(
     // The other nodes admit clients again when this incarnation ends, so a later one must not
     // continue the command.
     try (var _ = store.requireCurrentIncarnation();
-        var _ = guard.hold(name, volume.uuid())) {
+        var _ = guard.hold(name, volume.uuid(), VolumeUsers.Purpose.DELETION)) {
       VolumeRecord _ = volumes.delete(name, volume.uuid());
     }
     List<VolumeFile> pending =
@@ -50,7 +50,7 @@ record VolumeDeletion(
 
   String dryRun(String name) throws IOException, InterruptedException {
     VolumeRecord volume = find(name);
-    guard.checkUnused(name, volume.uuid());
+    guard.checkUnused(name, volume.uuid(), VolumeUsers.Purpose.DELETION, Optional.empty());
     boolean hasSnapshots =
         volumes.snapshots().list().stream()
             .map(SnapshotInfo::record)

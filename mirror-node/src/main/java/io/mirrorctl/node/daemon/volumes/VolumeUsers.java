@@ -16,17 +16,18 @@ import io.mirrorctl.node.daemon.arrays.RunningArrayRegistry;
 import io.mirrorctl.node.daemon.iscsi.IscsiFrontEnd;
 import io.mirrorctl.node.targets.TargetRegistry;
 import java.io.IOException;
-import java.util.HashSet;
+import java.util.HashMap;
 import java.util.List;
+import java.util.Map;
 import java.util.Optional;
-import java.util.Set;
 import java.util.UUID;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.Function;
 
 /**
  * The users of the volumes, as far as one node knows them. A volume that is <em>barred</em> gets no
- * new users on this node, so the absence of users stays true until the volume has been deleted.
+ * new users on this node, so the absence of users stays true until the volume has been deleted or
+ * rolled back.
  *
  * <p>Threading: any thread.
  */
@@ -37,6 +38,24 @@ public final class VolumeUsers {
     JAVA_DEVICE,
     /** A command is mapping the volume as a LUN. */
     MAPPING
+  }
+
+  /** The reason why a volume must have no users. */
+  enum Purpose {
+    DELETION,
+    ROLLBACK;
+
+    String participle() {
+      return this == DELETION ? "deleted" : "rolled back";
+    }
+
+    /** Returns what a new client is told. */
+    String refusal(String volume) {
+      return volume
+          + (this == DELETION
+              ? " is being deleted; if the deletion is refused, try again"
+              : " is being rolled back; try again when that has finished");
+    }
   }
 
   /** A registered use, which ends when it is first closed. */
@@ -57,7 +76,7 @@ public final class VolumeUsers {
   private final Multiset<Entry> entries = HashMultiset.create();
 
   @GuardedBy("this")
-  private final Set<String> barred = new HashSet<>();
+  private final Map<String, Purpose> barred = new HashMap<>();
 
   /**
    * Creates an instance.
@@ -83,8 +102,9 @@ public final class VolumeUsers {
    * @throws ArrayException if the volume is barred
    */
   synchronized Registration enter(String volume, Use use) throws ArrayException {
-    if (barred.contains(volume)) {
-      throw ArrayException.failed(beingDeleted(volume));
+    Purpose purpose = barred.get(volume);
+    if (purpose != null) {
+      throw ArrayException.failed(purpose.refusal(volume));
     }
     var entry = new Entry(volume, use);
     entries.add(entry);
@@ -105,15 +125,14 @@ public final class VolumeUsers {
   }
 
   /** Bars exactly the volumes with these names. */
-  synchronized void bar(Set<String> volumes) {
-    barred.stream().filter(name -> !volumes.contains(name)).forEach(exports::admitNewClients);
-    volumes.forEach(name -> exports.refuseNewClients(name, beingDeleted(name)));
+  synchronized void bar(Map<String, Purpose> volumes) {
+    barred.keySet().stream()
+        .filter(name -> !volumes.containsKey(name))
+        .forEach(exports::admitNewClients);
+    volumes.forEach((name, purpose) -> exports.refuseNewClients(name, purpose.refusal(name)));
     barred.clear();
-    barred.addAll(volumes);
-  }
-
-  private static String beingDeleted(String volume) {
-    return volume + " is being deleted; if the deletion is refused, try again";
+    barred.putAll(volumes);
+    arrays.setBarred(volumes.keySet());
   }
 
   /** Returns how a volume is in use, with advice, as a clause that follows its name. */
@@ -148,13 +167,7 @@ public final class VolumeUsers {
    */
   Optional<String> findReservation(String volume, UUID uuid, Optional<ClusterNode> cluster)
       throws IOException {
-    Claim claim =
-        cluster.isEmpty()
-            ? arrays.localClaim(uuid)
-            : Await.response(
-                ClusterWideAttachmentLock.readClaim(
-                    cluster.get().lockspaceContext().store(), ClusterArrayEraser.lockspace(uuid)),
-                "determining which host has the volume attached");
+    Claim claim = readClaim(uuid, cluster);
     List<String> hosts =
         claim.hasActiveHolder()
             ? List.of(claim.holder().name())
@@ -167,9 +180,77 @@ public final class VolumeUsers {
                 .formatted(volume, String.join(", ", hosts)));
   }
 
+  /**
+   * Returns a client that is connected to this node, like {@link #find}. A LUN without sessions
+   * does not count, and {@link #findReturningHost} judges the attached hosts.
+   */
+  Optional<String> findConnected(String volume, UUID uuid, boolean isBarred) throws IOException {
+    if (has(volume, Use.MAPPING)) {
+      return Optional.of("node %s is mapping it as a LUN; try again".formatted(node));
+    }
+    Optional<TargetRegistry.LunUsage> lun =
+        iscsi.lunUsage(uuid).filter(use -> !use.initiators().isEmpty());
+    if (lun.isPresent()) {
+      return Optional.of(
+          "it is %s, which has a session of %s; first unmount it there, and log out of the target"
+              .formatted(lun.get(), String.join(", ", lun.get().initiators())));
+    }
+    if (iscsi.isSanitizing(uuid)) {
+      return Optional.of(
+          "an initiator is erasing its LUN with SANITIZE; wait until that has finished, or unmap the LUN");
+    }
+    Optional<RunningArray> running = arrays.state(volume).running();
+    if (running.filter(other -> !other.uuid().equals(uuid)).isPresent()) {
+      return Optional.empty();
+    }
+    if (!isBarred) {
+      return arrays.attachedBy(volume).isPresent() ? findProgram(volume) : findOpenDevice(volume);
+    }
+    return findClient(volume)
+        .or(() ->
+            running
+                .flatMap(array -> array.clientDevice().inFlight().oldest())
+                .map(_ ->
+                    "node %s is still executing requests of a former client; try again"
+                        .formatted(node)));
+  }
+
+  /**
+   * Returns a host that could replay its writes after a rollback, or start its services during one,
+   * like {@link #findReservation}.
+   *
+   * @param detaching a host that will pause the failover and detach the volume first
+   */
+  Optional<String> findReturningHost(
+      String volume, UUID uuid, Optional<ClusterNode> cluster, Optional<String> detaching)
+      throws IOException {
+    FailoverRecord record = cluster.isPresent() ? readFailover(uuid) : FailoverRecord.NONE;
+    var hosts =
+        new ReturningHosts(volume, readClaim(uuid, cluster), exports.sharedBy(volume), record);
+    return hosts.objection(detaching, arrays.find(volume).mirror().incomplete().isSet());
+  }
+
+  /** Describes the LUN that presents a volume on any node, if there is one. */
+  Optional<String> describeLun(UUID uuid) {
+    return iscsi.lunOnAnyNode(uuid).map(TargetRegistry.LunUsage::toString);
+  }
+
+  private Claim readClaim(UUID uuid, Optional<ClusterNode> cluster) throws IOException {
+    return cluster.isEmpty()
+        ? arrays.localClaim(uuid)
+        : Await.response(
+            ClusterWideAttachmentLock.readClaim(
+                cluster.get().lockspaceContext().store(), ClusterArrayEraser.lockspace(uuid)),
+            "determining which host has the volume attached");
+  }
+
+  private FailoverRecord readFailover(UUID array) throws IOException {
+    return Await.response(failover.apply(array).confirm(), "reading the failover record")
+        .orElse(FailoverRecord.NONE);
+  }
+
   private List<String> failoverHosts(UUID array) throws IOException {
-    return Await.response(failover.apply(array).confirm(), "reading the failover record").stream()
-        .flatMap(record -> record.hosts().stream())
+    return readFailover(array).hosts().stream()
         .filter(host -> host.state() != FailoverRecord.State.WITHDRAWN)
         .map(FailoverRecord.Candidate::host)
         .toList();
@@ -182,10 +263,18 @@ public final class VolumeUsers {
           "it is attached on %1$s; first run mirrorctl detach %2$s --forget there; if %1$s is lost, attach and detach the volume on another host"
               .formatted(host.get(), volume));
     }
+    return findOpenDevice(volume);
+  }
+
+  private Optional<String> findOpenDevice(String volume) {
     if (!exports.clients(volume).isEmpty()) {
       return Optional.of(
           "an NBD client of node %s has it open; first stop that client".formatted(node));
     }
+    return findProgram(volume);
+  }
+
+  private Optional<String> findProgram(String volume) {
     if (has(volume, Use.JAVA_DEVICE)) {
       return Optional.of(
           "the Java program that runs node %s has it open; first close its block device"

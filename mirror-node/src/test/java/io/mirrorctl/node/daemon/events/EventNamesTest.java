@@ -72,7 +72,10 @@ class EventNamesTest {
     }
     for (EventKind kind :
         List.of(
-            EventKind.SNAPSHOT_CREATED, EventKind.SNAPSHOT_DELETED, EventKind.SNAPSHOT_FAILED)) {
+            EventKind.ROLLED_BACK,
+            EventKind.SNAPSHOT_CREATED,
+            EventKind.SNAPSHOT_DELETED,
+            EventKind.SNAPSHOT_FAILED)) {
       add(NodeEventFactory.ofSnapshot(NOW, kind, "m", "x"), made);
     }
 
