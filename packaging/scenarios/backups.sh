@@ -1,97 +1,164 @@
 # shellcheck shell=bash disable=SC2154  # try-cluster defines the variables.
-# The scenario "backups": types docs/backups.md on three hosts, while PostgreSQL runs under pgbench. The database is
-# snapshotted, cloned, backed up by the timer, and rolled back. Then all hosts are lost, and it is restored into a new
-# cluster from the backup and from the last disk. Each copy must recover with every commit that preceded it.
+# The scenario "backups": types docs/backups.md on the PostgreSQL of the scenario "failover", whose client h4 is also the
+# backup server. It drops a table, rolls back, undoes that, and cuts the power of the holder. Then all hosts are lost, and
+# a new cluster restores the chain of increments and the last disk. The client's ledger confirms each state.
 
-# shellcheck disable=SC2034  # test-hosts.sh reads these.
-extra_packages=(borgbackup postgresql) logged_units=('backup@vol' pgbench) disk_size=4G usr_copy_options=(--link)
+# shellcheck source=packaging/scenarios/failover.sh
+source "$here/scenarios/failover.sh"
 
-# Borg would ask whether it may use a repository that it has not seen before.
-readonly trust_repository='1i export BORG_UNKNOWN_UNENCRYPTED_REPO_ACCESS_IS_OK=yes'
+extra_packages+=(jq openssh-server qemu-utils rsync) logged_units+=('backup@vol')
+# shellcheck disable=SC2034  # test-hosts.sh reads this.
+disk_size=2G
 
-# as_postgres COMMAND...: runs one of PostgreSQL's programs on h3.
-as_postgres() {
-  on h3 "cd /; runuser -u postgres -- /usr/lib/postgresql/15/bin/$*"
+sql() {
+  on h4 "sh sql '$1'"
 }
 
-# start_database DIRECTORY PORT
-start_database() {
-  on h3 "rm -f $1/pg/postmaster.pid"
-  as_postgres "pg_ctl start --silent --timeout 240 -D $1/pg -o '-p $2' -l /tmp/postgres-$2.log" ||
-    fail "PostgreSQL does not start: $(on h3 "cat /tmp/postgres-$2.log")"
+# Lets all hosts, including reinstalled ones, log in to h4 as "vault", and installs the page's files.
+prepare_backups() {
+  local image=$work/image units=$work/image/etc/systemd/system
+  echo manual >"$image/etc/postgresql/15/main/start.conf"
+  mkdir -p "$image/root/.ssh" "$units/backup@.timer.d"
+  chroot "$image" ssh-keygen -q -t ed25519 -N '' -f /root/.ssh/id_ed25519
+  cp "$image"/root/.ssh/{id_ed25519.pub,authorized_keys}
+  echo "vault $(cat "$image/etc/ssh/ssh_host_ed25519_key.pub")" >"$image/root/.ssh/known_hosts"
+  echo '192.0.2.4 vault' >>"$image/etc/hosts"
+  manual_block backups.md 'set -euo pipefail' >"$image/usr/local/sbin/backup-volume"
+  sed -i 's/+%Y-%m/+month/' "$image/usr/local/sbin/backup-volume" # The month must not end during the test.
+  manual_block backups.md 'backup@.service' >"$units/backup@.service"
+  manual_block backups.md 'backup@.timer' >"$units/backup@.timer"
+  printf '%s\n' '[Timer]' OnCalendar= OnActiveSec=1d >"$units/backup@.timer.d/test.conf"
 }
 
-start_pgbench() {
-  on h3 'install -d -o postgres /data/pg'
-  as_postgres 'initdb --data-checksums --no-sync /data/pg >/dev/null'
-  on h3 "printf '%s\n' max_wal_size=64MB min_wal_size=32MB recovery_init_sync_method=syncfs >>/data/pg/postgresql.conf; sync -f /data"
-  start_database /data 5432
-  as_postgres 'pgbench --initialize --quiet'
-  as_postgres "psql -qc 'alter table pgbench_history add id serial'"
-  on h3 'systemd-run --quiet --unit pgbench --uid postgres pgbench --no-vacuum --client 4 --rate 100 --time 3600'
+# record NAME: stores the numbers of the commits that have been acknowledged so far.
+record() {
+  cut -d' ' -f2 "$ledger" | sort >"$work/$1.commits"
 }
 
-# list_commits PORT
-list_commits() {
-  as_postgres "psql -At -p $1 -c 'select id, aid, delta, mtime from pgbench_history'" | sort
-}
-
-has_new_commits() {
-  list_commits 5432 >"$work/$1.commits" && (($(wc -l <"$work/$1.commits") > $2 + 50))
-}
-
-# record_commits NAME: waits until pgbench has made progress, and stores all commits so far.
-record_commits() {
-  await "commits" has_new_commits "$1" "$(list_commits 5432 | wc -l)"
-}
-
-# check_database VOLUME NAME: the database in the volume recovers, is consistent, and has the commits that were recorded.
-check_database() {
+# check_commits NAME: standard input has all commits that were recorded under that name.
+check_commits() {
   local missing
-  on h3 "mountpoint -q /mnt/$1 || mirrorctl attach $1 --at /mnt/$1"
-  start_database "/mnt/$1" 5433
-  list_commits 5433 >"$work/found.commits"
-  missing=$(comm -23 "$work/$2.commits" "$work/found.commits")
-  [[ -z $missing ]] || fail "$1 lacks commits: $missing"
-  as_postgres "psql -At -p 5433 -c 'select sum(abalance) from pgbench_accounts union select sum(tbalance) from pgbench_tellers
-    union select sum(bbalance) from pgbench_branches union select sum(delta) from pgbench_history'" >"$work/sums"
-  [[ $(wc -l <"$work/sums") == 1 ]] || fail "the balances in $1 differ: $(cat "$work/sums")"
-  as_postgres 'pg_amcheck -p 5433 --install-missing --heapallindexed postgres'
-  as_postgres "pg_ctl stop --silent --mode immediate -D /mnt/$1/pg"
-  on h3 "mirrorctl detach $1"
-  echo "$1 has all $(wc -l <"$work/$2.commits") earlier commits, and $(wc -l <"$work/found.commits") in total"
+  missing=$(sort | comm -13 - "$work/$1.commits")
+  [[ -z $missing ]] || fail "commits of the state $1 are missing: $missing"
+  echo "all $(wc -l <"$work/$1.commits") commits of the state $1 are present"
 }
 
-# check_backups COUNT: the repository has that many archives, and the service has left no snapshot.
+pause_client() {
+  on h4 'touch pause'
+  sleep 1
+  await "the last commit" on h4 '! pgrep -x timeout'
+}
+
+resume_client() {
+  on h4 'rm pause'
+  await_commits
+}
+
+# check_backups HOST KINDS: the server has these complete backups, and only the newest one still has its snapshot.
 check_backups() {
-  on h3 "borg list /backup/vol | tee archives; [[ \$(wc -l <archives) == $1 ]]; mirrorctl snapshot --list >list; ! grep vol@borg list"
+  prints "^$2\$" on h4 'ls /backup/vol/*/*.sha256 | cut -d. -f6 | xargs'
+  prints '^1$' on "$1" 'mirrorctl snapshot --list | grep @offsite- | grep -vc deleting'
 }
 
-check_nightly_backup() {
-  step "the timer makes a backup, although a snapshot was left behind"
-  manual_block backups.md 'backup@.service' >"$work/h3/etc/systemd/system/backup@.service"
-  manual_block backups.md 'backup@.timer' >"$work/h3/etc/systemd/system/backup@.timer"
-  mkdir "$work/h3/backup" "$work/h3/etc/systemd/system/backup@.timer.d"
-  printf '%s\n' '[Timer]' OnActiveSec=1 AccuracySec=1 >"$work/h3/etc/systemd/system/backup@.timer.d/now.conf"
-  on h3 'mirrorctl snapshot vol@borg'
-  record_commits backup
-  type_manual h3 backups.md 'borg init' "$trust_repository"
-  await "the backup" on h3 'journalctl -u backup@vol | grep -E "Finished|Failed to start"'
-  on h3 'journalctl -u backup@vol; ! systemctl is-failed backup@vol'
-  on h3 'systemctl show -p TimersCalendar backup@vol.timer | grep 02:00:00; systemctl disable --now backup@vol.timer'
-  check_backups 1
+start_backups() {
+  step "the timer joins the services, and the first backup is a full one"
+  type_console backups.md 'backup@vol.timer' "s/10.0.0.50/$service_address/"
+  await_standbys
+  type_inline h1 backups.md 'systemctl start backup@vol'
+  check_backups h1 full
+}
 
-  step "an export that fails halfway leaves no backup and no snapshot"
-  cat >"$work/h3/usr/local/bin/mirrorctl" <<'END'
-#!/bin/bash
-set -o pipefail
-/usr/bin/mirrorctl "$@" | head -c 8M
-END
-  on h3 'chmod +x /usr/local/bin/mirrorctl; cp archives earlier'
-  refused h3 'backup@vol.service failed' 'systemctl start backup@vol'
-  on h3 'rm /usr/local/bin/mirrorctl; journalctl --sync; journalctl -u backup@vol | grep "Command.*exited with status"'
-  check_backups 1
-  on h3 'cmp earlier archives'
+take_snapshots() {
+  step "snapshots under load, and a file from one of them"
+  sql 'create table orders as select generate_series(1, 1000) n'
+  on h1 'echo monday >/data/report.txt' # The snapshot must write this back.
+  record monday
+  type_manual h1 backups.md '--keep hourly'
+  await_commits
+  tail -n 1 "$ledger" | cut -d' ' -f2 >"$work/first-later"
+  on h1 'rm /data/report.txt'
+  type_manual h1 backups.md 'report.txt'
+  on h1 'grep -x monday /data/report.txt'
+  on h3 'mirrorctl attach vol@monday --at /mnt/old; grep -x monday /mnt/old/report.txt'
+  on h3 'mirrorctl delete vol@monday --force && exit 1; (($? == 4)); mirrorctl detach vol@monday'
+
+  step "clones and exports"
+  type_manual h2 backups.md 'create test'
+  on h2 'mirrorctl delete test --force; mirrorctl delete vol2 --force'
+  on h2 'md5sum monday.img' >"$work/monday.sum"
+  type_manual h2 backups.md '--since monday'
+  on h2 'qemu-img compare /backup/*.full.qcow2 monday.img; qemu-img check /backup/*.inc1.qcow2'
+}
+
+roll_back_and_undo() {
+  local settings='cat /etc/mirrorctl/failover-vol.conf; mirrorctl failover vol --json | jq "[.holder, .running, .paused]"' before
+  step "a table is dropped, and refused rollbacks change nothing"
+  sql 'drop table orders'
+  before=$(on h1 "$settings")
+  refused h1 'stop postgresql' 'mirrorctl rollback vol@monday'
+  refused h2 'h1 holds vol' 'mirrorctl rollback vol@monday --force'
+  on h1 'systemd-run --quiet --unit busy --working-directory /data sleep 600'
+  refused h1 'files open' 'mirrorctl rollback vol@monday --force'
+  on h1 'systemctl stop busy'
+  await_commits
+  pause_client
+
+  step "the rollback brings the table back"
+  type_manual h1 backups.md 'mirrorctl rollback' | tee "$work/rollback"
+  await "the database" sql 'select 1'
+  prints '^1000$' sql 'select count(*) from orders'
+  sql 'select n from ledger' | check_commits monday
+  prints '^0$' sql "select count(*) from ledger where n >= $(cat "$work/first-later")"
+  on h1 'systemctl start backup@vol'
+
+  step "the printed command undoes it"
+  type_script h1 "$(grep -o 'mirrorctl rollback.*' "$work/rollback")"
+  check_ledger
+  refused h4 'does not exist' 'sh sql "table orders"'
+  [[ $(on h1 "$settings") == "$before" ]] || fail "the rollback has changed the failover"
+  resume_client
+}
+
+interrupt_rollback() {
+  step "the command is killed, and status says how to continue"
+  pause_client
+  on h1 'mirrorctl snapshot vol@good'
+  on h1 'mirrorctl rollback vol@good --force & while mountpoint -q /data; do sleep 0.05; done; kill -KILL $!'
+  await "the advice" on h2 'mirrorctl status | grep "rollback vol --reattach"'
+  type_inline h1 backups.md 'mirrorctl rollback vol --reattach'
+  on h1 'mirrorctl failover vol --json | jq -e ".running and (.paused | not)"'
+
+  step "a database that cannot start is rolled back, and takeovers stay paused"
+  on h1 'mirrorctl failover vol --pause; rm /data/postgresql/PG_VERSION; systemctl kill --signal=KILL postgresql@15-main'
+  await "the failure" on h1 'mirrorctl failover vol | grep "Failure on"'
+  on h1 'mirrorctl rollback vol@good --force; mirrorctl failover vol --json | jq -e ".running and .paused"'
+  on h1 'mirrorctl failover vol --resume'
+  check_ledger
+  resume_client
+  await_standbys
+  move_to h1
+}
+
+continue_elsewhere() {
+  local host automatic='mirrorctl snapshot --list | grep -v deleting | grep -o "^vol@auto-[0-9TZ]*"'
+  step "a backup that arrives damaged does not count, and keeps the base"
+  printf '%s\n' '#!/bin/sh' 'truncate -s -1 ./*.inc2.qcow2' 'exec /usr/bin/sha256sum "$@"' |
+    install /dev/stdin "$work/h4/usr/local/bin/sha256sum"
+  refused h1 'backup@vol.service failed' 'systemctl start backup@vol'
+  rm "$work/h4/usr/local/bin/sha256sum"
+
+  for host in h2 h3; do
+    on $host 'printf "%s\n" OnActiveSec=1 AccuracySec=1 >>/etc/systemd/system/backup@.timer.d/test.conf; systemctl daemon-reload'
+  done
+  record backup
+  expect_new_server "the holder loses power, and the backups and the schedule continue" cut_power h1
+  host=$(holder)
+  await "the backup" on "$host" 'journalctl -u backup@vol | grep -E "Finished|Failed to start"'
+  check_backups "$host" 'full inc1 inc2'
+  on h2 "$automatic | xargs -n 1 mirrorctl delete --force"
+  await "a scheduled snapshot" on h2 "$automatic"
+  type_inline h2 backups.md 'mirrorctl snapshot vol --keep off'
+  finish
 }
 
 # Gives a host that is down the configuration and the state of a new installation.
@@ -103,54 +170,76 @@ reinstall() {
   boot "$1"
 }
 
-backups() {
+# check_database NAME: the PostgreSQL of h3 is consistent, and has the commits that were recorded under that name.
+check_database() {
+  await "the recovery" on h3 pg_isready
+  on h3 'cd /; runuser -u postgres -- psql -At -c "select n from ledger" app' | check_commits "$1"
+  on h3 'cd /; runuser -u postgres -- /usr/lib/postgresql/15/bin/pg_amcheck --install-missing --heapallindexed app'
+}
+
+# start_database DIRECTORY
+start_database() {
+  on h3 "rm -f $1/postgresql/postmaster.pid; pg_conftool 15 main set data_directory $1/postgresql"
+  on h3 'pg_conftool 15 main set recovery_init_sync_method syncfs; systemctl start postgresql@15-main'
+}
+
+restore_cluster() {
   local host
-  echo manual >"$work/image/etc/postgresql/15/main/start.conf"
-  for host in h1 h2 h3; do create_host $host; done
-  type_block '--cluster lab' 's/--size 10G/--size 384M/'
-  start_pgbench
-
-  step "a snapshot, a clone, an export and an import under pgbench"
-  record_commits monday
-  on h3 'echo monday >/data/report.txt' # The snapshot must write this back.
-  type_manual h3 backups.md 'create test'
-  check_database test monday
-  check_database vol2 monday
-  on h3 'mirrorctl delete test --force; mirrorctl delete vol2 --force; md5sum monday.img' | tail -n 1 >"$work/monday.sum"
-
-  step "restoring one file"
-  on h3 'rm /data/report.txt'
-  type_manual h3 backups.md 'report.txt'
-  on h3 'grep -x monday /data/report.txt'
-
-  check_nightly_backup
-
-  step "rolling back, which deletes the original"
-  record_commits present
-  on h3 'systemctl is-active pgbench; systemctl stop pgbench'
-  as_postgres 'pg_ctl stop --silent --mode immediate -D /data/pg'
-  ! type_manual h1 backups.md 'before-' || fail "an attached volume was rolled back"
-  on h3 'mirrorctl detach vol --forget'
-  type_manual h1 backups.md 'before-'
-  # shellcheck disable=SC2016  # The host expands this.
-  on h3 'mirrorctl create saved --from "$(mirrorctl snapshot --list | grep -o "^vol@before-[0-9]*")"'
-  check_database saved present
-  check_database vol monday
-  [[ -n $(comm -23 "$work/backup.commits" "$work/found.commits") ]] || fail "the volume still has the later commits"
-  on h3 'mirrorctl attach vol --at /data --at-boot; echo latest >/data/report.txt; sync /data/report.txt'
-
-  step "all hosts are lost, and only the pool of h1 and the backup are left"
-  for host in h1 h2 h3; do cut_power $host; done
+  step "all hosts are lost, and only the pool of h2 and the backups are left"
+  record latest
+  on h4 'systemctl stop client; du -h /backup/vol/*/*.qcow2'
+  for host in h2 h3; do cut_power $host; done
   for host in h1 h2 h3; do reinstall $host; done
-  type_manual h1 backups.md 'mount -o ro'
-  on h1 'md5sum monday.img' | cmp - "$work/monday.sum"
-  type_manual h1 backups.md 'latest.img'
+  type_manual h2 backups.md 'mount -o ro'
+  on h2 'md5sum monday.img' | cmp - "$work/monday.sum"
+  type_manual h2 backups.md 'latest.img'
 
-  step "restoring into a new cluster"
+  step "a new cluster restores the chain"
   type_block '--cluster lab' '/mirrorctl \(create\|attach\)/d; s/sdb/sdc/'
-  type_manual h3 backups.md 'borg extract' "$trust_repository"
-  check_database restored backup
-  on h1 'mirrorctl create latest --from latest.img'
-  on h3 'mirrorctl attach latest --at /mnt/latest; grep -x latest /mnt/latest/report.txt'
-  check_database latest monday
+  type_manual h3 backups.md 'create restored' '/create restored/a mirrorctl snapshot restored@new \&\&'
+  type_manual h3 backups.md 'qemu-img convert'
+  on h3 'mirrorctl export restored@new - | cmp - vol.img'
+  start_database /mnt/restored
+  check_database backup
+  on h3 'systemctl stop postgresql@15-main'
+}
+
+# Rolls back the volume that is mounted on /data of h3, whose database must then run again.
+check_rollback_of_units() {
+  on h3 'findmnt -no OPTIONS /data >options; cd /; runuser -u postgres -- psql -c "drop table ledger" app'
+  on h3 'mirrorctl rollback latest@good --force; findmnt -no OPTIONS /data | cmp - options; systemctl is-active mirrorctl-attach@latest'
+  check_database latest
+}
+
+roll_back_without_failover() {
+  step "a rollback restores a plain mount"
+  on h3 'touch /mnt/restored/later; mirrorctl rollback restored@new --force; ls /mnt/restored/report.txt; [[ ! -e /mnt/restored/later ]]'
+
+  step "the last disk is restored, and a rollback restarts the units of --at-boot"
+  on h2 'mirrorctl create latest --from latest.img'
+  printf '%s\n' '[Unit]' RequiresMountsFor=/data |
+    install -D -m 644 /dev/stdin "$work/h3/etc/systemd/system/postgresql@.service.d/mount.conf"
+  on h3 'mirrorctl attach latest --at /data --at-boot'
+  start_database /data
+  check_database latest
+  on h3 'mirrorctl snapshot latest@good'
+  check_rollback_of_units
+
+  step "a rollback restarts the units of /etc/fstab"
+  on h3 'systemctl stop postgresql@15-main; mirrorctl detach latest --forget'
+  echo '/run/mirrorctl/attach/latest/device /data ext4 _netdev,noatime,x-systemd.requires=mirrorctl-attach@latest.service' >>"$work/h3/etc/fstab"
+  on h3 'systemctl daemon-reload; systemctl start postgresql@15-main'
+  check_rollback_of_units
+}
+
+backups() {
+  prepare_backups
+  set_up_postgresql
+  start_backups
+  take_snapshots
+  roll_back_and_undo
+  interrupt_rollback
+  continue_elsewhere
+  restore_cluster
+  roll_back_without_failover
 }

@@ -10,6 +10,7 @@ import io.mirrorctl.core.block.HostPrerequisites;
 import io.mirrorctl.core.block.ShellQuoter;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.it.PoolHosts.Host;
+import io.mirrorctl.node.daemon.ControlSocketJsonSettings;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.SnapshotDetail;
 import java.io.IOException;
@@ -19,14 +20,15 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.List;
 import java.util.Random;
+import java.util.stream.Stream;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
 
 /**
- * Types the commands of docs/backups.md that need no systemd, and interrupts the rollback before
- * each of its commands. The scenario {@code backups} of try-cluster types the whole page.
+ * Types the commands of docs/backups.md that need no systemd, and interrupts the rollback of a
+ * mounted volume. The scenario {@code backups} of try-cluster types the whole page.
  */
 @Tag("slow")
 @Timeout(value = 4 * TestTimeout.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
@@ -37,7 +39,7 @@ class BackupsPageIT {
 
   @TempDir Path directory;
 
-  private final String rollback = Manual.block("backups.md", "before-");
+  private final String rollback = Manual.block("backups.md", "mirrorctl rollback");
   private Host host;
 
   private static ByteBuffer randomData(long seed) {
@@ -54,14 +56,16 @@ class BackupsPageIT {
       Host other = cluster.add("h2");
       host.mirrorctl("create", "vol", "--size", SIZE).run();
       write(MONDAY);
+      host.mirrorctl("snapshot", "vol@monday").run();
       shell(Manual.block("backups.md", "create test")).run();
       write(PRESENT);
       assertVolume("test", MONDAY);
       assertVolume("vol2", MONDAY);
 
-      aVolumeInUseIsNotRolledBack();
       aDamagedSnapshotReplacesNothing();
-      anInterruptedRollbackCanBeFinished();
+      shell(rollback).run();
+      assertVolume("vol", MONDAY);
+      aMountedVolumeIsRolledBack();
 
       write(PRESENT);
       other.kill();
@@ -70,55 +74,98 @@ class BackupsPageIT {
       String lastDisk =
           Manual.block("backups.md", "mount -o ro").replaceFirst("mount .*", "")
               + Manual.block("backups.md", "latest.img");
-      shell("set -e\n" + lastDisk.replace("/mnt", other.pool().toString())).run();
+      shell(lastDisk.replace("/mnt", other.pool().toString())).run();
       assertImage("monday.img", MONDAY);
       assertImage("latest.img", PRESENT);
     }
   }
 
-  private void aVolumeInUseIsNotRolledBack() throws Exception {
-    try (var _ = ClusterNodes.connect(host.node(), "vol")) {
-      assertThat(shell(rollback).runUnchecked().status()).isEqualTo(4);
-    }
-    assertThat(snapshots("vol@before-")).isEmpty();
-    ClusterNodes.eventually(
-        "the node has closed the connection",
-        () -> host.mirrorctl("delete", "vol", "--force", "--dry-run").runUnchecked().status() == 0);
-  }
-
   private void aDamagedSnapshotReplacesNothing() throws Exception {
     invertFirstByteOfMonday();
-    assertThat(shell(rollback).runUnchecked().status()).isNotZero();
-    assertThat(snapshots("vol@before-")).hasSize(1);
-    assertVolume("vol", PRESENT);
+    host.mirrorctl("attach", "vol", "--via=fuse").run();
+    try {
+      assertThat(shell(rollback).runUnchecked().status()).isEqualTo(1);
+      assertImage("h1/run/attach/vol/device", PRESENT);
+    } finally {
+      host.mirrorctl("detach", "vol").run();
+    }
     invertFirstByteOfMonday();
   }
 
-  private void anInterruptedRollbackCanBeFinished() throws Exception {
-    List<String> commands = rollback.lines().filter(line -> line.contains("mirrorctl ")).toList();
-    for (int completed = 2; completed < commands.size(); completed++) {
-      assertVolume("vol", PRESENT);
-      Tool.Output output = shell(rollback).environment("ALLOWED", completed).runUnchecked();
-      assertThat(output.status()).as("%s", output).isEqualTo(130);
-    }
-    assertThat(shell(rollback).runUnchecked().status()).as("the volume is missing").isNotZero();
-    shell(commands.getLast()).run();
+  private void aMountedVolumeIsRolledBack() throws Exception {
+    Path data = directory.resolve("my data");
+    Path file = data.resolve("sub/file");
+    host.mirrorctl("create", "fs", "--size=8M").run();
+    host.mirrorctl(
+            "attach",
+            "fs",
+            "--via=fuse",
+            "--mkfs=ext4",
+            "--at",
+            data,
+            "-o",
+            "noatime,nosuid,commit=77")
+        .run();
+    try {
+      Path bound = Files.createDirectory(directory.resolve("bound"));
+      Tool.of("mount", "-o", "bind,ro", Files.createDirectory(data.resolve("sub")), bound).run();
+      List<String> mounts = mounts(data, bound);
+      Files.writeString(file, "old");
+      host.mirrorctl("snapshot", "fs@old").run();
+      Files.writeString(file, "new");
 
-    assertVolume("vol", MONDAY);
-    host.mirrorctl("create", "saved", "--from", snapshots("vol@before-").getLast().name()).run();
-    assertVolume("saved", PRESENT);
+      try (var _ = Files.newInputStream(file)) {
+        assertThat(host.mirrorctl("rollback", "fs@old", "--force").runUnchecked().status())
+            .isEqualTo(1);
+      }
+      assertThat(rollBackWithSignal("TERM").status()).isEqualTo(1);
+      assertThat(file).hasContent("new");
+      assertThat(snapshots("fs@before-")).isEmpty();
+
+      Files.writeString(file, "unsynced");
+      assertThat(rollBackWithSignal("KILL").status()).isEqualTo(137);
+      ClusterNodes.eventually(
+          "the advice",
+          () ->
+              host.mirrorctl("status", "--json")
+                  .runUnchecked()
+                  .out()
+                  .contains("mirrorctl rollback fs --reattach"));
+      assertThat(bound).isEmptyDirectory();
+      String result = host.mirrorctl("rollback", "fs@old", "--force", "--json").run().out();
+      assertThat(bound.resolve("file")).hasContent("old");
+
+      shell(ControlSocketJsonSettings.MAPPER.readTree(result).get("undoCommand").asString()).run();
+      assertThat(file).hasContent("unsynced");
+      assertThat(mounts(data, bound)).isEqualTo(mounts);
+      assertThat(directory.resolve("h1/run/attach/fs/suspended")).doesNotExist();
+    } finally {
+      host.mirrorctl("detach", "fs", "--force").runUnchecked();
+    }
   }
 
-  /**
-   * Returns a shell that exits after $ALLOWED mirrorctl commands. Its clock has a finer resolution,
-   * because a test can repeat a rollback within a second.
-   */
+  /** Runs a rollback that receives a signal when it has removed its first mount. */
+  private Tool.Output rollBackWithSignal(String signal) throws IOException {
+    Path programs = Files.createDirectory(directory.resolve(signal));
+    Path umount =
+        Files.writeString(
+            programs.resolve("umount"),
+            "#!/bin/sh\n/bin/umount \"$@\" && rm \"$0\" && kill -s " + signal + " $PPID\n");
+    assertThat(umount.toFile().setExecutable(true)).isTrue();
+    return host.mirrorctl("rollback", "fs@old", "--force")
+        .environment("PATH", programs + ":" + System.getenv("PATH"))
+        .runUnchecked();
+  }
+
+  private static List<String> mounts(Path... directories) {
+    return Stream.of(directories)
+        .map(one -> Tool.of("findmnt", "-o", "FSROOT,FSTYPE,OPTIONS", one).run().out())
+        .toList();
+  }
+
   private Tool shell(String script) {
     String prelude =
-        """
-        mirrorctl() { ((++count <= ${ALLOWED:-99})) || exit 130; %s "$@"; }
-        date() { command date "$1%%N"; }
-        """
+        "set -e; mirrorctl() { %s \"$@\"; }\n"
             .formatted(Jvm.mirrorctl().stream().map(ShellQuoter::quote).collect(joining(" ")));
     return host.configure(Tool.of("bash", "-s").input(prelude + script).directory(directory));
   }

@@ -59,7 +59,7 @@ final class AttachmentHost {
     this.onDeviceLost = onDeviceLost;
     this.env = env;
     disableOomKiller();
-    ReloadSignalHandler.install(() -> {
+    var _ = SignalHandlers.install("HUP", () -> {
       var _ = worker.reload(); // Each attachment logs and records a failure.
     });
     Future<?> _ = env.repeat("check the attached devices", CHECK_INTERVAL, this::checkDevices);

@@ -273,7 +273,7 @@ public record AttachmentStateRecord(
    * Returns whether the attached array is known to have another UUID than the given one, which is
    * in the format of md.
    */
-  boolean isOtherArrayThan(String uuid) {
+  public boolean isOtherArrayThan(String uuid) {
     try {
       WorkerConfig config =
           WorkerConfig.decode(Files.readString(directory(name).resolve(CONFIG_FILE)));
@@ -337,7 +337,7 @@ public record AttachmentStateRecord(
     return service.flatMap(entry -> running(entry.process()));
   }
 
-  private static Optional<ProcessHandle> running(String process) {
+  static Optional<ProcessHandle> running(String process) {
     return ProcessHandle.of(Long.parseLong(process.substring(0, process.indexOf('@'))))
         .filter(handle -> handle.isAlive() && processIdentity(handle.pid()).equals(process));
   }

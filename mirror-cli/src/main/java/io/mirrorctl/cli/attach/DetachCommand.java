@@ -1,5 +1,6 @@
 package io.mirrorctl.cli.attach;
 
+import io.mirrorctl.attach.SuspendedAttachment;
 import io.mirrorctl.attach.AttachmentStateRecord;
 import io.mirrorctl.cli.command.base.DiskSubcommand;
 import io.mirrorctl.cli.command.base.DurationOptionParser;
@@ -127,6 +128,7 @@ public final class DetachCommand extends DiskSubcommand {
     AttachmentStateRecord.requireRoot();
     Consumer<String> notes = text -> console.note("%s: %s", name, text);
     var boot = new SystemdMountConfig(HostSystem.local(), array(name));
+    boolean wasSuspended = SuspendedAttachment.discard(name);
     boolean removesUnits = forget && boot.exists();
     var failover = new FailoverDetach(HostSystem.local(), name, notes, Env.system());
     boolean hasFailover = failover.isInstalled();
@@ -136,7 +138,7 @@ public final class DetachCommand extends DiskSubcommand {
     Optional<AttachmentStateRecord> attached = AttachmentStateRecord.find(name);
     if (attached.isPresent()) {
       attached.get().detach(force, notes, Env.system());
-    } else if (!removesUnits && !hasFailover) {
+    } else if (!removesUnits && !hasFailover && !wasSuspended) {
       throw new CommandException(
           ExitCode.FAILED,
           name

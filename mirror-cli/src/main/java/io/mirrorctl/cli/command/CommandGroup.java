@@ -1,5 +1,6 @@
 package io.mirrorctl.cli.command;
 
+import io.mirrorctl.cli.command.array.RollbackCommand;
 import com.google.common.collect.ImmutableList;
 import com.google.common.collect.ImmutableSet;
 import io.mirrorctl.cli.attach.AttachCommand;
@@ -59,7 +60,7 @@ public enum CommandGroup {
       StatusCommand.class,
       ArrayCommands.Detail.class,
       GrowCommand.class,
-      SnapshotCommand.class,
+      SnapshotCommand.class, RollbackCommand.class,
       ExportCommand.class,
       DeleteCommand.class,
       CheckCommand.class,

@@ -300,15 +300,20 @@ public final class NodeHealthMonitor implements AutoCloseable {
     fileSystems.update(
         fileSystemQuery.run().stream().filter(one -> known.contains(one.array())).toList());
     return attachmentQuery.run().stream()
-        .map(problem ->
-            new HealthFinding(
-                    ProblemCode.of(problem).orElseThrow(),
-                    problem.array(),
-                    problem.subject(),
-                    problem.headline())
-                .detail(String.join(" ", problem.details()))
-                .advice(problem.advice())
-                .age(env.wallClock().millis() - problem.since().toEpochMilli()))
+        .map(problem -> {
+          HealthFinding finding =
+              new HealthFinding(
+                      ProblemCode.of(problem).orElseThrow(),
+                      problem.array(),
+                      problem.subject(),
+                      problem.headline())
+                  .detail(String.join(" ", problem.details()))
+                  .advice(problem.advice())
+                  .age(env.wallClock().millis() - problem.since().toEpochMilli());
+          problem.command().ifPresent(command -> finding.command(command.replace("%", "%%")));
+          problem.host().ifPresent(finding::host);
+          return finding;
+        })
         .toList();
   }
 
