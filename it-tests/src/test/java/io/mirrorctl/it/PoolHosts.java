@@ -103,6 +103,21 @@ final class PoolHosts implements AutoCloseable {
     return hosts.getLast();
   }
 
+  /** Starts a node that has no pool and no NBD address, with the given state directory. */
+  NodeProcess addWithoutPool(String name, Path state) {
+    NodeProcess node =
+        NodeProcess.startIn(
+            state,
+            directory.resolve(name + ".log"),
+            "--cluster=c",
+            "--name=" + name,
+            "--zookeeper=" + zookeeper.connectString(),
+            "--session-timeout=8s",
+            "--socket=" + directory.resolve(name + ".sock"));
+    resources.register(node::kill);
+    return node;
+  }
+
   /** Kills all processes, and starts them and ZooKeeper again. */
   void restartEverything() throws StoreException {
     hosts.forEach(Host::kill);

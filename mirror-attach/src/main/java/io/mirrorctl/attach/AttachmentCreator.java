@@ -1,5 +1,6 @@
 package io.mirrorctl.attach;
 
+import com.google.common.hash.Hashing;
 import io.mirrorctl.attach.worker.AttachedDeviceGeometry;
 import io.mirrorctl.attach.worker.UsableNodeFinder;
 import io.mirrorctl.attach.worker.WorkerConfig;
@@ -22,6 +23,8 @@ import java.util.function.Consumer;
  * killed supervisor has left under that name, reserves the array, and sets up the device.
  */
 public final class AttachmentCreator {
+  private static final int MAX_ARRAY_NAME_LENGTH = 64;
+
   private AttachmentCreator() {}
 
   /**
@@ -40,7 +43,7 @@ public final class AttachmentCreator {
     var host =
         new AttachmentHost(
             false,
-            AttachmentStateRecord.createDirectory(request.array()),
+            workerSocket(request.array()),
             new SystemdDescriptorStore(Optional.empty()),
             _ -> Runtime.getRuntime().halt(ExitCode.FAILED.code()),
             env);
@@ -89,6 +92,14 @@ public final class AttachmentCreator {
     } finally {
       cleanup.close();
     }
+  }
+
+  /** The name of a snapshot can be too long for the path of a socket. */
+  private static Path workerSocket(String name) throws IOException {
+    Path directory = AttachmentStateRecord.createDirectory(name);
+    return name.length() <= MAX_ARRAY_NAME_LENGTH
+        ? directory.resolve(WorkerProcess.SOCKET)
+        : directory.resolveSibling("." + Hashing.farmHashFingerprint64().hashUnencodedChars(name));
   }
 
   private static WorkerConfig configure(

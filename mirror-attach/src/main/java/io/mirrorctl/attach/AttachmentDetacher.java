@@ -1,5 +1,6 @@
 package io.mirrorctl.attach;
 
+import io.mirrorctl.attach.worker.WorkerConfig;
 import io.mirrorctl.core.block.LockFile;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
@@ -41,6 +42,20 @@ public final class AttachmentDetacher {
 
   /** Implements {@link AttachmentStateRecord#detach}. */
   void detach(boolean force) throws IOException, InterruptedException {
+    if (!attachment.isSnapshot()) {
+      removeDevice(force);
+      return;
+    }
+    Optional<WorkerConfig> config = attachment.config();
+    // A snapshot has no data to lose, so nothing is gained by waiting for its node or its worker.
+    removeDevice(force || (attachment.isAlive() && !attachment.state().isServing()));
+    if (config.isPresent()) {
+      SnapshotRelease.closeExport(config.get().nodes().getFirst(), env);
+    }
+    SnapshotRelease.removeDirectory(name);
+  }
+
+  private void removeDevice(boolean force) throws IOException, InterruptedException {
     boolean served = attachment.isServed();
     if (!served) {
       AttachmentStateRecord.tryLock(name).orElseThrow(this::ownedByUnknownProcess).close();
@@ -64,7 +79,7 @@ public final class AttachmentDetacher {
   }
 
   private void unmountIfUnused(boolean served) throws IOException, InterruptedException {
-    if (served) {
+    if (served && !attachment.isSnapshot()) {
       AttachmentStateRecord.awaitNode(
           name,
           () ->
@@ -98,7 +113,7 @@ public final class AttachmentDetacher {
       supervisor.get().destroy();
       awaitExit(supervisor.get());
     }
-    if (removeLeftoverIfUnlocked(false) && served) {
+    if (removeLeftoverIfUnlocked(false) && served && !attachment.isSnapshot()) {
       throw new CommandException(
           ExitCode.FAILED,
           "%s: the array is detached, but its last writes may have been lost; check the file system, and see %s"

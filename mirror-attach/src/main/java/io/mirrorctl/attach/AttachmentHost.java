@@ -43,18 +43,18 @@ final class AttachmentHost {
   /**
    * Prepares this process to supervise attachments.
    *
-   * @param directory the directory for the worker's socket
+   * @param workerSocket the path at which new workers connect
    * @param onDeviceLost receives an attachment whose device another program has disconnected; it
    *     must not block
    */
   AttachmentHost(
       boolean isService,
-      Path directory,
+      Path workerSocket,
       SystemdDescriptorStore store,
       Consumer<BlockDeviceAttachment> onDeviceLost,
       Env env) {
     this.isService = isService;
-    this.worker = new SharedWorker(directory.resolve(WorkerProcess.SOCKET), env);
+    this.worker = new SharedWorker(workerSocket, env);
     this.store = store;
     this.onDeviceLost = onDeviceLost;
     this.env = env;

@@ -10,6 +10,7 @@ import io.mirrorctl.node.daemon.ArraySummary;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.Problem;
 import io.mirrorctl.node.daemon.ProblemCode;
+import io.mirrorctl.node.daemon.SnapshotName;
 import io.mirrorctl.node.daemon.control.ControlSocketFile;
 import io.mirrorctl.node.daemon.process.NodeDaemon;
 import java.io.IOException;
@@ -63,7 +64,22 @@ public final class AttachmentProblemFinder {
       return all;
     }
     List<String> own = arrays.run();
-    return all.stream().filter(problem -> own.contains(problem.array())).toList();
+    return all.stream().filter(problem -> own.contains(arrayOf(problem.array()))).toList();
+  }
+
+  private static String arrayOf(String attachment) {
+    return SnapshotName.isSnapshot(attachment)
+        ? SnapshotName.parse(attachment).volume()
+        : attachment;
+  }
+
+  private static ProblemCode codeOf(AttachmentStatus attachment) {
+    if (attachment.isUnreadableSnapshot()) {
+      return ProblemCode.SNAPSHOT_ATTACHMENT_FAILED;
+    }
+    return attachment.state() == AttachmentStatus.State.RELOAD_FAILED
+        ? ProblemCode.ATTACHMENT_OUTDATED
+        : ProblemCode.ATTACHMENT_STALLED;
   }
 
   private static Problem problem(SuspendedAttachment left, String node) {
@@ -87,10 +103,7 @@ public final class AttachmentProblemFinder {
     if (fault.isEmpty()) {
       return Optional.empty();
     }
-    ProblemCode code =
-        attachment.state() == AttachmentStatus.State.RELOAD_FAILED
-            ? ProblemCode.ATTACHMENT_OUTDATED
-            : ProblemCode.ATTACHMENT_STALLED;
+    ProblemCode code = codeOf(attachment);
     String headline =
         "The attachment of %s on the host of node %s %s."
             .formatted(attachment.array(), node, fault);

@@ -86,7 +86,7 @@ public final class AttachmentService {
     host =
         new AttachmentHost(
             true,
-            AttachmentStateRecord.SERVICE_DIRECTORY,
+            AttachmentStateRecord.SERVICE_DIRECTORY.resolve(WorkerProcess.SOCKET),
             new SystemdDescriptorStore(Optional.ofNullable(System.getenv("NOTIFY_SOCKET"))),
             attachment -> runInBackground(() -> onDeviceLost(attachment)),
             env);

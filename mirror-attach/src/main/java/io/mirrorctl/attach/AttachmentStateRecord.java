@@ -9,6 +9,7 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.nbd.ExclusiveClientAttachLock;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.daemon.SnapshotName;
 import java.io.IOException;
 import java.io.Reader;
 import java.io.StringWriter;
@@ -264,6 +265,11 @@ public record AttachmentStateRecord(
         since);
   }
 
+  /** Returns whether the device shows a snapshot, so that its writes need not be kept. */
+  public boolean isSnapshot() {
+    return SnapshotName.isSnapshot(name);
+  }
+
   /** Returns whether an array is attached, and its requests are being served. */
   public static boolean isServing(String name) throws IOException {
     return find(name).filter(attachment -> attachment.state().isServing()).isPresent();
@@ -274,12 +280,16 @@ public record AttachmentStateRecord(
    * in the format of md.
    */
   public boolean isOtherArrayThan(String uuid) {
+    return config().flatMap(WorkerConfig::arrayUuid).filter(own -> !own.equals(uuid)).isPresent();
+  }
+
+  /** Returns the settings of the attachment's worker, if they can be read. */
+  Optional<WorkerConfig> config() {
     try {
-      WorkerConfig config =
-          WorkerConfig.decode(Files.readString(directory(name).resolve(CONFIG_FILE)));
-      return config.arrayUuid().filter(own -> !own.equals(uuid)).isPresent();
+      return Optional.of(
+          WorkerConfig.decode(Files.readString(directory(name).resolve(CONFIG_FILE))));
     } catch (IOException e) {
-      return false; // Not every supervisor of an earlier release writes the file.
+      return Optional.empty(); // Not every supervisor of an earlier release writes the file.
     }
   }
 
@@ -424,7 +434,7 @@ public record AttachmentStateRecord(
 
   /** Flushes the kernel's cached data for the device to durable storage. */
   void sync() throws IOException {
-    if (device.isPresent()) {
+    if (device.isPresent() && !isSnapshot()) {
       DeviceSyncer.sync(device.get());
     }
   }

@@ -1,5 +1,6 @@
 package io.mirrorctl.attach;
 
+import io.mirrorctl.node.daemon.SnapshotName;
 import java.io.IOException;
 import java.time.Instant;
 import java.util.List;
@@ -48,8 +49,16 @@ public record AttachmentStatus(String array, State state, Instant since, String 
     return AttachmentStateRecord.allReadable().stream().map(AttachmentStateRecord::status).toList();
   }
 
+  boolean isUnreadableSnapshot() {
+    return SnapshotName.isSnapshot(array) && !state.isServing() && state != State.DETACHING;
+  }
+
   /** Returns what an operator should do, or an empty string if no action is needed. */
   public String remedy() {
+    if (isUnreadableSnapshot()) {
+      return "run mirrorctl detach %s, and attach the snapshot again if you still need it"
+          .formatted(array);
+    }
     return switch (state) {
       case SERVING, DETACHING -> "";
       case RELOAD_FAILED ->

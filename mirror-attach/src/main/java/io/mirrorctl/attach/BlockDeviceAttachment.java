@@ -188,7 +188,12 @@ public final class BlockDeviceAttachment implements Closeable {
     if (found.isPresent()) {
       AttachmentStateRecord attached = found.get();
       String advice = SEE_LIST;
-      if (shared != attached.shared()) {
+      if (attached.isSnapshot()) {
+        throw new CommandException(
+            ExitCode.FAILED,
+            "%1$s: this host has already attached the snapshot; %2$s, or run mirrorctl detach %1$s first"
+                .formatted(name, SEE_LIST));
+      } else if (shared != attached.shared()) {
         advice =
             "its attachment is %s, which can change only if you detach it first"
                 .formatted(attached.shared() ? "shared" : "exclusive");
@@ -274,6 +279,9 @@ public final class BlockDeviceAttachment implements Closeable {
   }
 
   private void listenForWritebackRequests() throws IOException {
+    if (config.isSnapshot()) {
+      return; // No server has to wait for writes that are discarded anyway.
+    }
     writebackSocket =
         WritebackRequestSocket.listen(
             AttachmentStateRecord.directory(array).resolve(WritebackRequestSocket.NAME),
@@ -438,7 +446,8 @@ public final class BlockDeviceAttachment implements Closeable {
     disconnecting = true;
     progress.retryWhileBusy(() -> attached.disconnect(false, env), this::whileBusy);
     device.onRemoved();
-    if (!supervisor.detach() || aborted) {
+    boolean flushed = supervisor.detach() || config.isSnapshot();
+    if (!flushed || aborted) {
       throw new IOException(
           array
               + ": the final flush failed, so the last writes may have been lost; check the file system");

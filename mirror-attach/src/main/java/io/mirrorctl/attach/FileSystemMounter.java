@@ -2,6 +2,7 @@ package io.mirrorctl.attach;
 
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.daemon.SnapshotName;
 import io.mirrorctl.node.host.ExternalProgramRunner;
 import java.io.IOException;
 import java.nio.file.Path;
@@ -41,13 +42,17 @@ public final class FileSystemMounter {
       ExternalProgramRunner.run("blockdev", "--flushbufs", device.toString());
     }
     String type = probe(request.array(), device.toString(), shared);
-    if (shared && !List.of(CLUSTER_TYPES.split(",", -1)).contains(type)) {
+    if (shared && !isClusterType(type)) {
       throw new CommandException(
           ExitCode.PROTECTED,
           "%s was not mounted, because it holds %s, which is not a cluster file system and is corrupted if two hosts mount it. --shared --at accepts only OCFS2 and GFS2. To mount it on one host at a time, omit --shared, or use --failover"
               .formatted(request.array(), type));
     }
     String options = request.mountOptions().isEmpty() ? "defaults" : request.mountOptions();
+    if (SnapshotName.isSnapshot(request.array())) {
+      mountSnapshot(request.array(), type, options, device, directory);
+      return;
+    }
     try {
       runMount(shared ? CLUSTER_TYPES : "auto", options, device, directory);
     } catch (ExternalProgramRunner.ProgramFailedException e) {
@@ -59,6 +64,31 @@ public final class FileSystemMounter {
       }
       runMount(type, XfsUuidCheck.disabledIn(options), device, directory);
     }
+  }
+
+  private static void mountSnapshot(
+      String name, String type, String options, Path device, Path directory) throws IOException {
+    if (isClusterType(type)) {
+      throw new CommandException(
+          ExitCode.PROTECTED,
+          "%s was not mounted, because it holds %s, which would share its cluster locks with the volume; attach it without --at, and mount the device with local locking"
+              .formatted(name, type));
+    }
+    // With the check, the snapshot would also keep its volume from being mounted later.
+    String all = type.equals(XfsUuidCheck.TYPE) ? XfsUuidCheck.disabledIn(options) : options;
+    try {
+      runMount("auto", all + ",ro", device, directory);
+    } catch (ExternalProgramRunner.ProgramFailedException e) {
+      throw new CommandException(
+          ExitCode.FAILED,
+          "%s was not mounted: %s; check the mount options, and the node's log for damage or a full overlay. To inspect the device, attach the snapshot without --at"
+              .formatted(name, e.getMessage()),
+          e);
+    }
+  }
+
+  private static boolean isClusterType(String type) {
+    return List.of(CLUSTER_TYPES.split(",", -1)).contains(type);
   }
 
   private static void runMount(String types, String options, Path device, Path directory)
@@ -77,7 +107,10 @@ public final class FileSystemMounter {
     Optional<String> type =
         found.output().lines().filter(line -> line.startsWith(TYPE_KEY)).findFirst();
     String reason;
-    if (found.status() == BLKID_NOTHING_FOUND) {
+    if (found.status() == BLKID_NOTHING_FOUND && SnapshotName.isSnapshot(array)) {
+      reason =
+          "there is no file system on it that Linux recognizes; attach it without --at, and inspect the device";
+    } else if (found.status() == BLKID_NOTHING_FOUND) {
       reason =
           "there is no file system on it that Linux recognizes; attach it without --at,"
               + " and check for partitions or a damaged file system. If the array is new, format"

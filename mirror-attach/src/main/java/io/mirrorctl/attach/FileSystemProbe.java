@@ -90,7 +90,7 @@ public final class FileSystemProbe {
   /** Measures, unless the device is stalled or the lock is taken. This method can block. */
   static void refresh(AttachmentStateRecord attachment, Env env) {
     Optional<Path> device = attachment.withoutLostDevice().device();
-    if (!attachment.reported().isServing()) {
+    if (!attachment.reported().isServing() || attachment.isSnapshot()) {
       return;
     }
     Path file = file(attachment.name());

@@ -65,12 +65,12 @@ public final class FileSystemTrimmer {
 
   /**
    * Returns one mount of each file system on an attached device. A cluster file system is omitted,
-   * because all its hosts would trim it.
+   * because all its hosts would trim it. A snapshot is omitted, because it never changes.
    */
   public static List<MountPoint> fileSystemsOf(AttachmentStateRecord attachment)
       throws IOException {
     Map<String, MountPoint> oldest = new LinkedHashMap<>();
-    if (!attachment.shared() && attachment.device().isPresent()) {
+    if (!attachment.shared() && !attachment.isSnapshot() && attachment.device().isPresent()) {
       BlockDeviceBackend.mounts(attachment.device().get())
           .forEach(mount -> oldest.put(mount.device(), mount));
     }

@@ -4,6 +4,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.attach.AttachmentStatus.State;
 import io.mirrorctl.node.daemon.Problem;
+import io.mirrorctl.node.daemon.Severity;
 import java.io.IOException;
 import java.nio.file.Path;
 import java.time.Instant;
@@ -21,6 +22,20 @@ class AttachmentProblemFinderTest {
         "n1",
         Optional.of(Path.of(socket)),
         () -> List.of("good", "own"));
+  }
+
+  @Test
+  void anUnreadableSnapshotIsOnlyAWarning() throws IOException {
+    List<Problem> found =
+        AttachmentProblemFinder.find(
+            List.of(
+                new AttachmentStatus("db@a", State.SERVING, Instant.EPOCH, ""),
+                new AttachmentStatus("db@b", State.FAILED, Instant.EPOCH, "")),
+            "n1",
+            Optional.empty(),
+            () -> List.of("db"));
+    assertThat(found).extracting(Problem::code).containsExactly("snapshot-attachment-failed");
+    assertThat(found.getFirst().severity()).isEqualTo(Severity.WARNING);
   }
 
   @Test

@@ -131,6 +131,13 @@ public final class UsableNodeFinder {
         if (reason.contains(ExclusiveClientAttachLock.PERMANENT_REFUSAL)) {
           throw e;
         }
+        if (config.isSnapshot()
+            && probe.outcome().isCompletedExceptionally()
+            && !probe.timedOut()) {
+          // The export and its overlay never return, so waiting would block the readers forever.
+          throw new IOException(
+              "the node has stopped or has closed the snapshot; detach it, and attach it again", e);
+        }
         onFailure.accept(reason);
       }
     }

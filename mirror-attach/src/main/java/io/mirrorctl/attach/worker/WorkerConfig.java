@@ -52,6 +52,13 @@ public record WorkerConfig(
         .findFirst();
   }
 
+  /**
+   * Returns whether the device shows a snapshot. The name of an array never contains an at sign.
+   */
+  public boolean isSnapshot() {
+    return nodes.getFirst().export().contains("@");
+  }
+
   /** Returns the settings in the format of {@link Properties}. */
   public String encode() throws IOException {
     var values = new Properties();

@@ -20,6 +20,7 @@ import io.mirrorctl.nbd.NbdClientTls;
 import io.mirrorctl.nbd.SharedAccess;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.daemon.SnapshotName;
 import io.mirrorctl.node.daemon.control.ControlSocketFile;
 import io.mirrorctl.node.daemon.control.NodeClient;
 import java.io.IOException;
@@ -47,6 +48,7 @@ import picocli.CommandLine.Parameters;
           + " through the same node when it returns. Without --shared, only one host at a time can"
           + " attach an array. This command requires root. Do not put swap space on an array: it can"
           + " deadlock the host.",
+      "A snapshot is mounted read-only, without being copied. It stays readable until the node on this host stops.",
       "Under systemd, the service mirrorctl-attachments holds the array, and journalctl -u"
           + " mirrorctl-attachments shows the log. Otherwise, the log is written to"
           + " /run/mirrorctl/attach/NAME/log, or to standard error with --foreground."
@@ -57,7 +59,10 @@ public final class AttachCommand extends DiskSubcommand {
   private static final ImmutableSet<String> NON_SERVICE_OPTIONS =
       ImmutableSet.of("at", "at-boot", "mkfs", "mount-options", "wait");
 
-  @Parameters(paramLabel = "NAME", arity = "0..1", description = "The array.")
+  @Parameters(
+      paramLabel = "NAME",
+      arity = "0..1",
+      description = "The array, or a snapshot as VOLUME@NAME.")
   private Optional<String> name;
 
   @Option(names = "--list", description = "List the arrays attached to this host.")
@@ -156,6 +161,9 @@ public final class AttachCommand extends DiskSubcommand {
       console.print(list());
       return ExitCode.DONE;
     }
+    if (name.filter(SnapshotName::isSnapshot).isPresent()) {
+      return attachSnapshot(name.get(), console);
+    }
     String array = array(name.orElseThrow(() -> usage("Missing required parameter: 'NAME'")));
     if (foreground && (mkfs.isPresent() || atBoot)) {
       throw usage("--foreground cannot be combined with --mkfs or --at-boot");
@@ -163,10 +171,7 @@ public final class AttachCommand extends DiskSubcommand {
     var _ = sharing();
     Optional<BlankDeviceFormatter> fileSystem =
         parseArgument(() -> mkfs.map(BlankDeviceFormatter::new));
-    Optional<Path> directory =
-        mountPoint.isPresent()
-            ? Optional.of(mountPoint.get().toFile().getCanonicalFile().toPath())
-            : mountPoint;
+    Optional<Path> directory = directory();
     if (parseArgument(failover::isGiven)) {
       attachWithFailover(array, directory, fileSystem, console);
       return ExitCode.DONE;
@@ -191,6 +196,39 @@ public final class AttachCommand extends DiskSubcommand {
       var _ = attach(array, directory, fileSystem, false, console);
     }
     return foreground ? ExitCode.DONE : printAttached(array, directory, console);
+  }
+
+  private Optional<Path> directory() throws IOException {
+    return mountPoint.isPresent()
+        ? Optional.of(mountPoint.get().toFile().getCanonicalFile().toPath())
+        : mountPoint;
+  }
+
+  private ExitCode attachSnapshot(String snapshot, Console console)
+      throws IOException, InterruptedException {
+    var steps =
+        parseArgument(() ->
+            new SnapshotAttach(
+                SnapshotName.parse(snapshot),
+                spec().commandLine().getParseResult(),
+                nbd,
+                mountOptions.orElse("")));
+    Optional<Path> directory = directory();
+    checkAvailable(snapshot, directory);
+    BlockDeviceBackend backend = backend(snapshot, console);
+    steps.run(
+        node(),
+        export -> {
+          var _ = start(snapshot, export, backend, directory, console);
+        });
+    if (foreground) {
+      return ExitCode.DONE;
+    }
+    if (directory.isEmpty()) {
+      console.note(
+          "writes to the device do not change the snapshot, and detach discards them; mount its file systems with -o ro, or XFS with -o ro,nouuid");
+    }
+    return printAttached(snapshot, directory, console);
   }
 
   /** Returns the options of a shared attachment, after checking them against the other options. */
@@ -268,29 +306,12 @@ public final class AttachCommand extends DiskSubcommand {
       Console console)
       throws IOException, InterruptedException {
     Consumer<String> notes = text -> console.note("%s: %s", array, text);
-    BlockDeviceBackend backend = BlockDeviceBackendSelector.select(via, notes);
+    BlockDeviceBackend backend = backend(array, console);
     AttachNodeList found = nodes(array, console);
-    if (directory.isPresent()) {
-      Files.createDirectories(directory.get());
-    }
-    var request =
-        new BlockDeviceAttachment.Request(
-            array,
-            found.nodes(),
-            found.tls(),
-            backend,
-            mkfs.isPresent() ? Optional.empty() : directory,
-            mountOptions.orElse(""),
-            waitForNode,
-            Optional.empty(),
-            AttachmentStarter.owner(foreground),
-            sharing());
-    var starter = new AttachmentStarter(node(), notes, Env.system());
+    BlockDeviceAttachment.Request request = start(array, found, backend, directory, console);
     if (foreground) {
-      starter.startInForeground(request, console);
       return false;
     }
-    starter.startInBackground(request);
     boolean keep = false;
     try {
       if (fileSystem.isPresent()) {
@@ -312,6 +333,43 @@ public final class AttachCommand extends DiskSubcommand {
         AttachmentStateRecord.find(array).orElseThrow().detach(false, notes, Env.system());
       }
     }
+  }
+
+  private BlockDeviceBackend backend(String array, Console console) throws IOException {
+    return BlockDeviceBackendSelector.select(via, text -> console.note("%s: %s", array, text));
+  }
+
+  /** Creates the device, and mounts it unless it has to be formatted first. */
+  private BlockDeviceAttachment.Request start(
+      String array,
+      AttachNodeList found,
+      BlockDeviceBackend backend,
+      Optional<Path> directory,
+      Console console)
+      throws IOException, InterruptedException {
+    if (directory.isPresent()) {
+      Files.createDirectories(directory.get());
+    }
+    var request =
+        new BlockDeviceAttachment.Request(
+            array,
+            found.nodes(),
+            found.tls(),
+            backend,
+            mkfs.isPresent() ? Optional.empty() : directory,
+            mountOptions.orElse(""),
+            waitForNode,
+            Optional.empty(),
+            AttachmentStarter.owner(foreground),
+            sharing());
+    var starter =
+        new AttachmentStarter(node(), text -> console.note("%s: %s", array, text), Env.system());
+    if (foreground) {
+      starter.startInForeground(request, console);
+    } else {
+      starter.startInBackground(request);
+    }
+    return request;
   }
 
   private void attachWithFailover(

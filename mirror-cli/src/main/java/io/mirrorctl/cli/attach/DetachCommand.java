@@ -12,6 +12,7 @@ import io.mirrorctl.nbd.NbdClientTls;
 import io.mirrorctl.nbd.SharedAccess;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.daemon.SnapshotName;
 import io.mirrorctl.node.daemon.control.ControlSocketFile;
 import io.mirrorctl.node.daemon.control.NodeClient;
 import java.io.IOException;
@@ -34,7 +35,7 @@ import picocli.CommandLine.Parameters;
           + " succeeds only when that host can no longer write, so it can serve as a fence."
     })
 public final class DetachCommand extends DiskSubcommand {
-  @Parameters(paramLabel = "NAME", description = "The array.")
+  @Parameters(paramLabel = "NAME", description = "The array, or a snapshot as VOLUME@NAME.")
   private String name;
 
   @Option(
@@ -127,6 +128,17 @@ public final class DetachCommand extends DiskSubcommand {
     }
     AttachmentStateRecord.requireRoot();
     Consumer<String> notes = text -> console.note("%s: %s", name, text);
+    if (SnapshotName.isSnapshot(name)) {
+      var _ = parseArgument(() -> SnapshotName.parse(name));
+      AttachmentStateRecord.find(name)
+          .orElseThrow(() ->
+              new CommandException(
+                  ExitCode.FAILED,
+                  name
+                      + ": the snapshot is not attached on this host; mirrorctl attach --list shows the attachments"))
+          .detach(force, notes, Env.system());
+      return printDetached(console);
+    }
     var boot = new SystemdMountConfig(HostSystem.local(), array(name));
     boolean wasSuspended = SuspendedAttachment.discard(name);
     boolean removesUnits = forget && boot.exists();
@@ -158,6 +170,10 @@ public final class DetachCommand extends DiskSubcommand {
           "%1$s will be attached again at the next boot; to prevent that, run mirrorctl detach %1$s --forget",
           name);
     }
+    return printDetached(console);
+  }
+
+  private ExitCode printDetached(Console console) {
     console.print(
         CommandOutputReport.builder()
             .data("name", name)

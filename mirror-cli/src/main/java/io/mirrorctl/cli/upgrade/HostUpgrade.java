@@ -10,6 +10,7 @@ import io.mirrorctl.cli.turn.UpgradeTurn;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.ServiceKind;
+import io.mirrorctl.node.daemon.SnapshotName;
 import io.mirrorctl.node.daemon.control.NodeClient;
 import io.mirrorctl.node.daemon.versions.HostService;
 import io.mirrorctl.node.host.SystemdUnit;
@@ -113,6 +114,7 @@ final class HostUpgrade {
     loadInstallation();
     Optional<SystemdUnit> unfinished = restarter.unfinished();
     check(unfinished);
+    noteAttachedSnapshots();
     if (unfinished.isPresent()) {
       resume(unfinished.get());
     } else if (!dryRun) {
@@ -173,6 +175,20 @@ final class HostUpgrade {
           settings.checkEnvironmentFiles(unit);
         }
       }
+    }
+  }
+
+  private void noteAttachedSnapshots() throws IOException {
+    List<String> snapshots =
+        processes.supervisors().stream()
+            .flatMap(one -> one.arrays().stream())
+            .filter(SnapshotName::isSnapshot)
+            .toList();
+    if (!snapshots.isEmpty() && kinds(outdatedServers()).contains(UpgradeTurn.Service.NODE)) {
+      snapshots.forEach(name ->
+          notes.accept(
+              "the attached snapshot %1$s becomes unreadable when the node restarts; afterwards, run mirrorctl detach %1$s, and attach it again"
+                  .formatted(name)));
     }
   }
 

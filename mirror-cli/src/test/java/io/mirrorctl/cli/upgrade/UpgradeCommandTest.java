@@ -132,6 +132,13 @@ class UpgradeCommandTest {
   }
 
   @Test
+  void anAttachedSnapshotIsNamedIfItsNodeRestarts() {
+    services.attach("db@a", 100, ServiceKind.ATTACH_SERVICE, true);
+    assertThat(upgrade(0, "--dry-run")).isEmpty();
+    assertThat(err).contains("mirrorctl detach db@a");
+  }
+
+  @Test
   void servicesRestartInOrderAndOnlyOnce() {
     services.add("mirrorctl-monitor", ServiceKind.MONITOR, "monitor");
     Unit shutdown = services.add("mirrorctl-shutdown", ServiceKind.SHUTDOWN, "order-shutdown");

@@ -149,7 +149,7 @@ public final class Snapshots {
     for (Copy copy : snapshot.presentCopies()) {
       if (context.pools().call(copy.pool(), pool -> pool.images().isInUse(id))) {
         throw ArrayException.refused(
-            "%s cannot be deleted while an export, an unfinished clone or another program reads its copy in %s; try again when that has ended"
+            "%s cannot be deleted while an attachment, an export, an unfinished clone or another program reads its copy in %s; try again when that has ended. On each host, mirrorctl attach --list shows the attachments"
                 .formatted(id.label(), copy.label()));
       }
     }

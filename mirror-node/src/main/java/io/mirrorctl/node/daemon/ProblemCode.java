@@ -325,6 +325,12 @@ public enum ProblemCode {
       null,
       "An attachment still runs the previous version, because the installed one did not start.",
       "Repair the installation, and reload the attachment."),
+  SNAPSHOT_ATTACHMENT_FAILED(
+      Severity.WARNING,
+      Scope.NODE,
+      null,
+      "An attached snapshot cannot be read, usually because the node on its host has restarted. The snapshot and its volume are not affected.",
+      "Run `detach VOLUME@NAME` on that host, and attach the snapshot again if you still need it."),
   FAILOVER_NO_STANDBY(
       Severity.WARNING,
       Scope.ARRAY,

@@ -76,6 +76,18 @@ public sealed interface VolumeCopy<A> extends NodeRequest.OfVolumes<A> {
   /** The progress that the node reports. */
   record Progress(long doneBytes, long totalBytes) {}
 
+  /** Opens a snapshot for one attachment on this host, which must connect within two minutes. */
+  @JsonTypeName("attach-snapshot")
+  record Attach(SnapshotName snapshot) implements VolumeCopy<Attachable> {
+    public Attach {
+      requireNonNull(snapshot, "no snapshot given");
+    }
+  }
+
+  /** The NBD URL at which a snapshot can be attached. */
+  @JsonIgnoreProperties(ignoreUnknown = true)
+  record Attachable(String url) {}
+
   /** Creates a volume from a snapshot, and starts it on this node. */
   @JsonTypeName("clone-snapshot")
   record Clone(Target volume, SnapshotName snapshot) implements VolumeCopy<Filled> {

@@ -127,7 +127,13 @@ class SingleHostSnapshotsTest {
     host.run(1, "detail", "db@x");
     assertThat(host.run(1, "snapshot", "plain@x").err()).contains("setup --pool");
     assertThat(host.run(2, "grow", "db@x", "--size=8M").err()).contains("--from db@x");
-    assertThat(host.run(2, "attach", "db@x").err()).contains("--from db@x");
+    for (String option :
+        List.of("--at-boot", "--failover", "--shared", "--mkfs=ext4", "-onoatime,rw")) {
+      assertThat(host.run(2, "attach", "db@x", option).err()).contains("--from db@x");
+    }
+    host.run(2, "attach", "db@x", "--wait");
+    host.run(2, "attach", "db@x", "--nbd=unix:" + host.pool("a").resolve("absent"));
+    host.run(2, "attach", "db@a@b");
     host.run(0, "snapshot", "db@x", "--dry-run");
     host.run(0, "snapshot", "big@x", "--dry-run");
     var _ = PoolMarker.adopt(host.pool("a"), Optional.empty(), OptionalDouble.of(1), Env.system());

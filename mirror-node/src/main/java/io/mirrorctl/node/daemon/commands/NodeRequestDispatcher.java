@@ -40,6 +40,7 @@ import io.mirrorctl.node.daemon.inventory.NodeAddressRegistry;
 import io.mirrorctl.node.daemon.inventory.RememberedArrays;
 import io.mirrorctl.node.daemon.inventory.RememberedSyncLimits;
 import io.mirrorctl.node.daemon.iscsi.IscsiFrontEnd;
+import io.mirrorctl.node.daemon.nbd.SnapshotExports;
 import io.mirrorctl.node.daemon.volumes.CopyCommands;
 import io.mirrorctl.node.daemon.volumes.NodeVolumes;
 import io.mirrorctl.node.daemon.volumes.RollbackCommands;
@@ -106,6 +107,7 @@ public final class NodeRequestDispatcher {
       NodeVolumes volumes,
       NodeAddressRegistry addressRegistry,
       Supplier<List<Endpoint>> nbdEndpoints,
+      SnapshotExports snapshotExports,
       EventFeed events,
       Env env) {
     this.slots = slots;
@@ -119,8 +121,8 @@ public final class NodeRequestDispatcher {
     this.syncLimits = syncLimits;
     this.volumeCommands = volumes.commands();
     this.snapshots = volumes.snapshotCommands();
-    this.copies = new CopyCommands(volumeCommands, config.name(), env);
     this.rollbacks = volumes.rollbackCommands(config.name(), events);
+    this.copies = new CopyCommands(volumeCommands, snapshotExports, config.name(), env);
     this.volumeRules = volumes.filter();
     this.addressRegistry = addressRegistry;
     this.management = new ArrayManagementCommands(slots, arrays, iscsi, peerDiskLocator, env);

@@ -77,6 +77,7 @@ public record CommandWork(Kind kind, String subject, String watch) {
           VolumeCopy.ExportChanges _ ->
           Optional.empty();
       case NodeRequest.Sync r when r.cancel() -> Optional.empty();
+      case VolumeCopy.Attach _ -> Optional.empty();
       case NodeRequest.Grow r ->
           onArray(
               Kind.RECORDED,

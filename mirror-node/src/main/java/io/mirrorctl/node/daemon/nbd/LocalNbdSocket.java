@@ -52,7 +52,7 @@ public final class LocalNbdSocket implements Closeable {
   }
 
   /** Each attachment holds two connections: one for its I/O, and one to poll the node. */
-  private static NbdServerConfig serverConfig(Path socket) {
+  static NbdServerConfig serverConfig(Path socket) {
     var usual = NbdServerConfig.on(new Endpoint.Unix(socket));
     return usual.withLimits(
         2 * usual.connections(),

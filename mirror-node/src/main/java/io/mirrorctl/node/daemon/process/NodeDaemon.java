@@ -45,6 +45,7 @@ import io.mirrorctl.node.daemon.inventory.RememberedSyncLimits;
 import io.mirrorctl.node.daemon.inventory.ShortDiskNameReader;
 import io.mirrorctl.node.daemon.iscsi.IscsiFrontEnd;
 import io.mirrorctl.node.daemon.nbd.NbdFrontEnd;
+import io.mirrorctl.node.daemon.nbd.SnapshotExports;
 import io.mirrorctl.node.daemon.status.HttpEndpoint;
 import io.mirrorctl.node.daemon.status.NodeStatusPublisher;
 import io.mirrorctl.node.daemon.sync.ClientLoadMonitor;
@@ -82,6 +83,7 @@ public final class NodeDaemon implements Closeable {
   private final RunningArrayRegistry arrays;
   private final NodeVolumes volumes;
   private final NbdFrontEnd nbd;
+  private final SnapshotExports snapshotExports;
   private final IscsiFrontEnd iscsi;
   private final LockAndWaitReportCollector waitReports;
   private final NodeHealthMonitor health;
@@ -111,6 +113,7 @@ public final class NodeDaemon implements Closeable {
     this.arrays = core.arrays();
     this.volumes = core.volumes();
     this.nbd = core.nbd();
+    this.snapshotExports = new SnapshotExports(config, socket(), env);
     this.iscsi = core.iscsi();
     RememberedArrays remembered = core.remembered();
     NodeAddressRegistry addressRegistry = core.addressRegistry();
@@ -159,6 +162,7 @@ public final class NodeDaemon implements Closeable {
             volumes,
             addressRegistry,
             nbd::attachAddresses,
+            snapshotExports,
             events,
             env);
     this.control = socket.map(open -> new ControlServer(open, dispatcher::serve, env));
@@ -434,6 +438,7 @@ public final class NodeDaemon implements Closeable {
       closer.register(events::close);
       socket.ifPresent(closer::register);
       closer.register(core);
+      closer.register(snapshotExports);
       control.ifPresent(closer::register);
       clientLoad.close();
       syncLimits.close();

@@ -15,6 +15,7 @@ import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.SnapshotName;
 import io.mirrorctl.node.daemon.VolumeCopy;
 import io.mirrorctl.node.daemon.control.ControlServer;
+import io.mirrorctl.node.daemon.nbd.SnapshotExports;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.util.ArrayList;
@@ -31,6 +32,7 @@ public final class CopyCommands {
 
   private final VolumeCopies copies;
   private final VolumeCommands volumes;
+  private final SnapshotExports exports;
   private final String host;
   private final Env env;
 
@@ -39,9 +41,10 @@ public final class CopyCommands {
    *
    * @param host the name that this node's pools have before the colon
    */
-  public CopyCommands(VolumeCommands volumes, String host, Env env) {
+  public CopyCommands(VolumeCommands volumes, SnapshotExports exports, String host, Env env) {
     this.copies = volumes.copies();
     this.volumes = volumes;
+    this.exports = exports;
     this.host = host;
     this.env = env;
   }
@@ -50,6 +53,8 @@ public final class CopyCommands {
   public Object execute(VolumeCopy<?> request, ControlServer.Listener client)
       throws IOException, InterruptedException {
     return switch (request) {
+      case VolumeCopy.Attach r ->
+          new VolumeCopy.Attachable(exports.add(copies.open(sourceOf(r.snapshot()))).toString());
       case VolumeCopy.Clone r -> {
         VolumeCopies.Cloned clone = cloneSnapshot(r, client, false);
         yield start(clone.volume(), r.volume(), report(r.snapshot(), clone.faults()));
@@ -64,6 +69,8 @@ public final class CopyCommands {
   public String dryRun(VolumeCopy<?> request) throws IOException {
     ControlServer.Listener nobody = ControlServer.Listener.NO_OP;
     return switch (request) {
+      case VolumeCopy.Attach _ ->
+          throw new CommandException(ExitCode.USAGE, "an attachment has no dry run");
       case VolumeCopy.Clone r -> describe(cloneSnapshot(r, nobody, true).volume(), r.volume());
       case VolumeCopy.Import r -> describe(importImage(r, nobody, true), r.volume());
       case VolumeCopy.Export _, VolumeCopy.ExportChanges _ ->
