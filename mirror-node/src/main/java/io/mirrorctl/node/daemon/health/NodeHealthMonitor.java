@@ -105,7 +105,7 @@ public final class NodeHealthMonitor implements AutoCloseable {
   private final VersionMonitor versions;
   private final Map<RunningArray, FailoverHealthCheck> failoverChecks = new ConcurrentHashMap<>();
   private final FileSystemMonitor fileSystems;
-  private volatile Await.Task<NodeVolumes.Report> poolQuery = () -> NodeVolumes.Report.EMPTY;
+  private volatile Supplier<NodeVolumes.Report> poolQuery = () -> NodeVolumes.Report.EMPTY;
   private volatile Await.Task<List<Problem>> attachmentQuery = List::of;
   private volatile Await.Task<List<FileSystemUsage>> fileSystemQuery = List::of;
   private volatile BooleanSupplier knowsItsArrays = () -> true;
@@ -271,7 +271,7 @@ public final class NodeHealthMonitor implements AutoCloseable {
    * Sets the query that describes the pools and volumes. It runs for every health query, so it must
    * not wait for a disk or for ZooKeeper.
    */
-  public void watchPools(Await.Task<NodeVolumes.Report> query) {
+  public void watchPools(Supplier<NodeVolumes.Report> query) {
     poolQuery = query;
   }
 
@@ -287,7 +287,7 @@ public final class NodeHealthMonitor implements AutoCloseable {
 
   /** Returns the pools and volumes as the node knows them now, without a time limit. */
   public PoolOverview uncachedPools() throws IOException {
-    return PoolOverviewBuilder.build(poolQuery.run());
+    return PoolOverviewBuilder.build(poolQuery.get());
   }
 
   private List<HealthFinding> checkAttachments() throws IOException {
@@ -525,6 +525,15 @@ public final class NodeHealthMonitor implements AutoCloseable {
         .findProblems(array.name(), view, nodes, env.millis());
   }
 
+  /**
+   * Queries the volumes between two reads of the flag. A report from before or after a rollback
+   * would make it look interrupted.
+   */
+  private Optional<HealthFinding> rollbackProblem(RunningArray array) {
+    return Optional.of(RollbackHealthCheck.of(array.name(), array.uuid(), poolQuery.get()))
+        .filter(_ -> array.mirror().incomplete().isSet());
+  }
+
   private ArrayHealthChecker checkerFor(RunningArray array) {
     return arrayCheckers.computeIfAbsent(
         array,
@@ -556,7 +565,12 @@ public final class NodeHealthMonitor implements AutoCloseable {
         check.findProblems(
             membership.flatMap(ClusterHealthCheck::ioDelayReason), pools.latest(), found::add);
         check.members().resources().forEach(hosts::add);
-        holders.failoverOf(array).ifPresent(view -> found.addAll(failoverProblems(array, view)));
+        if (array.mirror().incomplete().isSet()) {
+          // Failover waits for the rollback, so the remedies of its own problems would not help.
+          rollbackProblem(array).ifPresent(found::add);
+        } else {
+          holders.failoverOf(array).ifPresent(view -> found.addAll(failoverProblems(array, view)));
+        }
       }
     }
     arrays.notRunningArrays().stream()
