@@ -314,6 +314,21 @@ tests:
               summary: Scheduled snapshots are not being taken (schedule-missed)
               description: mirrorctl status shows the volumes and the cause. If a pool lacks space, delete snapshots, enlarge it, or allow overcommitment.
 
+  - name: a damaged snapshot raises one alert for all nodes
+    interval: 1m
+    input_series:
+      - {series: 'mirrorctl_problem{instance="a", subject="db", code="snapshot-damaged", severity="warning"}', values: 1x10}
+      - {series: 'mirrorctl_problem{instance="b", subject="db", code="snapshot-damaged", severity="warning"}', values: 1x10}
+    alert_rule_test:
+      - {eval_time: 10m, alertname: MirrorProblemWarning}
+      - eval_time: 10m
+        alertname: MirrorVolumesNeedAttention
+        exp_alerts:
+          - exp_labels: {severity: warning, code: snapshot-damaged}
+            exp_annotations:
+              summary: The nodes report snapshot-damaged
+              description: mirrorctl status lists the volumes or files, and the remedy.
+
   - name: a file system raises one alert, which follows it to another host
     interval: 1m
     input_series:

@@ -130,7 +130,7 @@ groups:
       - alert: MirrorVolumesNeedAttention
         expr: |
           max without (instance, severity, array, subject) (
-            mirrorctl_problem{code=~"volume-waiting|files-unclaimed|files-kept|snapshot-space", severity!="info"})
+            mirrorctl_problem{code=~"volume-waiting|files-unclaimed|files-kept|snapshot-damaged|snapshot-space", severity!="info"})
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -214,7 +214,7 @@ groups:
           mirrorctl_problem{severity="warning",
             code!~"array-degraded|node-down|iscsi-path-hidden|sync-paused|node-halted|lease-expired|file-system-space-low",
             code!~"schedule-missed|schedule-lost",
-            code!~"pool-degraded|pool-space-low|volume-waiting|files-unclaimed|files-kept|snapshot-space"}
+            code!~"pool-degraded|pool-space-low|volume-waiting|files-unclaimed|files-kept|snapshot-damaged|snapshot-space"}
         for: 1m
         labels: {severity: warning}
         annotations:

@@ -28,10 +28,14 @@ abstract class PieceWalk<T> {
     return false;
   }
 
+  int maxInFlight() {
+    return TaskWindow.MAX_IN_FLIGHT;
+  }
+
   /** Visits the ranges before {@code size}, each extended to multiples of {@code unitBytes}. */
   final void walk(RangeFinder finder, long size, int unitBytes, Env env) throws IOException {
     RangeFinder ranges = RangeFinder.union(List.of(finder));
-    try (var pieces = new TaskWindow<T>(env)) {
+    try (var pieces = new TaskWindow<T>(env, maxInFlight())) {
       for (long offset = 0; offset < size && !isHopeless(); ) {
         RangeFinder.Run run = ranges.next(offset);
         if (run.start() >= size) {

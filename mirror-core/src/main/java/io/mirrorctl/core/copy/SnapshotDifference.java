@@ -10,7 +10,6 @@ import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.ArrayList;
 import java.util.List;
-import java.util.Optional;
 
 /**
  * The changes that turn one snapshot, the <em>base</em>, into another, the <em>target</em>. It
@@ -43,25 +42,19 @@ public final class SnapshotDifference {
 
   private static final ByteBuffer ZERO_BLOCK = ByteBuffer.allocate(BLOCK_BYTES).asReadOnlyBuffer();
 
-  private final Optional<SnapshotReader> base;
+  private final SnapshotReader base;
   private final SnapshotReader target;
   private final boolean needsBase;
   private final AlignedBuffers buffers = AlignedBuffers.shared();
 
   public SnapshotDifference(SnapshotReader base, SnapshotReader target) {
-    this(Optional.of(base), target, true);
+    this(base, target, true);
   }
 
-  private SnapshotDifference(
-      Optional<SnapshotReader> base, SnapshotReader target, boolean needsBase) {
+  private SnapshotDifference(SnapshotReader base, SnapshotReader target, boolean needsBase) {
     this.base = base;
     this.target = target;
     this.needsBase = needsBase;
-  }
-
-  /** Returns the difference from an image that is all zeroes. */
-  public static SnapshotDifference ofAllData(SnapshotReader target) {
-    return new SnapshotDifference(Optional.empty(), target, false);
   }
 
   /** Returns a difference in which a piece that cannot be read from the base counts as changed. */
@@ -88,25 +81,20 @@ public final class SnapshotDifference {
             && unitBytes <= ImageSink.MAX_PIECE_BYTES,
         "a unit cannot have %s bytes",
         unitBytes);
-    long size =
-        Math.max(target.description().sizeBytes(), base.orElse(target).description().sizeBytes());
+    long size = Math.max(target.description().sizeBytes(), base.description().sizeBytes());
     new Comparison(unitBytes, sink).walk(candidates(), size, unitBytes, target.env());
     sink.progress(size);
   }
 
   private RangeFinder candidates() {
-    if (base.isEmpty()) {
-      return DataRanges.of(target);
-    }
-    RangeFinder allData =
-        RangeFinder.union(List.of(DataRanges.of(base.get()), DataRanges.of(target)));
-    return ChangedRanges.between(base.get(), target, allData);
+
+    RangeFinder allData = RangeFinder.union(List.of(DataRanges.of(base), DataRanges.of(target)));
+    return ChangedRanges.between(base, target, allData);
   }
 
-  private boolean readBase(SnapshotReader snapshot, long offset, ByteBuffer into)
-      throws IOException {
+  private boolean readBase(long offset, ByteBuffer into) throws IOException {
     try {
-      readPadded(snapshot, offset, into);
+      readPadded(base, offset, into);
       return true;
     } catch (ArrayException e) {
       if (needsBase) {
@@ -142,15 +130,12 @@ public final class SnapshotDifference {
       ByteBuffer old = buffers.acquire(length);
       try {
         readPadded(target, offset, data);
-        boolean hasOld = base.isPresent() && readBase(base.get(), offset, old);
+        boolean hasOld = readBase(offset, old);
         List<Change> units = new ArrayList<>();
         for (int at = 0; at < length; at += unitBytes) {
           ByteBuffer unit = data.slice(at, Math.min(unitBytes, length - at));
           Change change = BlankDiskScanner.isZero(unit) ? Change.ZEROES : Change.DATA;
-          boolean isEqual =
-              base.isPresent()
-                  ? hasOld && unit.equals(old.slice(at, unit.limit()))
-                  : change == Change.ZEROES;
+          boolean isEqual = hasOld && unit.equals(old.slice(at, unit.limit()));
           units.add(isEqual ? Change.NONE : change);
         }
         return new Piece(offset, data, units);

@@ -32,6 +32,12 @@ import java.util.stream.Collectors;
 public final class SnapshotReader implements ImageSource, AutoCloseable {
   /** A part of the image, with the numbers within it of the blocks that no copy has. */
   private record Piece(long offset, ByteBuffer data, BitSet missing) {
+    static Piece unread(long offset, ByteBuffer data) {
+      var piece = new Piece(offset, data, new BitSet());
+      piece.missing().set(0, data.remaining() / BLOCK_BYTES);
+      return piece;
+    }
+
     ByteBuffer block(int index) {
       return data.slice(index * BLOCK_BYTES, BLOCK_BYTES);
     }
@@ -152,6 +158,19 @@ public final class SnapshotReader implements ImageSource, AutoCloseable {
     checkReadable(damage);
   }
 
+  /** Returns whether the copies together have every block of a piece. The buffer is overwritten. */
+  boolean canRead(long offset, ByteBuffer scratch) throws IOException {
+    return assemble(offset, scratch).missing().isEmpty();
+  }
+
+  /** Reads a piece from one copy, and returns whether all its blocks match. */
+  boolean readFrom(SnapshotCopy copy, long offset, ByteBuffer data) throws IOException {
+    Piece piece = Piece.unread(offset, data);
+    return readBlocks(
+            copy, piece, 0, data.remaining() / BLOCK_BYTES, checksums(offset, data.remaining()))
+        && piece.missing().isEmpty();
+  }
+
   private void checkReadable(DamagedSectors damage) throws ArrayException {
     if (!damage.isEmpty()) {
       throw ArrayException.failed(
@@ -163,8 +182,7 @@ public final class SnapshotReader implements ImageSource, AutoCloseable {
   /** Takes each block of a piece from the first copy in which it matches. */
   private Piece assemble(long offset, ByteBuffer data) throws IOException {
     BlockChecksums expected = checksums(offset, data.remaining());
-    var piece = new Piece(offset, data, new BitSet());
-    piece.missing().set(0, data.remaining() / BLOCK_BYTES);
+    Piece piece = Piece.unread(offset, data);
     List<SnapshotCopy> unreadable = new ArrayList<>();
     List<SnapshotCopy> order = inOrderOfTrust();
     for (SnapshotCopy copy : order) {

@@ -13,17 +13,23 @@ import java.util.concurrent.CompletableFuture;
  * <p>Threading: one thread at a time.
  */
 final class TaskWindow<T> implements AutoCloseable {
-  private static final int MAX_IN_FLIGHT = 8;
+  static final int MAX_IN_FLIGHT = 8;
 
   private final Deque<CompletableFuture<T>> tasks = new ArrayDeque<>();
   private final Env env;
+  private final int maxInFlight;
 
   TaskWindow(Env env) {
+    this(env, MAX_IN_FLIGHT);
+  }
+
+  TaskWindow(Env env, int maxInFlight) {
+    this.maxInFlight = maxInFlight;
     this.env = env;
   }
 
   boolean isFull() {
-    return tasks.size() >= MAX_IN_FLIGHT;
+    return tasks.size() >= maxInFlight;
   }
 
   boolean isEmpty() {

@@ -193,6 +193,52 @@ class SnapshotReaderTest {
     assertThat(found).containsOnlyKeys(0L);
   }
 
+  @Test
+  void concurrentReadsOfAnyRangeAreVerified() throws IOException {
+    addBlocks(900, 400);
+    store(8 * MIB, 2);
+    images.getFirst().corrupt(1000L * BLOCK, new byte[512]);
+    images.getLast().corrupt(1001L * BLOCK, new byte[512]);
+    images.forEach(image -> image.corrupt(0, SealedBlocks.of(1)));
+    ByteBuffer expected = ByteBuffer.allocate(8 * MIB);
+    blocks.forEach((offset, block) -> expected.put(offset.intValue(), block, 0, BLOCK));
+    var random = new SplittableRandom(1);
+
+    try (SnapshotReader reader = open();
+        var reads = new TaskWindow<Boolean>(Env.system())) {
+      assertThat(manifests.getFirst().count(SimOperation.Kind.READ)).isOne();
+      assertThatThrownBy(() -> reader.read(5, ByteBuffer.allocate(1)))
+          .isInstanceOf(ArrayException.class);
+      while (!reads.isFull()) {
+        int offset = random.nextInt(3 * MIB, 4 * MIB);
+        ByteBuffer found = ByteBuffer.allocate(random.nextInt(2 * MIB));
+        reads.start(() -> {
+          reader.read(offset, found);
+          return found.flip().equals(expected.slice(offset, found.capacity()));
+        });
+      }
+      while (!reads.isEmpty()) {
+        assertThat(reads.take()).isTrue();
+      }
+    }
+  }
+
+  @Test
+  void aLostCopyIsReopenedAndDoesNotCountAsDamaged() throws IOException {
+    addBlocks(0, 1);
+    store(MIB, 2);
+    var copy = new SnapshotCopy("restarted", images::getFirst, manifests::getFirst);
+
+    try (var reader = new SnapshotReader(ID, List.of(copy), Env.system())) {
+      images.removeFirst().close();
+      manifests.removeFirst().close();
+      ByteBuffer found = ByteBuffer.allocate(BLOCK);
+      reader.read(0, found);
+      assertThat(found.flip()).isEqualTo(blocks.get(0L));
+    }
+    assertThat(copy.isDamaged()).isFalse();
+  }
+
   private void storeWithALostWrite() throws IOException {
     blocks.put(0L, ByteBuffer.wrap(SealedBlocks.of(2)));
     store(MIB, 2);

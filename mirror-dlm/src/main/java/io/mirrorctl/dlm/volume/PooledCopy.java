@@ -38,6 +38,8 @@ record PooledCopy(SnapshotId id, SnapshotInfo.Copy copy, PoolInventory pools, Sn
 
   @Override
   public void onDamage() {
-    damage.report(id.uuid(), pool());
+    if (!copy.damaged()) {
+      damage.report(id.uuid(), pool());
+    }
   }
 }

@@ -71,6 +71,10 @@ public final class VolumeCopies {
     this.snapshots = snapshots;
   }
 
+  public SnapshotChecker checker() {
+    return new SnapshotChecker(context, snapshots);
+  }
+
   /** Opens a ready snapshot, which cannot be deleted until the reader is closed. */
   public SnapshotReader open(Source source) throws IOException {
     return openCopies(source).reader();

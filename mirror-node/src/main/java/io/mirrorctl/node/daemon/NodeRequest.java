@@ -47,6 +47,7 @@ public sealed interface NodeRequest<A>
         IntegrityRequests.ConvertChecksums,
         IntegrityRequests.Damage,
         IntegrityRequests.Sync,
+        PoolRequests.CheckSnapshots,
         ClusterRequests.Regroup,
         ClusterRequests.RequireFencing,
         ClusterRequests.Unreachable,

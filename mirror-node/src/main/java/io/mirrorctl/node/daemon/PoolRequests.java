@@ -40,6 +40,25 @@ interface PoolRequests {
   }
 
   /**
+   * Verifies every copy of a volume's snapshots, and reports {@link VolumeCopy.Progress}. It has no
+   * time limit, and is cancelled if the client disconnects. Nodes of earlier releases reject this
+   * request.
+   *
+   * @param name the only snapshot to check
+   * @param onlyOnCoordinator whether all nodes but one respond with an empty list
+   */
+  @JsonTypeName("check-snapshots")
+  record CheckSnapshots(String array, Optional<String> name, boolean onlyOnCoordinator)
+      implements NodeRequest<List<CheckedSnapshot>> {
+    public CheckSnapshots {
+      ArrayNameValidator.check(array);
+      if (name.isPresent()) {
+        var _ = new SnapshotName(array, name.get());
+      }
+    }
+  }
+
+  /**
    * Returns the path or URL of a file in a pool. Nodes of earlier releases reject this request.
    *
    * @param name {@code HOST:POOL/FILE}, or {@code HOST:POOL} for the array's member in that pool

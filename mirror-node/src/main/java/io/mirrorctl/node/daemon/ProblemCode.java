@@ -286,6 +286,12 @@ public enum ProblemCode {
       null,
       "A snapshot has lost a copy, because its file or its pool was removed. Lost copies are not rebuilt.",
       "Save the snapshot with `export` or `create --from` if it is still needed, and remove it with `delete VOLUME@NAME --force`."),
+  SNAPSHOT_DAMAGED(
+      Severity.WARNING,
+      Scope.NODE,
+      null,
+      "A check or a reader has found wrong or unreadable data in a copy of a snapshot. Damaged copies are not repaired.",
+      "Run `check VOLUME --mend`, because the volume can share the damaged blocks. Save the snapshot with `export` or `create --from` if it is still needed, and remove it with `delete VOLUME@NAME --force`."),
   SNAPSHOT_SPACE(
       Severity.WARNING,
       Scope.NODE,

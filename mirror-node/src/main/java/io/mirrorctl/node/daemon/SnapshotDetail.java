@@ -60,6 +60,7 @@ public record SnapshotDetail(
    * @param state {@link #PRESENT}, {@link #PENDING}, {@link #UNAVAILABLE} or {@link #MISSING}
    * @param addedBytes the space that the image can retain beyond the previous snapshot of its
    *     volume in that pool, if the pool has measured it. Its deletion can free less
+   * @param damaged whether the copy is present, and a check or a reader has found damage in it
    */
   @JsonIgnoreProperties(ignoreUnknown = true)
   public record Copy(
@@ -67,7 +68,8 @@ public record SnapshotDetail(
       Optional<String> host,
       Optional<String> path,
       String state,
-      OptionalLong addedBytes) {
+      OptionalLong addedBytes,
+      boolean damaged) {
     /** The pool is available, and has the image. */
     public static final String PRESENT = "present";
 
@@ -79,6 +81,16 @@ public record SnapshotDetail(
 
     /** The pool lacks the image, or has been removed. */
     public static final String MISSING = "missing";
+
+    /** Creates a copy without known damage. */
+    public Copy(
+        String pool,
+        Optional<String> host,
+        Optional<String> path,
+        String state,
+        OptionalLong addedBytes) {
+      this(pool, host, path, state, addedBytes, false);
+    }
 
     /** Creates a copy whose space is unknown. */
     public Copy(String pool, Optional<String> host, Optional<String> path, String state) {
@@ -111,9 +123,12 @@ public record SnapshotDetail(
     return finished() && copies.stream().anyMatch(one -> one.pool().equals(pool) && !one.missing());
   }
 
-  /** Returns whether the given pools have a copy, and no other pool is known to have one. */
+  /**
+   * Returns whether the given pools have a copy, and no other pool is known to have an intact one.
+   */
   public boolean dependsOn(Collection<String> pools) {
     return pools.stream().anyMatch(this::hasCopyIn)
-        && copies.stream().noneMatch(copy -> copy.present() && !pools.contains(copy.pool()));
+        && copies.stream()
+            .noneMatch(copy -> copy.present() && !copy.damaged() && !pools.contains(copy.pool()));
   }
 }

@@ -228,6 +228,30 @@ class VolumeCopySimulationTest {
   }
 
   @Test
+  void damageIsRememberedUntilItsPoolCanRecordIt() throws IOException {
+    SimulatedVolumes world = withSnapshot(SimulatedVolumes.cluster(Seeds.first(), 3));
+    SimulatedPool pool = world.pools().get(1);
+    SimulatedVolumes.Command<Integer> intactCopies =
+        node -> node.volumes().snapshots().find("v", "s").intactCopies().size();
+    pool.setComparesImages(false);
+    imageIn(world, 1).poke(40 * BLOCK + 9, new byte[] {1, 2, 3});
+
+    var _ =
+        world.call(
+            world.node(1),
+            node -> node.volumes().copies().checker().checkOne("v", "s", (_, _) -> {}));
+    assertThat(world.call(world.node(1), intactCopies)).isOne();
+
+    pool.setComparesImages(true);
+    world.await("the pool has the mark", () -> pool.images().list().getFirst().damaged());
+    world.stopNodes();
+    world.eraseZooKeeper();
+    world.startNodes();
+    world.run(Duration.ofSeconds(6)); // All nodes list the pools again.
+    assertThat(world.call(world.node(2), intactCopies)).isOne();
+  }
+
+  @Test
   void aCloneWithOnePoolGetsItsSecondMemberLater() throws IOException {
     SimulatedVolumes world = withSnapshot(SimulatedVolumes.cluster(Seeds.first(), 2));
     world.setReplaceAfter(Optional.empty());

@@ -16,7 +16,9 @@ import static org.assertj.core.api.Assertions.assertThatIOException;
 import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceAccess;
+import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.block.WriteOption;
+import io.mirrorctl.core.pool.ImageChanges;
 import io.mirrorctl.core.pool.ImageRig;
 import io.mirrorctl.core.pool.MemberFileName;
 import io.mirrorctl.core.pool.MemberFileSize;
@@ -32,8 +34,10 @@ import io.mirrorctl.nbd.client.NbdDevice;
 import java.io.Closeable;
 import java.io.IOException;
 import java.nio.ByteBuffer;
+import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.Arrays;
+import java.util.List;
 import java.util.Map;
 import java.util.OptionalLong;
 import java.util.UUID;
@@ -133,6 +137,32 @@ class ServedImagesTest {
     }
   }
 
+  @Test
+  void theServerComparesImagesAndKeepsTheirMarks() throws Exception {
+    ImageRig.snapshot(pool, MONDAY, SIZE);
+    assertRefused(Reason.NO_SUCH_FILE, () -> images.changes(MONDAY, TUESDAY, 0));
+    assertRefused(Reason.NO_SUCH_FILE, () -> images.setDamaged(TUESDAY, true));
+    write(member, 3 * MIB, random(2, 8192));
+    member.discard(6 * MIB, MIB, WriteOption.NONE);
+    ImageRig.snapshot(pool, TUESDAY, SIZE);
+
+    assertThat(images.changes(MONDAY, TUESDAY, 0))
+        .isEqualTo(
+            new ImageChanges(
+                List.of(
+                    SectorRange.coveringBytes(2 * MIB, 8192),
+                    SectorRange.coveringBytes(5 * MIB, MIB)),
+                ImageChanges.END));
+    assertRefused(Reason.INVALID, () -> images.changes(MONDAY, TUESDAY, 1));
+
+    images.setDamaged(MONDAY, true);
+    images.setDamaged(MONDAY, true);
+    assertThat(pool.status().images()).extracting(PoolImage::damaged).containsExactly(true, false);
+    images.setDamaged(MONDAY, false);
+    Files.delete(disk.directory().resolve(TUESDAY.manifestFileName()));
+    assertThat(pool.status().images()).extracting(PoolImage::damaged).containsExactly(false, true);
+  }
+
   private BlockDevice connect(String export) throws IOException {
     return NbdDevice.connect(
         served.uri(export), NbdClientConfig.DEFAULT.withNode(FIRST), served.env);
@@ -167,6 +197,7 @@ class ServedImagesTest {
     assertRefused(reason, () -> client.finish(TUESDAY));
     assertRefused(reason, () -> client.abandon(TUESDAY));
     assertRefused(reason, () -> client.remove(MONDAY));
+    assertRefused(reason, () -> client.setDamaged(MONDAY, true));
     assertRefused(reason, () -> client.cloneInto(MONDAY, CLONE, MIB, 0));
   }
 }

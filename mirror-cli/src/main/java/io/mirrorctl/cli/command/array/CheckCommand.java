@@ -12,15 +12,20 @@ import io.mirrorctl.node.answer.ReportedState.OfArray;
 import io.mirrorctl.node.answer.ReportedState.OfSlot;
 import io.mirrorctl.node.daemon.ArrayDetail;
 import io.mirrorctl.node.daemon.ArraySummary;
+import io.mirrorctl.node.daemon.CheckedSnapshot;
 import io.mirrorctl.node.daemon.ConsistencyCheckResult;
 import io.mirrorctl.node.daemon.DamageReport;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.ScrubResult;
+import io.mirrorctl.node.daemon.SnapshotDetail;
+import io.mirrorctl.node.daemon.SnapshotName;
+import io.mirrorctl.node.daemon.VolumeCopy;
 import java.io.IOException;
 import java.util.ArrayList;
 import java.util.Collections;
 import java.util.Comparator;
 import java.util.EnumSet;
+import java.util.HashSet;
 import java.util.List;
 import java.util.Optional;
 import java.util.Set;
@@ -36,20 +41,21 @@ import picocli.CommandLine.Parameters;
     description = {
       "Compare all members and list the differences.",
       "If the array has checksums, they identify the disk with the corrupt copy.",
-      "Interrupting the command stops the check, and the next check continues from there."
+      "For a volume, the command then verifies every copy of its snapshots.",
+      "Interrupting the command stops the check, and the next check of the members continues from there."
     })
 public final class CheckCommand extends NodeSubcommand {
   @Parameters(
       index = "0",
       arity = "0..1",
       paramLabel = "NAME",
-      description = "The name of the array.")
+      description = "The name of the array, or VOLUME@NAME to check only one snapshot.")
   private Optional<String> name;
 
   @Option(
       names = "--all",
       description =
-          "Check all running, writable arrays of the node, one after another. Without --convert, a shared array is checked only on the node that holds its lowest active slot.")
+          "Check all running, writable arrays of the node, one after another. Without --convert, a shared array is checked only on the node that holds its lowest active slot. One node of the cluster also checks the snapshots of stopped and deleted volumes.")
   private boolean all;
 
   @Option(
@@ -96,6 +102,14 @@ public final class CheckCommand extends NodeSubcommand {
     if (all) {
       return test.run(this::checkAll, console);
     }
+    if (SnapshotName.isSnapshot(name.get())) {
+      if (list || acknowledge || mend || restart || convert) {
+        throw usage(
+            "a snapshot is only verified, and never changed; omit --list, --acknowledge, --mend, --restart and --convert");
+      }
+      SnapshotName snapshot = parseArgument(() -> SnapshotName.parse(name.get()));
+      return test.run(_ -> checkSnapshot(console, snapshot), console);
+    }
     String array = array(name.get());
     return test.run(
         _ -> list || acknowledge ? list(console, array) : check(console, array, console::print),
@@ -115,6 +129,7 @@ public final class CheckCommand extends NodeSubcommand {
   private ExitCode checkAll(Console console) throws IOException, InterruptedException {
     Set<ExitCode> outcomes = EnumSet.of(ExitCode.DONE);
     List<CommandOutputReport> reports = new ArrayList<>();
+    Set<String> covered = new HashSet<>();
     for (ArraySummary array : send(console, new NodeRequest.Status(false))) {
       try {
         Optional<String> reason = reasonToSkip(console, array);
@@ -127,14 +142,24 @@ public final class CheckCommand extends NodeSubcommand {
                   array.name(),
                   console.isHumanReadable() ? console::print : reports::add));
         }
+        if (!OfArray.WAITING.matches(array.state())) {
+          covered.add(array.name());
+        }
       } catch (CommandException e) {
         console.note("cannot check %s: %s", array.name(), e.getMessage());
         outcomes.add(e.code() == ExitCode.FAILED ? incompleteExitCode() : e.code());
       }
     }
+    if (!convert) {
+      outcomes.addAll(checkOtherSnapshots(console, covered));
+    }
     if (!console.isHumanReadable()) {
       console.print(reports);
     }
+    return worst(outcomes);
+  }
+
+  private static ExitCode worst(Set<ExitCode> outcomes) {
     return outcomes.contains(ExitCode.FAILED) ? ExitCode.FAILED : Collections.max(outcomes);
   }
 
@@ -160,18 +185,114 @@ public final class CheckCommand extends NodeSubcommand {
 
   private ExitCode check(Console console, String array, Consumer<CommandOutputReport> output)
       throws IOException, InterruptedException {
+    ConsistencyCheckResult result;
+    CommandOutputReport.Builder report = CommandOutputReport.builder();
     try (var interruptHandler = new ScrubInterruptHandler(node(), array)) {
-      ConsistencyCheckResult result = request(console, array);
-      output.accept(ScrubReportFormatter.of(console, array, result));
-      if (convert) {
-        console.note(
-            result.found().complete()
-                ? "the checksums of %s are converted"
-                : "the conversion of %s is incomplete; run the command again",
-            array);
+      result = request(console, array);
+      report.addAll(ScrubReportFormatter.of(console, array, result));
+      if (convert || !result.found().complete()) {
+        output.accept(report.addAll(SnapshotCheckFormatter.of(console, array, List.of())).build());
+        if (convert) {
+          console.note(
+              result.found().complete()
+                  ? "the checksums of %s are converted"
+                  : "the conversion of %s is incomplete; run the command again",
+              array);
+        }
+        return interruptHandler.complete(exitCode(result));
       }
-      return interruptHandler.complete(exitCode(result));
     }
+    if (console.isHumanReadable()) {
+      output.accept(report.build());
+      report = CommandOutputReport.builder();
+    }
+    List<CheckedSnapshot> snapshots = List.of();
+    try {
+      snapshots = checkSnapshotsOf(console, array, false);
+    } finally {
+      // The result for the members is valid even if the snapshots cannot be checked.
+      if (!console.isHumanReadable() || !snapshots.isEmpty()) {
+        output.accept(report.addAll(SnapshotCheckFormatter.of(console, array, snapshots)).build());
+      }
+    }
+    return worst(EnumSet.of(exitCode(result), exitCodeOfSnapshots(snapshots)));
+  }
+
+  private ExitCode checkSnapshot(Console console, SnapshotName snapshot)
+      throws IOException, InterruptedException {
+    List<CheckedSnapshot> result =
+        verify(
+            console,
+            new NodeRequest.CheckSnapshots(snapshot.volume(), Optional.of(snapshot.name()), false));
+    console.print(SnapshotCheckFormatter.of(console, snapshot.volume(), result));
+    return exitCodeOfSnapshots(result);
+  }
+
+  /** Checks the snapshots that no check of a running volume has covered. */
+  private Set<ExitCode> checkOtherSnapshots(Console console, Set<String> covered)
+      throws IOException, InterruptedException {
+    Set<ExitCode> outcomes = EnumSet.noneOf(ExitCode.class);
+    List<String> volumes =
+        sendIfSupported(new NodeRequest.Pools()).stream()
+            .flatMap(overview -> overview.snapshots().stream())
+            .map(SnapshotDetail::volume)
+            .filter(volume -> !covered.contains(volume))
+            .distinct()
+            .toList();
+    for (String volume : volumes) {
+      try {
+        List<CheckedSnapshot> result = checkSnapshotsOf(console, volume, true);
+        if (result.isEmpty()) {
+          console.note(
+              "the snapshots of %s are skipped because this node is not the one that checks them",
+              volume);
+        } else if (console.isHumanReadable()) {
+          console.print(SnapshotCheckFormatter.of(console, volume, result));
+        } else {
+          // Scripts expect each element of the output to be the report of an array.
+          SnapshotCheckFormatter.lines(volume, result).forEach(line -> console.note("%s", line));
+        }
+        outcomes.add(exitCodeOfSnapshots(result));
+      } catch (CommandException e) {
+        console.note("cannot check the snapshots of %s: %s", volume, e.getMessage());
+        outcomes.add(e.code() == ExitCode.FAILED ? incompleteExitCode() : e.code());
+      }
+    }
+    return outcomes;
+  }
+
+  /** Returns an empty list if the node runs an earlier release. */
+  private List<CheckedSnapshot> checkSnapshotsOf(
+      Console console, String volume, boolean onlyOnCoordinator)
+      throws IOException, InterruptedException {
+    try {
+      return verify(
+          console, new NodeRequest.CheckSnapshots(volume, Optional.empty(), onlyOnCoordinator));
+    } catch (CommandException e) {
+      if (e.code() != ExitCode.USAGE) {
+        throw e;
+      }
+      return List.of();
+    }
+  }
+
+  private List<CheckedSnapshot> verify(Console console, NodeRequest.CheckSnapshots request)
+      throws IOException, InterruptedException {
+    try (var progress = new CopyProgress(console, "checking the snapshots of " + request.array())) {
+      return node().call(request, VolumeCopy.Progress.class, progress::update);
+    }
+  }
+
+  /** A copy that was already missing or unavailable has its own problem, and fails no check. */
+  private ExitCode exitCodeOfSnapshots(List<CheckedSnapshot> snapshots) {
+    if (snapshots.stream().anyMatch(CheckedSnapshot::damaged)) {
+      return ExitCode.FAILED;
+    }
+    boolean hadError =
+        snapshots.stream()
+            .flatMap(snapshot -> snapshot.copies().stream())
+            .anyMatch(copy -> copy.fault().isPresent());
+    return hadError ? incompleteExitCode() : ExitCode.DONE;
   }
 
   private ConsistencyCheckResult request(Console console, String array)

@@ -105,7 +105,9 @@ final class SnapshotFormatter {
   private static CommandOutputReport row(SnapshotDetail snapshot) {
     List<String> pools =
         snapshot.copies().stream()
-            .map(copy -> copy.pool() + (copy.present() ? "" : " (%s)".formatted(copy.state())))
+            .map(copy ->
+                copy.pool()
+                    + (copy.present() && !copy.damaged() ? "" : " (%s)".formatted(stateText(copy))))
             .toList();
     return fields(snapshot)
         .text("Copies", String.join(", ", pools))
@@ -116,11 +118,16 @@ final class SnapshotFormatter {
   private static CommandOutputReport copy(SnapshotDetail.Copy copy, boolean labelled) {
     return CommandOutputReport.builder()
         .field("pool", labelled ? "Pool" : "", copy.pool())
-        .field("state", labelled ? "State" : "", copy.state())
+        .field("state", labelled ? "State" : "", copy.state(), stateText(copy))
         .field("host", labelled ? "Host" : "", copy.host(), copy.host().orElse("-"))
         .field("path", labelled ? "Path" : "", copy.path(), copy.path().orElse("-"))
         .data("addedBytes", added(copy))
+        .data("damaged", copy.damaged())
         .build();
+  }
+
+  private static String stateText(SnapshotDetail.Copy copy) {
+    return copy.damaged() ? "damaged" : copy.state();
   }
 
   private static Optional<Long> added(SnapshotDetail.Copy copy) {

@@ -152,6 +152,7 @@ public final class NodeRequestDispatcher {
       case NodeRequest.Snapshots _ -> snapshots.list();
       case NodeRequest.Schedules _ -> snapshots.schedules();
       case NodeRequest.Snapshot r -> snapshots.find(r);
+      case NodeRequest.CheckSnapshots r -> copies.check(r, listener);
       case VolumeCopy<?> r -> copies.execute(r, listener);
       case NodeRequest.Locate r -> volumeCommands.locate(r);
       case VolumeRollback<?> r -> rollbacks.execute(r, listener);

@@ -92,6 +92,8 @@ public record CommandWork(Kind kind, String subject, String watch) {
       case NodeRequest.Scrub r ->
           onArray(Kind.FOREGROUND, r.repair() ? "the repair of " : "the check of ", r.array());
       case NodeRequest.Check r -> onArray(Kind.FOREGROUND, "the check of ", r.array());
+      case NodeRequest.CheckSnapshots r ->
+          inStatus(Kind.FOREGROUND, "the check of the snapshots of " + r.array());
       case NodeRequest.ConvertChecksums r ->
           onArray(Kind.FOREGROUND, "the conversion of ", r.array());
       case VolumeChange.AddMember r -> onArray(Kind.RECORDED, "the addition to ", r.array());

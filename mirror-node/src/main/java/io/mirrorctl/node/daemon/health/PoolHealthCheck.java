@@ -93,6 +93,7 @@ final class PoolHealthCheck {
     unclaimedFiles().ifPresent(result::add);
     keptFiles().ifPresent(result::add);
     SnapshotHealthCheck.of(overview).ifPresent(result::add);
+    result.addAll(SnapshotDamageHealthCheck.of(overview));
     SnapshotHealthCheck.ofSpace(overview).ifPresent(result::add);
     result.addAll(ScheduleHealthCheck.of(overview));
     return result;

@@ -7,11 +7,14 @@ import io.mirrorctl.core.copy.SnapshotDifference;
 import io.mirrorctl.core.copy.SnapshotReader;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.pool.SnapshotDescription;
+import io.mirrorctl.dlm.volume.SnapshotChecker;
 import io.mirrorctl.dlm.volume.VolumeCopies;
 import io.mirrorctl.dlm.volume.VolumeRequest;
 import io.mirrorctl.dlm.volume.Volumes;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.daemon.CheckedSnapshot;
+import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.SnapshotName;
 import io.mirrorctl.node.daemon.VolumeCopy;
 import io.mirrorctl.node.daemon.control.ControlServer;
@@ -22,7 +25,7 @@ import java.util.ArrayList;
 import java.util.List;
 
 /**
- * Executes the requests of {@link VolumeCopy}, and their dry runs.
+ * Executes the requests of {@link VolumeCopy}, their dry runs, and the check of snapshots.
  *
  * <p>Threading: any thread.
  */
@@ -85,20 +88,36 @@ public final class CopyCommands {
 
   private VolumeCopies.Cloned cloneSnapshot(
       VolumeCopy.Clone request, ControlServer.Listener client, boolean dryRun) throws IOException {
-    var progress =
-        new VolumeCopies.Progress() {
-          private long dueMillis = env.millis();
-
-          @Override
-          public void report(long doneBytes, long totalBytes) throws IOException {
-            if (env.millis() >= dueMillis) {
-              dueMillis = env.millis() + PROGRESS_INTERVAL_MILLIS;
-              client.progress(new VolumeCopy.Progress(doneBytes, totalBytes));
-            }
-          }
-        };
     return copies.cloneSnapshot(
-        requestOf(request.volume()), sourceOf(request.snapshot()), progress, dryRun);
+        requestOf(request.volume()), sourceOf(request.snapshot()), progressOf(client), dryRun);
+  }
+
+  private VolumeCopies.Progress progressOf(ControlServer.Listener client) {
+    return new VolumeCopies.Progress() {
+      private long dueMillis = env.millis();
+
+      @Override
+      public void report(long doneBytes, long totalBytes) throws IOException {
+        if (env.millis() >= dueMillis) {
+          dueMillis = env.millis() + PROGRESS_INTERVAL_MILLIS;
+          client.progress(new VolumeCopy.Progress(doneBytes, totalBytes));
+        }
+      }
+    };
+  }
+
+  /** Checks the copies of snapshots. */
+  public List<CheckedSnapshot> check(
+      NodeRequest.CheckSnapshots request, ControlServer.Listener client) throws IOException {
+    SnapshotChecker checker = copies.checker();
+    if (request.onlyOnCoordinator() && !checker.isCoordinator()) {
+      return List.of();
+    }
+    List<SnapshotChecker.Result> results =
+        request.name().isPresent()
+            ? checker.checkOne(request.array(), request.name().get(), progressOf(client))
+            : checker.checkAll(request.array(), progressOf(client));
+    return results.stream().map(SnapshotDetails::checked).toList();
   }
 
   private Volumes.Created importImage(

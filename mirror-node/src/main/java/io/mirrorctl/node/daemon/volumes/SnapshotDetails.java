@@ -1,9 +1,12 @@
 package io.mirrorctl.node.daemon.volumes;
 
+import io.mirrorctl.core.copy.CopyFault;
+import io.mirrorctl.dlm.volume.SnapshotChecker;
 import io.mirrorctl.dlm.volume.SnapshotInfo;
 import io.mirrorctl.dlm.volume.SnapshotPolicy;
 import io.mirrorctl.dlm.volume.SnapshotRecord;
 import io.mirrorctl.dlm.volume.SnapshotSchedules;
+import io.mirrorctl.node.daemon.CheckedSnapshot;
 import io.mirrorctl.node.daemon.SnapshotDetail;
 import io.mirrorctl.node.daemon.SnapshotDetail.Copy;
 import io.mirrorctl.node.daemon.SnapshotSchedule;
@@ -93,6 +96,27 @@ final class SnapshotDetails {
           case MISSING -> Copy.MISSING;
           case POOL_REMOVED -> knowsAllPools ? Copy.MISSING : Copy.UNAVAILABLE;
         },
-        copy.addedBytes());
+        copy.addedBytes(),
+        copy.damaged());
+  }
+
+  static CheckedSnapshot checked(SnapshotChecker.Result result) {
+    return new CheckedSnapshot(
+        result.id().label(),
+        result.id().uuid(),
+        result.verdict().readable(),
+        result.verdict().checkedBytes(),
+        result.copies().stream().map(SnapshotDetails::checkedCopy).toList());
+  }
+
+  private static CheckedSnapshot.Copy checkedCopy(SnapshotChecker.CopyResult copy) {
+    return new CheckedSnapshot.Copy(
+        copy.pool(),
+        switch (copy.outcome()) {
+          case INTACT -> CheckedSnapshot.INTACT;
+          case DAMAGED -> CheckedSnapshot.DAMAGED;
+          case UNCHECKED -> CheckedSnapshot.UNCHECKED;
+        },
+        copy.fault().map(CopyFault::describe));
   }
 }
