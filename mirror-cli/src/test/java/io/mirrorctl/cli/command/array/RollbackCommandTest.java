@@ -25,7 +25,7 @@ class RollbackCommandTest {
   void aLunIsRolledBackOnlyWhenConfirmedAndUnused() throws Exception {
     try (var hosts = VolumeHosts.standalone(directory).withReflinks()) {
       VolumeHosts.Host host = hosts.start("h1", "a", "b");
-      host.run(0, "create", "db", "--size=4M");
+      host.run(0, "create", "db", "--size=4M", "h1:a", "h1:b");
       host.run(0, "target", "create", PlainInitiator.TARGET);
       host.run(0, "target", "map", PlainInitiator.TARGET, "db");
       host.run(0, "target", "allow", PlainInitiator.TARGET, TargetChangeRequest.ANY);
