@@ -15,6 +15,7 @@ import io.mirrorctl.node.daemon.ScanConfig;
 import io.mirrorctl.node.daemon.SnapshotDetail;
 import io.mirrorctl.node.daemon.VolumeChange;
 import io.mirrorctl.node.daemon.VolumeConfig;
+import io.mirrorctl.node.daemon.VolumeRollback;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.nio.file.Files;
@@ -43,6 +44,7 @@ class SnapshotApiTest {
         taken = node.createSnapshot("db@x");
         device.write(0, ByteBuffer.allocate(512).put(0, (byte) 8), WriteOption.ONLY_DURABLE);
       }
+      rollBackAndUndo(node);
       assertThatThrownBy(() -> node.createSnapshot("db@x")).isInstanceOf(ArrayException.class);
       assertThatThrownBy(() -> node.createSnapshot("db"))
           .isInstanceOf(IllegalArgumentException.class);
@@ -54,6 +56,27 @@ class SnapshotApiTest {
 
       assertThat(node.deleteSnapshot("db@x").uuid()).isEqualTo(taken.uuid());
       assertThat(image).doesNotExist();
+    }
+  }
+
+  private static void rollBackAndUndo(MirrorNode node) throws IOException {
+    assertThat(node.planRollback("db@x", VolumeRollback.Undo.SNAPSHOT).takesUndo()).isTrue();
+    VolumeRollback.Result result = node.rollback("db@x");
+    assertThat(result.writtenBytes()).isEqualTo(4096);
+    assertThat(firstByte(node)).isEqualTo(7);
+    String undo = result.undo().orElseThrow();
+    assertThat(node.rollback(undo, VolumeRollback.Undo.NONE).writtenBytes()).isEqualTo(4096);
+    assertThat(firstByte(node)).isEqualTo(8);
+    assertThatThrownBy(() -> node.acceptIncompleteRollback("db"))
+        .isInstanceOf(ArrayException.class);
+    var _ = node.deleteSnapshot(undo);
+  }
+
+  private static int firstByte(MirrorNode node) throws IOException {
+    try (BlockDevice device = node.openVolume("db")) {
+      ByteBuffer data = ByteBuffer.allocate(512);
+      device.read(0, data);
+      return data.get(0);
     }
   }
 }

@@ -32,6 +32,7 @@ final class RollbackSteps {
   private static final System.Logger LOG = Slf4jLoggerBridge.of(RollbackSteps.class);
   private static final Backoff RETRY = new Backoff(Duration.ofMillis(500), Duration.ofSeconds(15));
   private static final int MAX_ATTEMPTS = 8;
+  private static final Duration RESYNC_TIMEOUT = Duration.ofMinutes(15);
 
   private final VolumeContext context;
   private final Snapshots snapshots;
@@ -194,7 +195,7 @@ final class RollbackSteps {
     awaitAbsenceOf(EnumSet.allOf(Obstacle.class));
   }
 
-  /** Waits until no node reports one of the obstacles. Only a resync may take long. */
+  /** Waits until no node reports one of the obstacles. */
   private void awaitAbsenceOf(Set<Obstacle> obstacles) throws IOException {
     long since = context.env().millis();
     for (Duration delay = SnapshotTaker.RETRY.first(); ; delay = SnapshotTaker.RETRY.after(delay)) {
@@ -203,10 +204,12 @@ final class RollbackSteps {
       if (obstacle.isEmpty()) {
         return;
       }
-      if (obstacle.get() == Obstacle.RESYNC) {
-        since = context.env().millis();
-      }
-      if (!isRunning() || context.env().millis() - since >= SnapshotTaker.RETRY_TIME.toMillis()) {
+      // The clients of an intact volume are better served by an early refusal.
+      Duration timeout =
+          obstacle.get() == Obstacle.RESYNC && array.incomplete().isSet()
+              ? RESYNC_TIMEOUT
+              : SnapshotTaker.RETRY_TIME;
+      if (!isRunning() || context.env().millis() - since >= timeout.toMillis()) {
         throw RollbackRules.refusal(volume, SnapshotRules.describe(obstacle.get()));
       }
       report(Phase.WAITING, 0, 0);

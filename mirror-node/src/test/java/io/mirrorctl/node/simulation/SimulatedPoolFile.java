@@ -72,6 +72,11 @@ final class SimulatedPoolFile {
     defective = false;
   }
 
+  /** Makes the writers learn that unflushed writes may be lost, as after a power failure. */
+  void reportLoss() {
+    handles.forEach(handle -> handle.hasLostWrites = handle.writable);
+  }
+
   SimulatedPoolFile copy() {
     var copy = new SimulatedPoolFile();
     copy.size = size;
@@ -222,6 +227,7 @@ final class SimulatedPoolFile {
     private final boolean writable;
     private long knownSize = size;
     private boolean closed;
+    private boolean hasLostWrites;
 
     /** Completes when the server no longer holds a write that has failed on the node. */
     private CompletableFuture<?> lateWrites = CompletableFuture.completedFuture(true);
@@ -241,6 +247,9 @@ final class SimulatedPoolFile {
       pool.travel(user);
       if (!isConnected() || user.hasEnded()) {
         throw new DeviceException(IoFailure.GONE, name + " is unreachable");
+      }
+      if (hasLostWrites) {
+        throw new DeviceException(IoFailure.VOLATILE_LOSS, name + " has lost its cache");
       }
       if (defective) {
         throw new DeviceException(IoFailure.OTHER, name + ": I/O error");
@@ -385,7 +394,9 @@ final class SimulatedPoolFile {
     }
 
     @Override
-    public void acknowledgeLoss() {}
+    public void acknowledgeLoss() {
+      hasLostWrites = false;
+    }
 
     @Override
     public void close() {

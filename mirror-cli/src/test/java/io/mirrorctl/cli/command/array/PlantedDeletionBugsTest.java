@@ -45,4 +45,16 @@ class PlantedDeletionBugsTest {
         .assertFoundBy(
             TEST + "noClientIsAdmittedWhileADeletionIsInProgress", "a client is admitted");
   }
+
+  @Test
+  void aLunThatIgnoresTheBarIsFound() throws Exception {
+    PlantedBug.of(
+            "rollback-lun: an initiator writes between the undo snapshot and the flag",
+            "node/daemon/iscsi/LunDevice",
+            "arrays.isBarred(usable.get().name())",
+            "false")
+        .assertFoundBy(
+            "cli.command.array.RollbackInUseTest#aLunServesNobodyDuringItsRollbackAndKeepsItsRegistrations",
+            "an initiator is admitted");
+  }
 }
