@@ -242,10 +242,22 @@ final class PrintedCommand {
           i == 0 || command == null ? null : command.getCommandSpec().findOption(words.get(i - 1));
       arguments.add(
           PLACEHOLDER.matcher(word).matches() && option == null
-              ? TARGET_SAMPLES.getOrDefault(label(command, i), substitute(word, option, i))
+              ? sample(label(command, i), word).orElse(substitute(word, option, i))
               : substitute(word, option, i));
     }
     return arguments;
+  }
+
+  /** Returns a value for the placeholder of a parameter, if its label requires a certain form. */
+  private Optional<String> sample(String label, String placeholder) {
+    boolean isVolume =
+        placeholder.equals("VOLUME")
+            || words.stream()
+                .anyMatch(
+                    Set.of("--list", "--keep", "--reattach", "--accept-incomplete")::contains);
+    return label.equals("VOLUME@NAME") && !isVolume
+        ? Optional.of("db@monday")
+        : Optional.ofNullable(TARGET_SAMPLES.get(label));
   }
 
   /**
@@ -284,6 +296,9 @@ final class PrintedCommand {
     }
     if (option.paramLabel().equals("UUID")) {
       return "447f425b:21f8c7b7:7413fd5d:9af5dfdb";
+    }
+    if (option.longestName().equals("--keep")) {
+      return "daily=7";
     }
     if (type.isEnum()) {
       return type.getEnumConstants()[0].toString();
