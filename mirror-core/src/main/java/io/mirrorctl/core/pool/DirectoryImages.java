@@ -43,10 +43,6 @@ final class DirectoryImages implements PoolImages {
     this.env = env;
   }
 
-  private static List<ImageFileName> names(OpenDirectory directory) throws IOException {
-    return directory.entries().stream().flatMap(e -> ImageFileName.tryParse(e).stream()).toList();
-  }
-
   /** Removes the temporary files that a stopped process has left. A failure is only logged. */
   void discardLeftovers(OpenDirectory directory) {
     try {
@@ -60,9 +56,10 @@ final class DirectoryImages implements PoolImages {
 
   private static List<ImageFileName> leftovers(OpenDirectory directory) throws IOException {
     ImageBuilder running = OpenMembers.of(directory).slot().running();
-    return names(directory).stream()
-        .filter(
-            name -> name.temporary() && (running == null || !running.id().equals(name.snapshot())))
+    return directory.entries().stream()
+        .filter(entry -> entry.endsWith(ImageFileName.TEMPORARY_SUFFIX))
+        .flatMap(entry -> ImageFileName.tryParse(entry).stream())
+        .filter(name -> running == null || !running.id().equals(name.snapshot()))
         .toList();
   }
 

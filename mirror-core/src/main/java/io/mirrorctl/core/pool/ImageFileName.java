@@ -2,18 +2,14 @@ package io.mirrorctl.core.pool;
 
 import java.util.Optional;
 import java.util.UUID;
-import java.util.regex.Matcher;
-import java.util.regex.Pattern;
 
 /**
  * The name of a snapshot's file in a pool: {@code VOLUME@NAME.SNAPSHOT-UUID.KIND}, followed by
  * {@code .tmp} while the snapshot is being taken. No such name is a {@link MemberFileName}.
  */
 public record ImageFileName(SnapshotId snapshot, Kind kind, boolean temporary) {
-  private static final Pattern NAME =
-      Pattern.compile(
-          "(%1$s)@(%1$s)\\.(%2$s)\\.([a-z]+)(\\.tmp)?"
-              .formatted(MemberFileName.VOLUME.pattern(), MemberFileName.UUID_PATTERN));
+  static final String TEMPORARY_SUFFIX = ".tmp";
+  private static final int UUID_CHARS = 36;
 
   /** The files of a snapshot. */
   public enum Kind {
@@ -53,13 +49,30 @@ public record ImageFileName(SnapshotId snapshot, Kind kind, boolean temporary) {
 
   /** Returns the name that a text denotes, or empty if it is not the name of a snapshot's file. */
   public static Optional<ImageFileName> tryParse(String text) {
-    Matcher name = NAME.matcher(text);
-    if (name.matches()) {
-      var snapshot = new SnapshotId(name.group(1), name.group(2), UUID.fromString(name.group(3)));
-      for (Kind kind : Kind.values()) {
-        if (kind.extension.equals(name.group(4))) {
-          return Optional.of(new ImageFileName(snapshot, kind, name.group(5) != null));
-        }
+    // A pool parses thousands of names every second, for which a pattern is too slow.
+    boolean temporary = text.endsWith(TEMPORARY_SUFFIX);
+    int end = text.length() - (temporary ? TEMPORARY_SUFFIX.length() : 0);
+    int uuidEnd = text.lastIndexOf('.', end - 1);
+    int nameEnd = uuidEnd - UUID_CHARS - 1;
+    int at = text.indexOf('@');
+    if (at < 0 || nameEnd <= at) {
+      return Optional.empty();
+    }
+    SnapshotId snapshot;
+    try {
+      snapshot =
+          new SnapshotId(
+              text.substring(0, at),
+              text.substring(at + 1, nameEnd),
+              UUID.fromString(text.substring(nameEnd + 1, uuidEnd)));
+    } catch (IllegalArgumentException _) {
+      return Optional.empty();
+    }
+    String extension = text.substring(uuidEnd + 1, end);
+    for (Kind kind : Kind.values()) {
+      if (kind.extension.equals(extension)) {
+        return Optional.of(new ImageFileName(snapshot, kind, temporary))
+            .filter(name -> name.toString().equals(text));
       }
     }
     return Optional.empty();
@@ -68,7 +81,11 @@ public record ImageFileName(SnapshotId snapshot, Kind kind, boolean temporary) {
   /** Returns the name of the file in the pool's directory. */
   @Override
   public String toString() {
-    return "%s.%s.%s%s"
-        .formatted(snapshot.label(), snapshot.uuid(), kind.extension, temporary ? ".tmp" : "");
+    return snapshot.label()
+        + "."
+        + snapshot.uuid()
+        + "."
+        + kind.extension
+        + (temporary ? TEMPORARY_SUFFIX : "");
   }
 }

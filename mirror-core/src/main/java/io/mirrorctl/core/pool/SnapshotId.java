@@ -22,7 +22,15 @@ public record SnapshotId(String volume, String name, UUID uuid) {
 
   /** Returns whether a text can be the name of a volume or of a snapshot. */
   public static boolean isValidName(String name) {
-    return MemberFileName.VOLUME.matcher(name).matches();
+    // Listings check thousands of names, for which MemberFileName.VOLUME is too slow.
+    for (int i = 0; i < name.length(); i++) {
+      char c = name.charAt(i);
+      boolean isAlphanumeric = c < 128 && Character.isLetterOrDigit(c);
+      if (!isAlphanumeric && (i == 0 || "._:-".indexOf(c) < 0)) {
+        return false;
+      }
+    }
+    return !name.isEmpty() && name.length() <= 64;
   }
 
   /** Returns a new UUID for a snapshot that a schedule takes. */

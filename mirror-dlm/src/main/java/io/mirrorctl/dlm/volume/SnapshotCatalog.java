@@ -15,6 +15,7 @@ import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.util.ArrayList;
 import java.util.Comparator;
+import java.util.HashMap;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
@@ -91,12 +92,13 @@ final class SnapshotCatalog {
           .forEach(image -> all.computeIfAbsent(image.id().uuid(), _ -> derive(image)));
     }
     descriptions.keySet().retainAll(all.keySet());
+    Map<UUID, String> labels = new HashMap<>();
     return all.values().stream()
         .map(record ->
             new SnapshotInfo(
                 record,
                 current.containsKey(record.uuid()),
-                copies(record, images.row(record.id()), listings)))
+                copies(record, images.row(record.id()), labels, listings)))
         .sorted(ORDER)
         .toList();
   }
@@ -119,19 +121,23 @@ final class SnapshotCatalog {
 
   /** Returns the copies of a snapshot, given its finished images by the UUIDs of their pools. */
   private List<Copy> copies(
-      SnapshotRecord record, Map<UUID, PoolImage> images, PoolInventory.SnapshotListings listings) {
+      SnapshotRecord record,
+      Map<UUID, PoolImage> images,
+      Map<UUID, String> labels,
+      PoolInventory.SnapshotListings listings) {
     PoolListings pools = listings.pools();
     Set<UUID> holders = new TreeSet<>(record.pools());
     holders.addAll(images.keySet());
     List<Copy> copies = new ArrayList<>();
+    String file = record.id().imageFileName();
     for (UUID pool : holders) {
       Optional<PoolImage> image = pools.usable(pool).map(_ -> images.get(pool));
       copies.add(
           new Copy(
               pool,
-              pools.label(pool),
+              labels.computeIfAbsent(pool, pools::label),
               image.isPresent() ? CopyState.PRESENT : absence(record, pool, listings),
-              record.id().imageFileName(),
+              file,
               image.map(PoolImage::path),
               image.map(PoolImage::addedBytes).orElse(OptionalLong.empty()),
               image.isPresent()

@@ -134,9 +134,11 @@ final class PoolProbe {
     return waiting;
   }
 
-  /** Starts a query unless one is running. */
+  /** Starts a query unless one is running, or a long listing has only just ended. */
   synchronized void poll() {
-    if (!running) {
+    Duration pause = result.status().map(PoolStatus::listingPause).orElse(Duration.ZERO);
+    if (!running
+        && (pause.isZero() || context.env().millis() - startedMillis >= pause.toMillis())) {
       var _ = refresh();
     }
   }
