@@ -53,7 +53,7 @@ record ScheduleRules(UUID array, SnapshotPolicy policy, List<SnapshotInfo> snaps
   }
 
   private static boolean isReadable(SnapshotInfo snapshot) {
-    return !snapshot.presentCopies().isEmpty();
+    return !snapshot.intactCopies().isEmpty();
   }
 
   /** Returns whether every copy is known to be missing or damaged. */
