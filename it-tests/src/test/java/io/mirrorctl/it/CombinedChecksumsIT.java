@@ -53,6 +53,9 @@ class CombinedChecksumsIT {
   private static final VolumeLayout LAYOUT = new VolumeLayout(SIZE, 1);
   private static final NodeRequest.ConvertChecksums CONVERT = new NodeRequest.ConvertChecksums("m");
 
+  private static final SnapshotChange.Schedule SCHEDULE =
+      new SnapshotChange.Schedule("m", "daily=1");
+
   @TempDir Path directory;
 
   /** Two versions of an extent block of ext4. */
@@ -216,9 +219,13 @@ class CombinedChecksumsIT {
           var _ = node.execute(VolumeChange.Create.of("m", SIZE).withPools("a"));
           assertThat(labelVersion(members("m", files).getFirst())).isEqualTo(1);
           assertThatThrownBy(() -> node.execute(CONVERT)).hasMessageContainingAll("n2", "n1:a");
+          assertThatThrownBy(() -> node.execute(SCHEDULE))
+              .hasMessageContainingAll("node n2", "server of pool n1:a");
+          var _ = node.execute(new SnapshotChange.Schedule("m", "off"));
           assertThat(earlier.terminate()).as(earlier.log()).isZero();
         }
         assertThatThrownBy(() -> node.execute(CONVERT)).hasMessageContaining("n2");
+        assertThatThrownBy(() -> node.execute(SCHEDULE)).hasMessageContaining("node n2");
 
         MirrorNode.join(ClusterConfig.of("c", "n2", ensemble)).close();
         assertThatThrownBy(() -> node.execute(CONVERT))

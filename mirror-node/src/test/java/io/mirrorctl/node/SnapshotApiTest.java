@@ -13,6 +13,7 @@ import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.PoolConfig;
 import io.mirrorctl.node.daemon.ScanConfig;
 import io.mirrorctl.node.daemon.SnapshotDetail;
+import io.mirrorctl.node.daemon.SnapshotSchedule;
 import io.mirrorctl.node.daemon.VolumeChange;
 import io.mirrorctl.node.daemon.VolumeConfig;
 import io.mirrorctl.node.daemon.VolumeRollback;
@@ -48,6 +49,11 @@ class SnapshotApiTest {
       assertThatThrownBy(() -> node.createSnapshot("db@x")).isInstanceOf(ArrayException.class);
       assertThatThrownBy(() -> node.createSnapshot("db"))
           .isInstanceOf(IllegalArgumentException.class);
+      assertThatThrownBy(() -> node.scheduleSnapshots("db", "often"))
+          .isInstanceOf(IllegalArgumentException.class);
+      SnapshotSchedule off = node.scheduleSnapshots("db", "off").schedule();
+      assertThat(off.state()).isEqualTo(SnapshotSchedule.OFF);
+      assertThat(node.snapshotSchedules()).containsExactly(off);
       var _ = node.deleteVolume("db");
 
       assertThat(node.snapshots()).containsExactly(taken);

@@ -213,6 +213,24 @@ abstract class SharedRecordsContract {
   }
 
   @Test
+  void aCacheIsAsRecentAsTheLastResponseEvenAfterALostConnection() {
+    Member a = new Member("a");
+    Member b = new Member("b");
+    ClusterRecordCache cache = awaitResult(a.records.newCache());
+    assertThat(awaitResult(cache.read("one"))).isEmpty();
+    assertThat(b.put("x", NONE)).isEqualTo(new RecordUpdateResult.Done(0));
+    awaitResult(a.records.put("two", "", NONE));
+    assertThat(awaitResult(cache.read("one"))).contains(record("x", 0));
+
+    a.peer.cut();
+    assertThat(b.put("y", at(0))).isEqualTo(new RecordUpdateResult.Done(1));
+    a.peer.restore();
+    awaitResult(a.records.put("three", "", NONE));
+    assertThat(awaitResult(cache.read("one"))).contains(record("y", 1));
+    assertThat(cache.read("one")).isDone();
+  }
+
+  @Test
   void aWatchReportsChangesByOthersEvenAfterALostConnection() {
     Member a = new Member("a");
     Member b = new Member("b");

@@ -61,6 +61,13 @@ class ControlSocketJsonSettingsTest {
   }
 
   @Test
+  void theOverviewOfAnEarlierNodeHasNoSchedules() {
+    String json = "{\"pools\":[],\"volumes\":[],\"files\":[],\"snapshots\":[]}";
+    assertThat(ControlSocketJsonSettings.MAPPER.readValue(json, PoolOverview.class))
+        .isEqualTo(PoolOverview.NONE);
+  }
+
+  @Test
   void releasedTargetChangesKeepTheirNames() {
     assertThat(byWireName(TargetChangeRequest.class))
         .containsEntry("create", TargetChangeRequest.Create.class)

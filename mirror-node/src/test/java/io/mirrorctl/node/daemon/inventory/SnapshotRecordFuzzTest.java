@@ -5,6 +5,8 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import io.mirrorctl.core.fuzz.FuzzTests;
+import io.mirrorctl.dlm.volume.ScheduleRecord;
+import io.mirrorctl.dlm.volume.SnapshotPolicy;
 import io.mirrorctl.dlm.volume.SnapshotRecord;
 import java.io.IOException;
 import java.nio.file.Files;
@@ -54,6 +56,17 @@ class SnapshotRecordFuzzTest {
   @TestFactory
   Stream<DynamicTest> aRecordIsRefusedOrCanBeStoredAgain() {
     return FuzzTests.of(SnapshotRecordFuzzTest.class);
+  }
+
+  static void scheduleRecord(byte[] input) {
+    ScheduleRecord record;
+    try {
+      record = VersionedJsonCodec.decode(new String(input, UTF_8), ScheduleRecord.class);
+    } catch (IOException e) {
+      assertThat(e.getMessage()).isNotBlank();
+      return;
+    }
+    assertThat(SnapshotPolicy.parse(record.policy().toString())).isEqualTo(record.policy());
   }
 
   static void snapshotRecord(byte[] input) throws IOException {

@@ -1,0 +1,113 @@
+package io.mirrorctl.dlm.volume;
+
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
+
+import io.mirrorctl.core.pool.SnapshotId;
+import java.time.Duration;
+import java.time.Instant;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Optional;
+import java.util.OptionalLong;
+import java.util.SplittableRandom;
+import java.util.UUID;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.ValueSource;
+
+class ScheduleRulesTest {
+  private static final UUID ARRAY = new UUID(1, 1);
+
+  /** Applies a policy in every hour of a time span, and returns the names that remain. */
+  private static List<String> remaining(String policy, String from, String to) {
+    var random = new SplittableRandom(1);
+    var copy =
+        new SnapshotInfo.Copy(
+            ARRAY,
+            "h:p",
+            SnapshotInfo.CopyState.PRESENT,
+            "",
+            Optional.empty(),
+            OptionalLong.empty(),
+            false);
+    List<SnapshotInfo> all = new ArrayList<>();
+    for (Instant now = Instant.parse(from);
+        now.isBefore(Instant.parse(to));
+        now = now.plus(Duration.ofHours(1))) {
+      var rules = new ScheduleRules(ARRAY, SnapshotPolicy.parse(policy), all, now);
+      if (rules.isDue()) {
+        var record =
+            new SnapshotRecord(
+                "v",
+                rules.nextName(),
+                SnapshotId.newScheduledUuid(random),
+                ARRAY,
+                SnapshotRecord.State.READY,
+                now.toEpochMilli(),
+                4096,
+                512,
+                VolumeRecord.NO_OWNER,
+                List.of());
+        all.add(new SnapshotInfo(record, true, List.of(copy)));
+        assertThat(all).hasSizeLessThanOrEqualTo(rules.policy().maxSnapshots());
+        List<SnapshotRecord> expired = rules.expired();
+        all.removeIf(one -> expired.contains(one.record()));
+      }
+    }
+    return all.stream().map(one -> one.record().name()).toList();
+  }
+
+  @Test
+  void eachRuleKeepsTheFirstSnapshotOfItsNewestPeriods() {
+    assertThat(
+            remaining(
+                "hourly=2,daily=2,weekly=2,monthly=2",
+                "2026-12-18T14:20:00Z",
+                "2027-01-07T06:00:00Z"))
+        .containsExactly(
+            "auto-20261218T1400Z",
+            "auto-20261228T0000Z",
+            "auto-20270101T0000Z",
+            "auto-20270104T0000Z",
+            "auto-20270106T0000Z",
+            "auto-20270107T0000Z",
+            "auto-20270107T0400Z",
+            "auto-20270107T0500Z");
+  }
+
+  @Test
+  void aMonthThatBeginsWithinAWeekGetsItsOwnSnapshot() {
+    assertThat(remaining("weekly=1,monthly=1", "2026-12-27T23:59:59Z", "2027-01-03T00:00:00Z"))
+        .containsExactly("auto-20261228T0000Z", "auto-20270101T0000Z");
+  }
+
+  @ParameterizedTest
+  @ValueSource(
+      strings = {
+        "",
+        "24",
+        "daily",
+        "daily=",
+        "daily=0",
+        "daily=-1",
+        "daily=1,",
+        "daily=1,daily=2",
+        "off,daily=1",
+        "yearly=1",
+        "daily=1800",
+        "daily=99999999999"
+      })
+  void aBadPolicyIsRefused(String text) {
+    assertThatThrownBy(() -> SnapshotPolicy.parse(text))
+        .isExactlyInstanceOf(IllegalArgumentException.class);
+  }
+
+  @Test
+  void theMarkOfScheduledSnapshotsIsStable() {
+    assertThat(SnapshotId.isScheduled(UUID.fromString("12345678-0000-0000-a070-5c4ed01ed5a9")))
+        .isTrue();
+    assertThat(SnapshotId.isScheduled(UUID.fromString("12345678-0000-0000-a070-5c4ed01ed5a8")))
+        .isFalse();
+  }
+}
