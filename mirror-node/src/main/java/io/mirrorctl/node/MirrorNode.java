@@ -359,7 +359,7 @@ public final class MirrorNode implements Closeable {
    *
    * @param since the base snapshot, as {@code NAME} or {@code VOLUME@NAME}
    * @throws IOException also if the base is missing or belongs to another volume, if the directory
-   *     lacks its hash file, or if its chain already has 400 files
+   *     lacks its hash file, or if its chain already has 100 files
    */
   public VolumeCopy.Backup exportQcow2(String snapshot, Path directory, String since)
       throws IOException {

@@ -13,8 +13,8 @@ import tools.jackson.databind.node.ObjectNode;
  * image.
  */
 record ContainerChain(SourceFiles files) {
-  /** Allows a year of nightly increments. QEMU opens and reads the layers recursively. */
-  static final int MAX_DEPTH = 400;
+  /** Allows three months of nightly increments. QEMU needs over a minute to open 400 layers. */
+  static final int MAX_DEPTH = 100;
 
   /** Returns a file name for QEMU, in its {@code json:} syntax. */
   String describe(RawFile image) throws IOException {

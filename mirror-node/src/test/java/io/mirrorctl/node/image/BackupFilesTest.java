@@ -15,6 +15,7 @@ import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.SnapshotDetail;
 import io.mirrorctl.node.daemon.SnapshotName;
 import io.mirrorctl.node.daemon.VolumeCopy;
+import io.mirrorctl.tiers.Repetition;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.nio.file.Files;
@@ -127,6 +128,7 @@ class BackupFilesTest {
   }
 
   @Test
+  @Repetition(of = "theNamesAndTheHeaderHaveTheDocumentedLayout")
   void theLongestChainThatAnExportAllowsCanBeRestored() throws IOException {
     Path newest = chain(ContainerChain.MAX_DEPTH);
     assertThatThrownBy(() -> export(ContainerChain.MAX_DEPTH)).isInstanceOf(ArrayException.class);
