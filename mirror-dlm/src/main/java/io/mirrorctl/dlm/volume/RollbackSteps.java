@@ -244,18 +244,15 @@ final class RollbackSteps {
   }
 
   private IOException interrupted(RollbackRecord advice, IOException cause) {
-    return WorkState.ENDED.mark(
-        new IOException(
-            "the rollback of %s was interrupted: %s. The volume serves no client while it is incomplete. To finish the rollback, run mirrorctl rollback %s --force%s"
-                .formatted(
-                    volume.name(),
-                    cause.getMessage(),
-                    advice.target(),
-                    advice
-                        .undo()
-                        .map(label -> "; to undo it, run mirrorctl rollback " + label + " --force")
-                        .orElse("")),
-            cause));
+    String message =
+        "the rollback of %s was interrupted: %s. The volume serves no client while it is incomplete. To finish the rollback, run mirrorctl rollback %s --force"
+            .formatted(volume.name(), cause.getMessage(), advice.target());
+    String undo =
+        advice
+            .undo()
+            .map(label -> "; to undo it, run mirrorctl rollback %s --force".formatted(label))
+            .orElse("");
+    return WorkState.ENDED.mark(new IOException(message + undo, cause));
   }
 
   /** Counts the changes. */
