@@ -44,7 +44,7 @@ class AttachSnapshotIT {
     var cluster = new PoolHosts(directory);
     resources.register(cluster::close);
     storage = cluster.add("h1");
-    node = cluster.addWithoutPool("h2", state);
+    node = cluster.addWithoutPool("h2", command());
   }
 
   @AfterEach
@@ -58,7 +58,8 @@ class AttachSnapshotIT {
             List.of(
                 "env",
                 "MIRRORCTL_RUNTIME_DIRECTORY=" + directory.resolve("run"),
-                "MIRRORCTL_SOCKET=" + node.ready().socket()));
+                "MIRRORCTL_SOCKET=" + directory.resolve("h2.sock"),
+                "XDG_STATE_HOME=" + directory.resolve("state")));
     command.addAll(Jvm.mirrorctl());
     List.of(arguments).forEach(argument -> command.add(argument.toString()));
     return command;
@@ -171,10 +172,11 @@ class AttachSnapshotIT {
     assertThat(fill.runUnchecked().status()).as("a write to a full overlay").isOne();
     assertThat(readDirectly(old.resolve("file"))).isZero();
 
+    Path partitionTable = disk; // The first block is not in the overlay.
     storage.server().kill();
-    assertThat(readDirectly(old.resolve("file"))).isOne();
+    assertThat(readDirectly(partitionTable)).isOne();
     storage.server().restart();
-    ClusterNodes.eventually("a read", () -> readDirectly(old.resolve("file")) == 0);
+    ClusterNodes.eventually("a read", () -> readDirectly(partitionTable) == 0);
     assertThat(mirrorctl("delete", snapshot, "--force").runUnchecked().status()).isEqualTo(4);
 
     mirrorctl("detach", snapshot, "--force").run();

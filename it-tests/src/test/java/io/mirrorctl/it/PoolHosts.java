@@ -103,17 +103,18 @@ final class PoolHosts implements AutoCloseable {
     return hosts.getLast();
   }
 
-  /** Starts a node that has no pool and no NBD address, with the given state directory. */
-  NodeProcess addWithoutPool(String name, Path state) {
-    NodeProcess node =
-        NodeProcess.startIn(
-            state,
-            directory.resolve(name + ".log"),
+  /** Starts a node that has no pool and no NBD address. */
+  NodeProcess addWithoutPool(String name, List<String> program) {
+    List<String> command = new ArrayList<>(program);
+    command.addAll(
+        List.of(
+            "node",
             "--cluster=c",
             "--name=" + name,
             "--zookeeper=" + zookeeper.connectString(),
             "--session-timeout=8s",
-            "--socket=" + directory.resolve(name + ".sock"));
+            "--socket=" + directory.resolve(name + ".sock")));
+    NodeProcess node = NodeProcess.ofCommand(directory.resolve(name + ".log"), command);
     resources.register(node::kill);
     return node;
   }
