@@ -22,8 +22,10 @@ import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.PoolConfig;
 import io.mirrorctl.node.daemon.SnapshotChange;
+import io.mirrorctl.node.daemon.SnapshotName;
 import io.mirrorctl.node.daemon.VolumeChange;
 import io.mirrorctl.node.daemon.VolumeConfig;
+import io.mirrorctl.node.daemon.VolumeRollback;
 import io.mirrorctl.node.daemon.process.NodeDaemon;
 import java.io.IOException;
 import java.io.RandomAccessFile;
@@ -220,6 +222,9 @@ class CombinedChecksumsIT {
           assertThat(labelVersion(members("m", files).getFirst())).isEqualTo(1);
           assertThatThrownBy(() -> node.execute(CONVERT)).hasMessageContainingAll("n2", "n1:a");
           assertThatThrownBy(() -> node.execute(SCHEDULE))
+              .hasMessageContainingAll("node n2", "server of pool n1:a");
+          assertThatThrownBy(
+                  () -> node.execute(new VolumeRollback.Run(new SnapshotName("m", "x"), true)))
               .hasMessageContainingAll("node n2", "server of pool n1:a");
           var _ = node.execute(new SnapshotChange.Schedule("m", "off"));
           assertThat(earlier.terminate()).as(earlier.log()).isZero();

@@ -1,5 +1,7 @@
 package io.mirrorctl.scsi;
 
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.scsi.protocol.CheckCondition;
 import io.mirrorctl.scsi.protocol.ScsiResult;
 import io.mirrorctl.scsi.protocol.ScsiStatusException;
@@ -7,6 +9,7 @@ import io.mirrorctl.scsi.protocol.Sense;
 import io.mirrorctl.scsi.state.LunRecord;
 import io.mirrorctl.scsi.state.LunRecord.Cause;
 import io.mirrorctl.scsi.state.SanitizeState;
+import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.HexFormat;
 import java.util.List;
@@ -88,6 +91,7 @@ final class SanitizeCommands {
 
   private static ScsiResult startSanitize(ScsiTask task, boolean invert, int passes, String pattern)
       throws ScsiStatusException {
+    checkAvailable(task);
     LogicalUnit unit = task.unit();
     var requested =
         new SanitizeState(
@@ -109,6 +113,18 @@ final class SanitizeCommands {
       }
     }
     return ScsiResult.GOOD;
+  }
+
+  /** A wipe that is recorded during a rollback would later erase the restored data. */
+  private static void checkAvailable(ScsiTask task) throws ScsiStatusException {
+    try {
+      var _ = task.unit().device().extents(0, task.unit().blockSize());
+    } catch (IOException e) {
+      // Any other error must not keep a damaged medium from being wiped.
+      if (DeviceException.kindOf(e) == IoFailure.GONE) {
+        throw DeviceErrorToSenseMapper.toStatusException(e, task);
+      }
+    }
   }
 
   private static ScsiResult exitFailure(ScsiTask task) throws ScsiStatusException {

@@ -118,6 +118,11 @@ public final class PlainInitiator implements Closeable {
     check(exchange(() -> raw.command("35 00 00000000 00 0000 00").u8(1, 0x80)));
   }
 
+  /** Starts a SANITIZE that erases all blocks, and does not wait for its end. */
+  public void startErasing() throws IOException {
+    check(exchange(() -> raw.command("48 82 0000000000 0000 00").u8(1, 0x80)));
+  }
+
   /** Returns the first byte of a block. */
   public int read(int block) throws IOException {
     IncomingPdu answer = exchange(() -> raw.read(block, 1));

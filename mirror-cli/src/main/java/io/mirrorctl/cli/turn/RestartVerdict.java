@@ -120,6 +120,7 @@ final class RestartVerdict {
       // The servers are probed directly, the turn is this command's concern, the services of a
       // failover mount keep running, and other nodes report on an array that does not run here.
       case "zookeeper", "upgrade", "no-standby", "array-unavailable" -> {}
+      case "rollback" -> await(reason);
       case "last-copy" -> {
         if (services.contains(Service.DISK_SERVER)) {
           array.ifPresentOrElse(one -> onLastCopy(name, one, reason), () -> await(reason));

@@ -17,4 +17,9 @@ public record RollbackRecord(String target, Optional<String> undo) {
     requireNonNull(target);
     requireNonNull(undo);
   }
+
+  /** Omits the undo snapshot while that snapshot is itself being restored. */
+  RollbackRecord forOperators() {
+    return new RollbackRecord(target, undo.filter(label -> !label.equals(target)));
+  }
 }

@@ -1,5 +1,6 @@
 package io.mirrorctl.dlm.volume;
 
+import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.MirrorArray;
 import io.mirrorctl.core.copy.ArrayDifference;
 import io.mirrorctl.core.copy.CopyFault;
@@ -70,9 +71,20 @@ final class RollbackSource implements AutoCloseable {
     }
   }
 
-  /** Returns whether the undo snapshot has faults in more copies than the target. */
-  boolean isUndoAtFault() {
-    return undo.filter(reader -> reader.faults().size() > target.faults().size()).isPresent();
+  /**
+   * Returns whether a transfer has failed only because of the undo snapshot. Both snapshots can
+   * have faulty copies, so this may repeat the transfer.
+   *
+   * @throws ArrayException if that shows the target to be unreadable
+   */
+  boolean isUndoAtFault(SnapshotDifference.Sink sink) throws IOException {
+    if (undo.isEmpty() || undo.get().faults().isEmpty()) {
+      return false;
+    }
+    if (!target.faults().isEmpty()) {
+      new SnapshotDifference(undo.get(), target).toleratingDamagedBase().transferTo(sink);
+    }
+    return true;
   }
 
   List<CopyFault> faults() {

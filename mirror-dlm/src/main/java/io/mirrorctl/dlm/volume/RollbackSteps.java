@@ -90,16 +90,21 @@ final class RollbackSteps {
     try {
       writeUntilDurable(source, changes.bytes);
     } catch (IOException e) {
-      throw interrupted(advice, e);
+      throw interrupted(advice.forOperators(), e);
     }
     dropAdvice();
-    return new Rollbacks.Result(advice, changes.bytes, undoMillis, source.faults());
+    return new Rollbacks.Result(advice.forOperators(), changes.bytes, undoMillis, source.faults());
   }
 
   /** Implements {@link Rollbacks#accept}. */
   void accept() throws IOException {
     // The last writes of a dead node must not arrive after those of a client.
     awaitAbsenceOf(EnumSet.of(Obstacle.TAKEOVER));
+    if (!array.incomplete().isSet()) {
+      throw ArrayException.failed(
+          "the rollback of %s has ended meanwhile, so there is nothing to accept"
+              .formatted(volume.name()));
+    }
     array.incomplete().clear();
     dropAdvice();
   }
@@ -142,7 +147,7 @@ final class RollbackSteps {
     try {
       source.transferChanges(array, changes);
     } catch (ArrayException e) {
-      throw source.isUndoAtFault() ? RollbackRules.withoutUndo(volume, e) : e;
+      throw source.isUndoAtFault(changes) ? RollbackRules.withoutUndo(volume, e) : e;
     }
     RollbackRules.checkSpace(
         volume,

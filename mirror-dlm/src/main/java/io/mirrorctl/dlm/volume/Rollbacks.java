@@ -146,7 +146,7 @@ public final class Rollbacks {
             new RollbackAdvice(
                 array,
                 record.target(),
-                RollbackRules.existingUndo(record, snapshots.list()),
+                RollbackRules.existingUndo(record.forOperators(), snapshots.list()),
                 records.cached().find(array).filter(records::isBusy).isPresent())));
     return all;
   }

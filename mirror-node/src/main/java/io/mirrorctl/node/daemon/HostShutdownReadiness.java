@@ -14,7 +14,8 @@ public record HostShutdownReadiness(List<Reason> reasons, List<String> notes) {
   /**
    * One reason to keep the host running.
    *
-   * @param kind last-copy, last-node, no-standby, array-unavailable, zookeeper, cluster or upgrade
+   * @param kind last-copy, last-node, no-standby, array-unavailable, zookeeper, cluster, upgrade or
+   *     rollback
    * @param text a human-readable explanation with advice
    */
   public record Reason(String kind, Optional<String> array, String text) {}

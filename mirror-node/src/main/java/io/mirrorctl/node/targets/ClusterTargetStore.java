@@ -156,6 +156,16 @@ public final class ClusterTargetStore implements TargetStore {
     };
   }
 
+  /** Returns whether an array is a LUN whose stored record has an unfinished SANITIZE. */
+  public boolean isSanitizing(UUID array) throws IOException {
+    return lunRecordStore(array)
+            .load()
+            .flatMap(LunRecord::sanitizing)
+            .filter(wipe -> !wipe.failed())
+            .isPresent()
+        && read().stream().anyMatch(target -> target.lun(array).isPresent());
+  }
+
   /** Returns the WWIDs in all valid LUN records. The records are read concurrently. */
   Map<UUID, Long> wwids() throws IOException {
     var reads = Maps.toMap(luns(), array -> luns.read(array.toString()));

@@ -117,6 +117,14 @@ class PlantedRollbackBugsTest {
             "the damaged sectors"),
         Arguments.of(
             PlantedBug.of(
+                "rollback-checksum: a block keeps the checksum of a write that all members have dropped",
+                "core/array/internal/integrity/ContentComparison",
+                "wrong.overlaps(sectors)",
+                "false"),
+            "damageThatNoCheckHasFoundIsRepairedWithoutUndo",
+            "blocks with outdated checksums"),
+        Arguments.of(
+            PlantedBug.of(
                 "rollback-resync: the comparison does not wait for the takeover and its resync",
                 "dlm/volume/RollbackSteps",
                 "EnumSet.allOf(",

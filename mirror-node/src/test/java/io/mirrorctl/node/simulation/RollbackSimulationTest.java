@@ -11,8 +11,11 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import io.mirrorctl.core.Seeds;
 import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.Await;
+import io.mirrorctl.core.format.BadBlockLog;
+import io.mirrorctl.core.format.MdUuid;
 import io.mirrorctl.dlm.simulation.SimulatedZooKeeperBackup;
 import io.mirrorctl.dlm.volume.RollbackAdvice;
 import io.mirrorctl.node.daemon.VolumeRollback;
@@ -20,11 +23,16 @@ import io.mirrorctl.node.daemon.VolumeRollback.Phase;
 import io.mirrorctl.node.daemon.VolumeRollback.Result;
 import io.mirrorctl.node.daemon.sharing.SharingSimulation;
 import io.mirrorctl.node.simulation.SimulatedRollbacks.Content;
+import io.mirrorctl.node.targets.ClusterTargetStore;
+import io.mirrorctl.node.targets.TargetRecord;
+import io.mirrorctl.scsi.state.LunRecord;
+import io.mirrorctl.scsi.state.SanitizeState;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.atomic.AtomicReference;
 import org.junit.jupiter.api.Tag;
@@ -114,7 +122,8 @@ class RollbackSimulationTest {
     assertThat(world.node(1).core().volumes().report().rollbacks())
         .extracting(RollbackAdvice::running)
         .containsExactly(false);
-    volume.rollBack(volume.state().undo().orElseThrow(), false, Content.NEW);
+    Result undone = volume.rollBack(volume.state().undo().orElseThrow(), false, Content.NEW);
+    assertThat(undone.undo()).as("the mixture is not kept").isEmpty();
     assertThat(volume.snapshots()).hasSize(2);
   }
 
@@ -225,6 +234,38 @@ class RollbackSimulationTest {
   }
 
   @Test
+  void anUnfinishedSanitizePreventsARollbackEvenWithoutAHead() throws IOException {
+    startCluster();
+    var store =
+        new ClusterTargetStore(world.node(1).incarnation().orElseThrow().lockspaceContext());
+    var lun =
+        new TargetRecord.Lun(
+            0, "v", MdUuid.format(volume.array()), true, false, false, 512, 4096, false, false);
+    var target = new TargetRecord("iqn.2026-01.test:v", Optional.empty(), List.of(lun), List.of());
+    var wipe = new SanitizeState(2, false, false, 1, "", SIZE / 512, 0, false);
+    boolean _ =
+        world.call(
+            world.node(1),
+            _ -> {
+              store
+                  .lunRecordStore(volume.array())
+                  .save(LunRecord.initial(1).with(Optional.of(wipe)));
+              store.put(target);
+              return true;
+            });
+    assertRefused(false, ArrayException.Reason.PROTECTED, "a rollback before a wipe");
+
+    boolean _ =
+        world.call(
+            world.node(1),
+            _ -> {
+              store.remove(target.name());
+              return true;
+            });
+    volume.rollBack(TARGET, false, Content.OLD);
+  }
+
+  @Test
   void aCorruptTargetChangesNothing() throws IOException {
     startSingleHost();
     corruptTarget(0);
@@ -294,21 +335,70 @@ class RollbackSimulationTest {
       member.local().discard(DATA_OFFSET + 2 * BLOCK, BLOCK, WriteOption.NONE);
     }
     world.execute(node -> node.check("v"));
+    // Only the damage record tells that this block must be written.
+    var uncertain = BadBlockLog.of(SectorRange.coveringBytes(3 * BLOCK, BLOCK));
+    world.execute(node -> node.core().arrays().find("v").mirror().damage().uncertain(uncertain));
     assertRefused(false, ArrayException.Reason.FAILED, "an undo snapshot of damaged data");
     assertThat(volume.rollBack(TARGET, true, Content.OLD).undo()).isEmpty();
     world.execute(node -> node.check("v"));
-    assertThat(
-            world
-                .node(1)
-                .running("v")
-                .orElseThrow()
-                .mirror()
-                .damage()
-                .findings()
-                .damaged()
-                .sectors())
+    assertThat(world.node(1).running("v").orElseThrow().mirror().damage().findings().lists())
         .as("the damaged sectors")
-        .isZero();
+        .allMatch(BadBlockLog::isEmpty);
+  }
+
+  @Test
+  void damageThatNoCheckHasFoundIsRepairedWithoutUndo() throws IOException {
+    startCluster();
+    long last = SIZE - BLOCK;
+    world.execute(node ->
+        node.core()
+            .arrays()
+            .find("v")
+            .clientDevice()
+            .write(last, ByteBuffer.allocate(BLOCK).putLong(0, 1), WriteOption.ONLY_DURABLE));
+    world.run(Duration.ofSeconds(150));
+    for (SimulatedPoolFile member : volume.members()) {
+      member.poke(DATA_OFFSET + CHANGED, SimulatedRollbacks.block(Content.OLD, CHANGED_BLOCK));
+      member.local().discard(DATA_OFFSET + last, BLOCK, WriteOption.NONE);
+    }
+    // The target remains readable, although each copy has a fault.
+    for (int pool = 0; pool < 2; pool++) {
+      long offset = (6 + 2L * pool) * BLOCK;
+      world
+          .pools()
+          .get(pool)
+          .disk()
+          .images()
+          .values()
+          .forEach(files -> files.image().poke(offset, new byte[] {9}));
+    }
+    assertThatThrownBy(() -> Await.join(volume.attempt(TARGET, false)))
+        .hasMessageContaining("--no-undo");
+
+    assertThat(volume.rollBack(TARGET, true, Content.OLD).writtenBytes())
+        .as("blocks with outdated checksums")
+        .isEqualTo((CHANGED_BLOCKS + 1L) * BLOCK);
+    assertThat(volume.rollBack(TARGET, false, Content.OLD).writtenBytes()).isZero();
+  }
+
+  @Test
+  void sectorsThatNoMemberCanReadAreRewritten() throws IOException {
+    startSingleHost();
+    volume.members().forEach(member -> member.makeUnreadable(DATA_OFFSET + BLOCK));
+
+    volume.rollBack(TARGET, true, Content.OLD);
+  }
+
+  @Test
+  void aRollbackThatFinishesLeavesNothingToAccept() throws IOException {
+    startSingleHost();
+    List<CompletableFuture<Object>> accepted = new ArrayList<>();
+    volume.onceWhileWriting(_ ->
+        accepted.add(world.submit(world.node(1), volume.sending(new VolumeRollback.Accept("v")))));
+    volume.rollBack(TARGET, false, Content.OLD);
+    world.await("the request has ended", accepted.getFirst()::isDone);
+
+    assertThatThrownBy(() -> Await.join(accepted.getFirst())).isInstanceOf(ArrayException.class);
   }
 
   @Test
@@ -322,6 +412,12 @@ class RollbackSimulationTest {
           .members()
           .getLast()
           .poke(DATA_OFFSET + CHANGED, SimulatedRollbacks.block(Content.OLD, CHANGED_BLOCK));
+      if (noUndo) {
+        // These blocks have the target's checksums, so only the data of each member shows the
+        // damage.
+        volume.members().getFirst().poke(DATA_OFFSET + 3 * BLOCK, new byte[] {9});
+        volume.members().getLast().poke(DATA_OFFSET + 5 * BLOCK, new byte[] {9});
+      }
       volume.rollBack(TARGET, noUndo, Content.OLD);
     }
   }

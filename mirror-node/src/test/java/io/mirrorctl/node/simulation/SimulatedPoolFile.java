@@ -18,6 +18,7 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
 import java.util.TreeMap;
+import java.util.TreeSet;
 import java.util.concurrent.CompletableFuture;
 
 /** The content of a sparse member file in a simulated pool. Every write is durable. */
@@ -29,6 +30,7 @@ final class SimulatedPoolFile {
   /** The pages that other files may have too, which are copied before a change. */
   private final Map<Long, byte[]> cloned = new TreeMap<>();
 
+  private final TreeSet<Long> unreadablePages = new TreeSet<>();
   private final List<Handle> handles = new ArrayList<>();
   private long size;
   private boolean defective;
@@ -65,6 +67,11 @@ final class SimulatedPoolFile {
   /** Makes all further requests fail with an I/O error. */
   void breakDown() {
     defective = true;
+  }
+
+  /** Makes the nodes' reads of an allocated page fail until it is overwritten. */
+  void makeUnreadable(long offset) {
+    unreadablePages.add(offset / PAGE);
   }
 
   /** Ends the errors of {@link #breakDown}. */
@@ -108,6 +115,7 @@ final class SimulatedPoolFile {
       int inPage = (int) ((offset + done) % PAGE);
       int count = Math.min(data.length - done, PAGE - inPage);
       long number = (offset + done) / PAGE;
+      unreadablePages.remove(number);
       if (cloned.remove(number) != null) {
         pages.put(number, pages.get(number).clone());
       }
@@ -293,6 +301,11 @@ final class SimulatedPoolFile {
     @Override
     public void read(long offset, ByteBuffer into) throws IOException {
       begin(offset, into.remaining());
+      if (!unreadablePages
+          .subSet(offset / PAGE, Math.ceilDiv(offset + into.remaining(), PAGE))
+          .isEmpty()) {
+        throw new DeviceException(IoFailure.MEDIUM, name + ": unreadable sector");
+      }
       into.put(peek(offset, into.remaining()));
     }
 

@@ -68,6 +68,7 @@ class IncompleteVolumeTest {
     try (var initiator = PlainInitiator.loginWithRetries(host.node().iscsiAddresses().getFirst())) {
       assertThatThrownBy(() -> initiator.read(0)).hasMessageContaining("sense 2");
       assertThatThrownBy(() -> initiator.write(0, 9)).hasMessageContaining("sense 2");
+      assertThatThrownBy(initiator::startErasing).hasMessageContaining("sense 2");
 
       List<Problem> problems = criticalProblems();
       assertThat(problems).extracting(Problem::code).containsExactly("rollback-incomplete");

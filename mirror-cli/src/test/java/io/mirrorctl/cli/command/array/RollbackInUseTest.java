@@ -17,6 +17,7 @@ import io.mirrorctl.nbd.client.NbdDevice;
 import io.mirrorctl.nbd.failover.FailoverCommands;
 import io.mirrorctl.nbd.failover.FailoverRequest;
 import io.mirrorctl.nbd.failover.FailoverRequest.Intent;
+import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.SnapshotName;
 import io.mirrorctl.node.daemon.VolumeRollback;
 import io.mirrorctl.node.daemon.control.ControlServer;
@@ -144,6 +145,8 @@ class RollbackInUseTest {
           public void progress(Object value) throws IOException {
             if (value instanceof VolumeRollback.Progress step
                 && step.phase() == VolumeRollback.Phase.VERIFYING) {
+              assertThat(rolling.node().execute(new NodeRequest.OkToStop()).reasons())
+                  .anyMatch(reason -> reason.kind().equals("rollback"));
               try (PlainInitiator initiator = login()) {
                 assertThatThrownBy(() -> initiator.write(64, 'y'), "an initiator is admitted")
                     .isInstanceOf(IOException.class);

@@ -78,6 +78,14 @@ final class OkToStopCheck {
     }
     for (ArraySummary summary : summaries) {
       String name = summary.name();
+      if (arrays.isBarred(name)) {
+        // Nothing resumes an interrupted rollback, so the volume would refuse its clients.
+        reasons.add(
+            new Reason(
+                "rollback",
+                Optional.of(name),
+                name + " is being rolled back or deleted; wait until that has finished"));
+      }
       Optional<RunningArray> array =
           arrays.all().stream()
               .filter(one -> one.name().equals(name) && !one.isStoppedOrLost())

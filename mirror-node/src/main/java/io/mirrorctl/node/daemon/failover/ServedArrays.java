@@ -34,6 +34,7 @@ final class ServedArrays implements FailoverCoordinator.Arrays {
         .find(array)
         .filter(one -> one.isShared() && !one.request().readOnly())
         .filter(one -> !one.mirror().incomplete().isSet())
+        .filter(one -> !arrays.isBarred(one.name()))
         .findFirst();
   }
 

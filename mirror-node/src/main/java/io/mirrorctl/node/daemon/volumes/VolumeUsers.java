@@ -14,6 +14,7 @@ import io.mirrorctl.node.daemon.arrays.ClusterWideAttachmentLock;
 import io.mirrorctl.node.daemon.arrays.RunningArray;
 import io.mirrorctl.node.daemon.arrays.RunningArrayRegistry;
 import io.mirrorctl.node.daemon.iscsi.IscsiFrontEnd;
+import io.mirrorctl.node.targets.ClusterTargetStore;
 import io.mirrorctl.node.targets.TargetRegistry;
 import java.io.IOException;
 import java.util.HashMap;
@@ -224,6 +225,12 @@ public final class VolumeUsers {
   Optional<String> findReturningHost(
       String volume, UUID uuid, Optional<ClusterNode> cluster, Optional<String> detaching)
       throws IOException {
+    // The next head would resume the wipe, even if no node serves the LUN now.
+    if (cluster.isPresent()
+        && new ClusterTargetStore(cluster.get().lockspaceContext()).isSanitizing(uuid)) {
+      return Optional.of(
+          "its LUN has an unfinished SANITIZE; start a node with --iscsi, and unmap the LUN");
+    }
     FailoverRecord record = cluster.isPresent() ? readFailover(uuid) : FailoverRecord.NONE;
     var hosts =
         new ReturningHosts(volume, readClaim(uuid, cluster), exports.sharedBy(volume), record);

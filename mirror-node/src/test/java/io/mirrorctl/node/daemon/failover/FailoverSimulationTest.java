@@ -25,6 +25,7 @@ import java.time.Duration;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
+import java.util.Set;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.function.BiConsumer;
 import java.util.stream.LongStream;
@@ -134,6 +135,21 @@ class FailoverSimulationTest {
   }
 
   // ---- The holder fails
+
+  @Test
+  void standbysWaitForARollbackThatHasNotWrittenYet() {
+    run(
+        1,
+        (world, holder) -> {
+          holder.powerOff();
+          world.cluster.liveNodes().forEach(node -> node.core().arrays().setBarred(Set.of("vol")));
+          world.run(TAKEOVER.multipliedBy(2));
+          assertThat(world.record().term()).as("terms").isEqualTo(1);
+
+          world.cluster.liveNodes().forEach(node -> node.core().arrays().setBarred(Set.of()));
+          var _ = world.awaitSuccessor(holder, ofSeconds(10));
+        });
+  }
 
   @Test
   void standbysWaitForAnIncompleteRollback() {

@@ -11,6 +11,7 @@ import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.checksum.BlockChecksums;
 import io.mirrorctl.core.checksum.ChecksumTable;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.format.BadBlockLog;
 import io.mirrorctl.core.format.BitmapGeometry;
 import io.mirrorctl.core.format.ChecksumCodec.Page;
 import java.io.IOException;
@@ -20,6 +21,7 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.TreeMap;
 import java.util.concurrent.locks.Lock;
+import java.util.function.Function;
 import java.util.stream.LongStream;
 
 /**
@@ -144,6 +146,41 @@ public final class ChecksumLookup {
     } finally {
       pageReadLock.unlock();
     }
+  }
+
+  /**
+   * Returns those of some sectors whose valid checksums a test rejects. No client may write
+   * meanwhile. This method bypasses the cache, and therefore needs no resync permit.
+   *
+   * @param sectors at least one sector
+   * @param test returns the numbers of the blocks whose checksums are wrong
+   */
+  BadBlockLog findWrong(BadBlockLog sectors, Function<BlockChecksums, List<Long>> test)
+      throws IOException {
+    var range =
+        new SectorRange(sectors.ranges().getFirst().start(), sectors.ranges().getLast().end());
+    if (findWrong(range, List.of(), test).intersection(sectors).isEmpty()) {
+      return BadBlockLog.EMPTY;
+    }
+    // A node stores its pages before it removes their marks, so the pages must be read again.
+    return findWrong(range, peers.findWrittenRanges(range), test).intersection(sectors);
+  }
+
+  private BadBlockLog findWrong(
+      SectorRange range, List<SectorRange> ignored, Function<BlockChecksums, List<Long>> test)
+      throws IOException {
+    BlockChecksums values;
+    pageReadLock.lock();
+    try {
+      values = retainValid(range, table.valuesOf(range, read(range, 1, false)));
+    } finally {
+      pageReadLock.unlock();
+    }
+    ignored.forEach(values::clear);
+    return BadBlockLog.of(
+        test.apply(values).stream()
+            .map(block -> SectorRange.coveringBytes(block * BLOCK_BYTES, BLOCK_BYTES))
+            .toList());
   }
 
   PeerWrittenBlockFinder peers() {
