@@ -20,6 +20,7 @@ record FileStatus(
     long inode,
     long sizeBytes,
     long allocatedBytes,
+    long modifiedMillis,
     int preferredBytes,
     int deviceMajor,
     int deviceMinor,
@@ -75,6 +76,22 @@ record FileStatus(
     }
   }
 
+  /** Returns the status of an entry of an open directory, if it exists. No link is followed. */
+  static Optional<FileStatus> ofEntry(int directory, Path name, String entry)
+      throws DeviceException {
+    try (Arena arena = Arena.ofConfined()) {
+      MemorySegment statx = arena.allocate(BYTES, 8);
+      int result = Libc.statx(directory, entry, statx);
+      if (Errno.ENOENT.is(result)) {
+        return Optional.empty();
+      }
+      if (result < 0) {
+        throw Errno.exception(result, name.resolve(entry).toString());
+      }
+      return Optional.of(decode(statx));
+    }
+  }
+
   private static FileStatus decode(MemorySegment statx) {
     boolean directKnown = (int32(statx, 0) & STATX_DIOALIGN) != 0;
     int offsetAlign = directKnown ? int32(statx, 156) : -1;
@@ -84,6 +101,7 @@ record FileStatus(
         statx.get(ValueLayout.JAVA_LONG, 32),
         statx.get(ValueLayout.JAVA_LONG, 40),
         statx.get(ValueLayout.JAVA_LONG, 48) * 512,
+        statx.get(ValueLayout.JAVA_LONG, 112) * 1000 + int32(statx, 120) / 1_000_000,
         int32(statx, 4),
         int32(statx, 128),
         int32(statx, 132),

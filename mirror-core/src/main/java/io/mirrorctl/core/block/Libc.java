@@ -60,6 +60,7 @@ final class Libc {
   private static final int SIGURG = 23;
   private static final int LOCK_EX = 2;
   private static final int AT_FDCWD = -100;
+  private static final int AT_SYMLINK_NOFOLLOW = 0x100;
   private static final int AT_EMPTY_PATH = 0x1000;
   private static final int STATX_BASIC_AND_DIOALIGN = 0x227ff;
 
@@ -189,20 +190,25 @@ final class Libc {
 
   /** Fills {@code into}, a {@code struct statx}, with the status of a path. */
   static int statx(Path path, MemorySegment into) {
-    return statx(AT_FDCWD, path, into);
+    return statx(AT_FDCWD, path, AT_EMPTY_PATH, into);
   }
 
   /** Stores the status of an open file in the given {@code struct statx}. */
   static int statx(int fd, MemorySegment into) {
-    return statx(fd, Path.of(""), into);
+    return statx(fd, Path.of(""), AT_EMPTY_PATH, into);
   }
 
-  private static int statx(int fd, Path path, MemorySegment into) {
+  /** Stores the status of an entry of an open directory, without following a symbolic link. */
+  static int statx(int directory, String entry, MemorySegment into) {
+    return statx(directory, Path.of(entry), AT_SYMLINK_NOFOLLOW, into);
+  }
+
+  private static int statx(int fd, Path path, int flags, MemorySegment into) {
     try (Arena arena = Arena.ofConfined()) {
       MemorySegment name = cString(arena, path);
       int mask = STATX_BASIC_AND_DIOALIGN;
       return retryOnEintr(
-          "statx", errno -> (int) STATX.invokeExact(errno, fd, name, AT_EMPTY_PATH, mask, into));
+          "statx", errno -> (int) STATX.invokeExact(errno, fd, name, flags, mask, into));
     }
   }
 

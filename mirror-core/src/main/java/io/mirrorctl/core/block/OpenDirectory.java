@@ -42,8 +42,8 @@ public final class OpenDirectory implements Closeable {
   private final Path handle;
   private final AtomicBoolean closed = new AtomicBoolean();
 
-  /** The size of a regular file, and the storage that it occupies. */
-  public record FileSize(long bytes, long allocatedBytes) {}
+  /** The size of a regular file, the storage that it occupies, and when it was last written. */
+  public record FileSize(long bytes, long allocatedBytes, long modifiedMillis) {}
 
   /** The occupied space of a file system, and the space that ordinary users can still occupy. */
   public record Usage(long usedBytes, long usableBytes) {}
@@ -139,18 +139,9 @@ public final class OpenDirectory implements Closeable {
 
   /** Returns the size of an entry, or empty if it is missing or is not a regular file. */
   public Optional<FileSize> sizeOf(String entry) throws DeviceException {
-    FileStatus file;
-    try {
-      file = FileStatus.of(resolve(entry));
-    } catch (DeviceException e) {
-      if (e.isNoSuchFile() || Files.isSymbolicLink(resolve(entry))) {
-        return Optional.empty();
-      }
-      throw e;
-    }
-    return file.isRegularFile() && !Files.isSymbolicLink(resolve(entry))
-        ? Optional.of(new FileSize(file.sizeBytes(), file.allocatedBytes()))
-        : Optional.empty();
+    return FileStatus.ofEntry(descriptor, name, entry)
+        .filter(FileStatus::isRegularFile)
+        .map(file -> new FileSize(file.sizeBytes(), file.allocatedBytes(), file.modifiedMillis()));
   }
 
   /** Opens an existing regular file in order to change its size or its name. */

@@ -35,8 +35,9 @@ record DirectoryStorage(DirectoryPool pool) implements PoolStorage {
     Map<SnapshotId, Long> allocated = new HashMap<>();
     Set<String> entries = new HashSet<>(directory.entries());
     for (String entry : entries) {
-      Optional<MemberFileName> member = MemberFileName.tryParse(entry);
       Optional<ImageFileName> part = ImageFileName.tryParse(entry);
+      Optional<MemberFileName> member =
+          part.isPresent() ? Optional.empty() : MemberFileName.tryParse(entry);
       Optional<OpenDirectory.FileSize> size =
           member.isPresent() || part.isPresent() ? directory.sizeOf(entry) : Optional.empty();
       if (size.isEmpty()) {
@@ -58,9 +59,7 @@ record DirectoryStorage(DirectoryPool pool) implements PoolStorage {
                 .withDamaged(!name.temporary() && isDamaged(name.snapshot(), entries, directory)),
             // A wrong clock only disorders the images, which can raise their charges but hides no
             // block.
-            name.temporary()
-                ? Instant.MAX
-                : Instant.ofEpochMilli(directory.resolve(entry).toFile().lastModified()));
+            name.temporary() ? Instant.MAX : Instant.ofEpochMilli(size.get().modifiedMillis()));
       }
     }
     files.sort(Comparator.comparing(PoolFile::name));

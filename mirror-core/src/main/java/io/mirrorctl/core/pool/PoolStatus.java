@@ -1,6 +1,5 @@
 package io.mirrorctl.core.pool;
 
-import java.time.Duration;
 import java.util.List;
 import java.util.Optional;
 import java.util.OptionalLong;
@@ -63,14 +62,6 @@ public record PoolStatus(
         files.stream().map(file -> file.withSnapshotBytes(nextSnapshot.apply(file))).toList(),
         reflinks,
         images.stream().map(image -> image.withAddedBytes(OptionalLong.empty())).toList());
-  }
-
-  /**
-   * Returns the shortest pause between routine listings, which limits the CPU time that a pool with
-   * thousands of images costs. It is zero for up to 200 images, and 18 seconds for 2,000.
-   */
-  public Duration listingPause() {
-    return Duration.ofMillis(10L * Math.max(0, images.size() - 200));
   }
 
   /** Returns the finished image of a snapshot, if the pool has it. */

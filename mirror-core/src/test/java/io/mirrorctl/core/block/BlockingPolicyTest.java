@@ -14,7 +14,7 @@ class BlockingPolicyTest {
 
   private static BlockingPolicy of(int mode) {
     return new BlockingPolicy(
-        "disk", new FileStatus(mode, 1, 0, 0, 4096, 253, 7, 8, 1, -1, -1, -1));
+        "disk", new FileStatus(mode, 1, 0, 0, 0, 4096, 253, 7, 8, 1, -1, -1, -1));
   }
 
   @Test

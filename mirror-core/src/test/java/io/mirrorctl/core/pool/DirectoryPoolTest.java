@@ -9,6 +9,7 @@ import io.mirrorctl.core.pool.PoolException.Reason;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.nio.file.attribute.FileTime;
 import java.nio.file.attribute.PosixFilePermissions;
 import java.util.Optional;
 import java.util.OptionalDouble;
@@ -176,5 +177,18 @@ class DirectoryPoolTest extends PoolContract {
     pool.remove(OTHER);
 
     assertThat(pool.list()).extracting(PoolFile::sizeBytes).containsExactly((long) MIB);
+  }
+
+  @Test
+  void imagesAreOrderedByTheirLastWrite() throws IOException {
+    long[] millis = {2000, 1002, 1001};
+    for (int i = 0; i < millis.length; i++) {
+      Path image = directory.resolve(new SnapshotId("db", "s" + i, new UUID(1, i)).imageFileName());
+      Files.setLastModifiedTime(Files.createFile(image), FileTime.fromMillis(millis[i]));
+    }
+
+    assertThat(((DirectoryPool) pool).storage().contents().images())
+        .extracting(image -> image.id().name())
+        .containsExactly("s2", "s1", "s0");
   }
 }

@@ -166,20 +166,12 @@ final class PoolInventory {
     return claimed;
   }
 
-  /** Starts to list the pools again. A routine poll respects {@link PoolStatus#listingPause}. */
-  void poll(boolean isRoutine) {
+  /** Starts to list all pools again. */
+  void poll() {
     List<KnownPool> known = host.pools();
     synchronized (this) {
       for (Listing listing : track(known)) {
-        Duration pause =
-            listing
-                .status
-                .filter(_ -> isRoutine)
-                .map(PoolStatus::listingPause)
-                .orElse(Duration.ZERO);
-        if (pause.isZero() || env.millis() - listing.startMillis >= pause.toMillis()) {
-          var _ = request(listing);
-        }
+        var _ = request(listing);
       }
     }
   }

@@ -194,7 +194,7 @@ final class VolumeReconciler {
     } finally {
       if (isDue) {
         listedMillis = now;
-        context.pools().poll(!hasChanged);
+        context.pools().poll();
       }
     }
   }

@@ -37,8 +37,7 @@ import java.util.concurrent.locks.ReentrantLock;
 /**
  * The pools that a node can use, with their last known state. A standalone node has the directories
  * of its configuration. A cluster node publishes the served pools of its host, and learns those of
- * the other hosts from {@link PoolRegistry}. Each pool is queried every two seconds, or less often
- * if it has hundreds of images.
+ * the other hosts from {@link PoolRegistry}. Each pool is queried every two seconds.
  *
  * <p>Threading: any thread. Only the methods that say so block.
  */

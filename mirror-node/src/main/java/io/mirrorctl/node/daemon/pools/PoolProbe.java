@@ -134,11 +134,9 @@ final class PoolProbe {
     return waiting;
   }
 
-  /** Starts a query unless one is running, or a long listing has only just ended. */
+  /** Starts a query unless one is running. */
   synchronized void poll() {
-    Duration pause = result.status().map(PoolStatus::listingPause).orElse(Duration.ZERO);
-    if (!running
-        && (pause.isZero() || context.env().millis() - startedMillis >= pause.toMillis())) {
+    if (!running) {
       var _ = refresh();
     }
   }

@@ -4,6 +4,7 @@ import static io.mirrorctl.core.pool.PoolContract.assertRefused;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatIllegalArgumentException;
 
+import com.google.common.base.Ticker;
 import com.google.common.io.Closer;
 import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.core.TestTimeout;
@@ -14,6 +15,7 @@ import io.mirrorctl.core.pool.MemberFileSize;
 import io.mirrorctl.core.pool.Pool;
 import io.mirrorctl.core.pool.PoolException.Reason;
 import io.mirrorctl.core.pool.PoolMarker;
+import io.mirrorctl.core.pool.SnapshotId;
 import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
 import io.mirrorctl.nbd.server.NbdServerConfig;
 import io.mirrorctl.net.Endpoint;
@@ -201,5 +203,35 @@ class PoolCatalogTest {
     await(third, pools -> available(pools, 1));
     third.find(sdb.uuid()).orElseThrow().pool().open(FILE, new DeviceAccess.Exclusive()).close();
     assertRefused(Reason.NOT_OWNER, () -> old.remove(FILE));
+  }
+
+  @Test
+  void manyImagesDoNotDelayTheDetectionOfAFault() throws IOException {
+    PoolConfig pool = PoolConfig.ofDirectory("a", root, env);
+    for (int i = 0; i < 2000; i++) {
+      Files.createFile(root.resolve(new SnapshotId("db", "s" + i, new UUID(1, i)).imageFileName()));
+    }
+    // The timer keeps running, but any additional pause between the queries would never end.
+    var stopped =
+        new Ticker() {
+          @Override
+          public long read() {
+            return 0;
+          }
+        };
+    NodeConfig node = NodeConfig.of("h1").withVolumes(VolumeConfig.of(pool));
+    try (var catalog =
+        new PoolCatalog(
+            node,
+            Optional.empty(),
+            PoolConnector.of(node.diskTls(), env),
+            new Env(stopped, env.wallClock(), env.random(), env.io(), env.timer()))) {
+      catalog.start();
+      Awaitility.await().atMost(TestTimeout.AFTER).until(() -> available(catalog.pools(), 1));
+
+      PoolMarker.retire(root);
+
+      Awaitility.await().atMost(TestTimeout.AFTER).until(() -> available(catalog.pools(), 0));
+    }
   }
 }
