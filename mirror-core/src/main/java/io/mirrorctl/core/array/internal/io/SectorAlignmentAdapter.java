@@ -11,6 +11,7 @@ import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.block.WriteOption;
 import java.io.IOException;
 import java.nio.ByteBuffer;
+import java.util.ArrayList;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Set;
@@ -193,12 +194,23 @@ public final class SectorAlignmentAdapter {
     writePart(end, ByteBuffer.allocate((int) (offset + length - end)), durability(options));
   }
 
-  /** Returns the extents of a range. An unaligned range is reported as a single data extent. */
+  /** Returns the extents of a range. Part of a sector has the state of that sector. */
   List<BlockDevice.Extent> extents(long offset, long length) throws IOException {
     ioPath.checkRequest(offset, length);
-    return ioPath.isAligned(offset, length)
-        ? ioPath.extents(offset, length)
-        : List.of(new BlockDevice.Extent(length, false, false));
+    if (ioPath.isAligned(offset, length)) {
+      return ioPath.extents(offset, length);
+    }
+    long end = offset + length;
+    long at = ioPath.alignDown(offset);
+    List<BlockDevice.Extent> inside = new ArrayList<>();
+    for (BlockDevice.Extent extent : ioPath.extents(at, ioPath.alignUp(end) - at)) {
+      long bytes = Math.min(end, at + extent.length()) - Math.max(offset, at);
+      if (bytes > 0) {
+        inside.add(new BlockDevice.Extent(bytes, extent.hole(), extent.zero()));
+      }
+      at += extent.length();
+    }
+    return inside.isEmpty() ? List.of(new BlockDevice.Extent(length, false, false)) : inside;
   }
 
   private static Set<WriteOption> durability(Set<WriteOption> options) {

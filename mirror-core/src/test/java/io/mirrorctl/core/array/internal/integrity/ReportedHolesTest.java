@@ -114,4 +114,21 @@ class ReportedHolesTest {
       assertThat(data(mirror, 0, 128 * MIB)).anyMatch(range -> range.contains(WRITTEN));
     }
   }
+
+  @Test
+  void anUnalignedRangeHasTheExtentsOfItsSectors() throws IOException {
+    try (LocalMirror mirror = ArrayRig.assemble(volume())) {
+      awaitInSync(mirror);
+      assertThat(mirror.device().extents(0, SIZE - 1))
+          .containsExactly(new BlockDevice.Extent(SIZE - 1, true, true));
+      write(mirror, DATA, 7, EXTENT);
+
+      assertThat(data(mirror, 1, SIZE - 1)).containsExactly(WRITTEN);
+      assertThat(mirror.device().extents(DATA - 3, 5))
+          .containsExactly(
+              new BlockDevice.Extent(3, true, true), new BlockDevice.Extent(2, false, false));
+      assertThat(mirror.device().extents(SIZE - 1, 1))
+          .containsExactly(new BlockDevice.Extent(1, true, true));
+    }
+  }
 }
