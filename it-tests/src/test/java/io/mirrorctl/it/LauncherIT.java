@@ -320,7 +320,8 @@ class LauncherIT {
 
     for (String server : List.of("node", "serve-disk")) {
       assertThat(mirrorctl(server).environment("MIRRORCTL_JAVA_OPTS", "-Xmn1g").run().out())
-          .containsSubsequence("-XX:MaxNewSize=", "-XX:+UseSerialGC", "-Xmn1g");
+          .containsSubsequence(
+              "-XX:MaxNewSize=", "-XX:+UseSerialGC", "-Dmirrorctl.trim-heap=true", "-Xmn1g");
       assertThat(
               mirrorctl(server)
                   .environment("MIRRORCTL_JAVA_OPTS", "-XX:+UseZGC -Xmx32m")

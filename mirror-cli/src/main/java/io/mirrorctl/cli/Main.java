@@ -24,6 +24,7 @@ public final class Main {
     LogSetup.enable();
     if (outlivesUpgrades(List.of(args))) {
       InstalledFilePinner.pin(Env.system());
+      HeapTrimmer.install(Env.system());
     }
     if (args.length == 2 && args[0].equals(AttachWorkerMain.COMMAND)) {
       AttachWorkerMain.run(Path.of(args[1]));

@@ -1,0 +1,63 @@
+package io.mirrorctl.cli;
+
+import io.mirrorctl.core.env.Env;
+import java.time.Duration;
+import java.util.concurrent.Future;
+import java.util.function.LongSupplier;
+
+/**
+ * Keeps a server's heap in proportion to its live data. The serial collector enlarges the old
+ * generation up to its maximum before it collects it, and returns memory only after such a
+ * collection. This class requests one when the heap has doubled, and another when it has stopped
+ * growing. A heap of constant size causes none.
+ *
+ * <p>Threading: thread-safe.
+ */
+final class HeapTrimmer {
+  /** The system property by which the launcher says that it has chosen the serial collector. */
+  private static final String PROPERTY = "mirrorctl.trim-heap";
+
+  private static final Duration INTERVAL = Duration.ofSeconds(1);
+
+  /** The number of intervals without growth after which a burst has ended. */
+  static final int QUIET_INTERVALS = 30;
+
+  /** The least growth that is worth a pause. */
+  private static final long MIN_GROWTH_BYTES = 16L << 20;
+
+  private final LongSupplier heapBytes;
+  private final Runnable collect;
+  private long afterCollection;
+  private long previous;
+  private boolean inBurst;
+  private int quietIntervals;
+
+  HeapTrimmer(LongSupplier heapBytes, Runnable collect) {
+    this.heapBytes = heapBytes;
+    this.collect = collect;
+    afterCollection = heapBytes.getAsLong();
+    previous = afterCollection;
+  }
+
+  static void install(Env env) {
+    if (Boolean.getBoolean(PROPERTY)) {
+      var trimmer = new HeapTrimmer(Runtime.getRuntime()::totalMemory, System::gc);
+      Future<?> _ = env.repeat("trim the heap", INTERVAL, trimmer::poll);
+    }
+  }
+
+  /** Runs once in each interval. */
+  synchronized void poll() {
+    long bytes = heapBytes.getAsLong();
+    quietIntervals = bytes > previous ? 0 : Math.min(QUIET_INTERVALS, quietIntervals + 1);
+    inBurst |= bytes - afterCollection >= MIN_GROWTH_BYTES;
+    previous = bytes;
+    boolean isQuiet = quietIntervals == QUIET_INTERVALS;
+    if (inBurst && (isQuiet || bytes >= 2 * afterCollection)) {
+      collect.run();
+      afterCollection = heapBytes.getAsLong();
+      previous = afterCollection;
+      inBurst = !isQuiet;
+    }
+  }
+}
