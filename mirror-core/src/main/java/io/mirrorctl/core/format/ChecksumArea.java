@@ -37,6 +37,9 @@ public record ChecksumArea(long arrayBytes, int slots, int valuesPerPage) {
    */
   public static final int MARKS_PER_BLOCK = MAX_VALUES_PER_PAGE * Integer.SIZE;
 
+  /** The number of pages in a group, whose first page lists the others that are omitted. */
+  public static final int PAGES_PER_GROUP = 256;
+
   private static final long MAX_PAGES = 1 << 28;
 
   public ChecksumArea {
@@ -99,6 +102,16 @@ public record ChecksumArea(long arrayBytes, int slots, int valuesPerPage) {
 
   public int pages() {
     return (int) Math.ceilDiv(blocks(), valuesPerPage);
+  }
+
+  /** Returns whether pages of zeroes may be omitted. An area of one group would gain too little. */
+  public boolean mayOmitPages() {
+    return valuesPerPage == MAX_VALUES_PER_PAGE && pages() > PAGES_PER_GROUP;
+  }
+
+  /** Returns the first page of the group that contains the given page. */
+  public static int leaderOf(int page) {
+    return page - page % PAGES_PER_GROUP;
   }
 
   /** Returns the number of blocks in each slot's bitmap of invalid checksum pages. */

@@ -2,10 +2,13 @@ package io.mirrorctl.core.format;
 
 import static io.mirrorctl.core.format.ChecksumArea.BLOCK_BYTES;
 
+import com.google.common.hash.Hashing;
 import com.google.common.primitives.ImmutableIntArray;
+import com.google.common.primitives.ImmutableLongArray;
 import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
 import java.util.BitSet;
+import java.util.Collections;
 import java.util.Optional;
 import java.util.UUID;
 
@@ -41,7 +44,15 @@ public final class ChecksumCodec {
   private static final int AT_INDEX = 40;
   private static final int AT_NUMBER = 48;
   private static final int AT_SLOT = 48;
+  private static final int AT_OMITTED = 64;
   private static final int AT_CONTENT = 96;
+
+  /** The values of a full page whose blocks contain only zeroes, in every kind. */
+  private static final ImmutableIntArray ZEROES =
+      ImmutableIntArray.copyOf(
+          Collections.nCopies(
+              ChecksumArea.MAX_VALUES_PER_PAGE,
+              Hashing.crc32c().hashBytes(new byte[BLOCK_BYTES]).asInt()));
 
   private ChecksumCodec() {}
 
@@ -58,10 +69,45 @@ public final class ChecksumCodec {
    * @param number a sequence number that increases with every new version of the page
    * @param values the checksums, with 0 for a block that has none
    * @param combined whether any value may be a {@linkplain ChecksumKind#COMBINED combined} one
+   * @param omittedBits the words of {@link #omitted}
    */
-  public record Page(long number, ImmutableIntArray values, boolean combined) {
+  public record Page(
+      long number, ImmutableIntArray values, boolean combined, ImmutableLongArray omittedBits) {
     /** The empty checksum page, which is used when no member has a valid copy of a page. */
     public static final Page EMPTY = new Page(0, ImmutableIntArray.of(), false);
+
+    /** A page of zeroes that is not written, but is listed in the first page of its group. */
+    public static final Page OMITTED = new Page(0, ZEROES, true);
+
+    /** Lets all pages of zeroes share their values, so that caching them takes little memory. */
+    public Page {
+      values = values.equals(ZEROES) ? ZEROES : values;
+    }
+
+    /** Creates a page that lists no omitted pages. */
+    public Page(long number, ImmutableIntArray values, boolean combined) {
+      this(number, values, combined, ImmutableLongArray.of());
+    }
+
+    /** Returns whether the page is full, and all its blocks contain only zeroes. */
+    public boolean describesZeroes() {
+      return values.equals(ZEROES);
+    }
+
+    /** Returns whether this page stands for a block that holds no page. */
+    public boolean isAbsent() {
+      return equals(OMITTED) || equals(EMPTY);
+    }
+
+    /** Returns the omitted pages of the group that this page leads, counted from this page. */
+    public BitSet omitted() {
+      return BitSet.valueOf(omittedBits.toArray());
+    }
+
+    /** Returns this page with another sequence number and list of omitted pages. */
+    public Page withOmitted(long newNumber, BitSet pages) {
+      return new Page(newNumber, values, combined, ImmutableLongArray.copyOf(pages.toLongArray()));
+    }
 
     /**
      * Returns the checksum of the block with the given index in the page, or 0 if the block has no
@@ -145,6 +191,7 @@ public final class ChecksumCodec {
     ByteBuffer b = (page.combined() ? COMBINED_PAGE : PAGE).initBlock(into, BLOCK_BYTES, array);
     b.putLong(AT_INDEX, index);
     b.putLong(AT_NUMBER, page.number());
+    b.put(AT_OMITTED, page.omitted().toByteArray());
     b.position(AT_CONTENT).asIntBuffer().put(page.values().toArray());
     MetadataBlockHeader.putChecksum(b, BLOCK_BYTES);
   }
@@ -157,7 +204,12 @@ public final class ChecksumCodec {
         .map(b -> {
           int[] values = new int[ChecksumArea.MAX_VALUES_PER_PAGE];
           b.position(AT_CONTENT).asIntBuffer().get(values);
-          return new Page(b.getLong(AT_NUMBER), ImmutableIntArray.copyOf(values), isCombined(b));
+          BitSet omitted = BitSet.valueOf(b.slice(AT_OMITTED, AT_CONTENT - AT_OMITTED));
+          return new Page(
+              b.getLong(AT_NUMBER),
+              ImmutableIntArray.copyOf(values),
+              isCombined(b),
+              ImmutableLongArray.copyOf(omitted.toLongArray()));
         });
   }
 

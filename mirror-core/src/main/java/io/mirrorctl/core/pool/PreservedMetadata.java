@@ -64,6 +64,11 @@ final class PreservedMetadata {
 
   private final BitSet combinedPages = new BitSet();
 
+  /** The pages that their groups list as omitted, which applies only if their blocks are blank. */
+  private final BitSet listedPages = new BitSet();
+
+  private final BitSet writtenPages = new BitSet();
+
   PreservedMetadata(Geometry geometry, BlockDevice scratch) {
     this.geometry = geometry;
     this.area = new ChecksumArea(geometry.sizeBytes(), geometry.slots(), MAX_VALUES_PER_PAGE);
@@ -90,17 +95,27 @@ final class PreservedMetadata {
   }
 
   private boolean needsCopy(long offset, ByteBuffer block) {
-    long page = (offset - geometry.dataOffset() - area.pageOffset(0)) / BLOCK_BYTES;
-    if (page >= 0 && page < area.pages() && describesZeroes((int) page, block)) {
-      zeroPages.set((int) page);
+    if (BlankDiskScanner.isZero(block)) {
       return false;
     }
-    return !BlankDiskScanner.isZero(block);
+    long page = (offset - geometry.dataOffset() - area.pageOffset(0)) / BLOCK_BYTES;
+    if (page < 0 || page >= area.pages()) {
+      return true;
+    }
+    note((int) page, decode((int) page, block));
+    return !zeroPages.get((int) page);
   }
 
-  private boolean describesZeroes(int page, ByteBuffer block) {
-    ChecksumCodec.Page values = decode(page, block);
+  private void note(int page, ChecksumCodec.Page values) {
+    writtenPages.set(page);
     combinedPages.set(page, values.combined());
+    zeroPages.set(page, describesZeroes(page, values));
+    if (area.mayOmitPages() && page == ChecksumArea.leaderOf(page)) {
+      values.omitted().stream().forEach(index -> listedPages.set(page + index));
+    }
+  }
+
+  private boolean describesZeroes(int page, ChecksumCodec.Page values) {
     int count = area.valueCount(page);
     for (int i = 0; i < count; i++) {
       if (values.value(i) != ManifestLayout.ZERO_BLOCK) {
@@ -120,6 +135,8 @@ final class PreservedMetadata {
     if (!Geometry.of(metadata).equals(Optional.of(geometry))) {
       throw new IOException("the volume was resized, or its member is damaged; try again");
     }
+    listedPages.andNot(writtenPages);
+    zeroPages.or(listedPages);
     return new ValidChecksums(metadata);
   }
 

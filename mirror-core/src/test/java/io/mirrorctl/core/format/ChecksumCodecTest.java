@@ -125,4 +125,19 @@ class ChecksumCodecTest {
         block, array, 0, new Page(1, ImmutableIntArray.of(1), kind.combines()));
     assertThat(block.getInt(16)).isEqualTo(version);
   }
+
+  @Test
+  void aPageListsTheOmittedPagesOfItsGroup() {
+    ByteBuffer bytes =
+        literalBlock(
+            "MirrorSumsValue\n",
+            b -> b.putLong(40, 256).putLong(48, 3).put(64, (byte) 2).put(95, (byte) 0x80));
+
+    Page read = ChecksumCodec.decodePage(bytes, ARRAY, 256).orElseThrow();
+    assertThat(read.omitted().stream()).containsExactly(1, 255);
+    assertThat(encoded(b -> ChecksumCodec.encodePage(b, ARRAY, 256, read))).isEqualTo(bytes);
+    assertThat(ChecksumCodec.decodePage(page(), ARRAY, 7).orElseThrow().omitted().stream())
+        .isEmpty();
+    assertThat(Page.OMITTED.values().asList()).hasSize(1000).containsOnly(0x98f94189);
+  }
 }

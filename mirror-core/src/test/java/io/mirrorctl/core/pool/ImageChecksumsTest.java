@@ -8,7 +8,9 @@ import static io.mirrorctl.core.pool.ImageRig.write;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import com.google.common.primitives.ImmutableIntArray;
+import io.mirrorctl.core.LocalMirror;
 import io.mirrorctl.core.SuppressLogging;
+import io.mirrorctl.core.array.ArrayRig;
 import io.mirrorctl.core.array.ChecksumBench;
 import io.mirrorctl.core.array.MirrorArray;
 import io.mirrorctl.core.block.WriteOption;
@@ -66,7 +68,11 @@ class ImageChecksumsTest {
   }
 
   private static MemoryImage snapshot(SimDisk disk) throws IOException {
-    var snapshot = new MemoryImage(disk, SIZE);
+    return snapshot(disk, SIZE);
+  }
+
+  private static MemoryImage snapshot(SimDisk disk, int size) throws IOException {
+    var snapshot = new MemoryImage(disk, size);
     snapshot.activate();
     var _ = snapshot.awaitDigest();
     snapshot.slot.keep(ImageRig.MONDAY);
@@ -190,5 +196,26 @@ class ImageChecksumsTest {
     overwrite(FIRST);
 
     assertThat(snapshot(a).mismatches()).containsExactly(FIRST);
+  }
+
+  @Test
+  void anOmittedPageDescribesZeroesButALostPageDoesNot() throws IOException {
+    int size = 1024 * MIB;
+    var layout = new VolumeLayout(size, 1);
+    a = new SimDisk("a", layout.fileBytes());
+    b = new SimDisk("b", layout.fileBytes());
+    ImageRig.format(layout, List.of(a, b));
+    try (LocalMirror mirror = ArrayRig.assemble(List.of(a, b))) {
+      ArrayRig.awaitInSync(mirror);
+      ChecksumBench.write(mirror.array(), SECOND, 2);
+    }
+    a = a.reopen();
+    b = b.reopen();
+    var area = new ChecksumArea(size, 1, 1000);
+    assertThat(a.peek(MIB + area.pageOffset(2), 4096)).containsOnly(0);
+    overwrite(BLANK);
+    a.corrupt(MIB + area.pageOffset(1), new byte[4096]);
+
+    assertThat(snapshot(a, size).awaitDigest()).isEqualTo(snapshot(b, size).awaitDigest());
   }
 }

@@ -9,6 +9,7 @@ import io.mirrorctl.core.array.internal.metadata.SuperblockWriter;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.block.WriteOption;
+import io.mirrorctl.core.format.ChecksumArea;
 import java.io.IOException;
 import java.util.List;
 import java.util.Optional;
@@ -26,6 +27,13 @@ import java.util.concurrent.Executor;
 final class AddedSpaceEraser implements SuperblockWriter.ResizeListener {
   /** The size of one request, which must end within the disk timeout however large the area is. */
   static final long PIECE_BYTES = 16L << 20;
+
+  /**
+   * Shorter holes are zeroed too. Omitted checksum pages leave thousands, which a pool has
+   * preallocated.
+   */
+  private static final long MIN_HOLE_BYTES =
+      (long) ChecksumArea.PAGES_PER_GROUP * ChecksumArea.BLOCK_BYTES;
 
   private final MemberSetManager members;
   private final Optional<ChecksumAreaRelocator> move;
@@ -60,23 +68,35 @@ final class AddedSpaceEraser implements SuperblockWriter.ResizeListener {
   }
 
   /**
-   * Zeroes only what is not a hole, because clients wait and a disk server zeroes in small steps.
+   * Zeroes only what is not a large hole, because clients wait and a disk server zeroes in small
+   * steps.
    */
   private static void erase(Member member, SectorRange added) throws IOException {
     long end = added.startBytes() + added.lengthBytes();
+    long runStart = added.startBytes();
+    long runEnd = runStart;
     for (long at = added.startBytes(); at < end; ) {
       for (BlockDevice.Extent extent : member.extents(at, end - at)) {
         if (!extent.zero()) {
-          AlignedRangeSplitter.forEach(
-              at,
-              at + extent.length(),
-              PIECE_BYTES,
-              (from, length) -> member.writeZeroes(from, length, WriteOption.NONE));
+          if (at - runEnd >= MIN_HOLE_BYTES) {
+            zero(member, runStart, runEnd);
+            runStart = at;
+          }
+          runEnd = at + extent.length();
         }
         at += extent.length();
       }
     }
+    zero(member, runStart, runEnd);
     member.flush();
+  }
+
+  private static void zero(Member member, long start, long end) throws IOException {
+    AlignedRangeSplitter.forEach(
+        start,
+        end,
+        PIECE_BYTES,
+        (from, length) -> member.writeZeroes(from, length, WriteOption.NONE));
   }
 
   @Override

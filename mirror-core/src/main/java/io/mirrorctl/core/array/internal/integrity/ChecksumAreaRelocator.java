@@ -98,8 +98,8 @@ final class ChecksumAreaRelocator implements SuperblockWriter.ResizeListener {
    */
   void copyPages() throws IOException {
     ChecksumStorage target = storage.withArea(to);
-    for (int end = from.pages(); end > 0; end -= ChecksumStorage.MAX_BLOCKS) {
-      int first = Math.max(0, end - ChecksumStorage.MAX_BLOCKS);
+    for (int end = from.pages(), first; end > 0; end = first) {
+      first = ChecksumArea.leaderOf(end - 1);
       List<Page> pages =
           storage.readPages(first, end - first).stream()
               .map(ChecksumStorage.StoredPage::newest)

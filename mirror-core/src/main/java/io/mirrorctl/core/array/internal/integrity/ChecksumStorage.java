@@ -58,6 +58,8 @@ final class ChecksumStorage {
   /** The maximum number of blocks in a read of the marks of several slots. */
   private static final int MAX_POLLED_BLOCKS = 64;
 
+  private static final byte[] BLANK_BLOCK = new byte[BLOCK_BYTES];
+
   private final MemberSetManager members;
   private final MemberIoQuiesceGate gate;
   private final MemberWriteDispatcher writes;
@@ -190,10 +192,10 @@ final class ChecksumStorage {
         into,
         ChecksumArea.labelOffset(into.arrayBytes()),
         1,
+        new BitSet(),
         (block, _) ->
             label.ifPresentOrElse(
-                one -> ChecksumCodec.encodeLabel(block, uuid, one),
-                () -> block.put(new byte[BLOCK_BYTES])),
+                one -> ChecksumCodec.encodeLabel(block, uuid, one), () -> block.put(BLANK_BLOCK)),
         _ -> true,
         true);
   }
@@ -217,6 +219,13 @@ final class ChecksumStorage {
    *     might be outdated
    */
   List<StoredPage> readPages(int first, int count, boolean skipSlowMembers) throws IOException {
+    return OmittedPages.read(
+        first, count, (from, pages) -> readBlocks(from, pages, skipSlowMembers));
+  }
+
+  /** Implements {@link OmittedPages.BlockReader}. */
+  private List<StoredPage> readBlocks(int first, int count, boolean skipSlowMembers)
+      throws IOException {
     return read(
         _ -> area().pageOffset(first),
         count,
@@ -238,19 +247,31 @@ final class ChecksumStorage {
             .flatMap(copy ->
                 copy.flatMap(block -> ChecksumCodec.decodePage(block, uuid, index)).stream())
             .max(Comparator.comparingLong(Page::number))
-            .orElse(Page.EMPTY);
+            .orElseGet(() -> mayBeOmitted(index, copies) ? Page.OMITTED : Page.EMPTY);
     return new StoredPage(newest, !areEqual);
+  }
+
+  private boolean mayBeOmitted(int index, List<Optional<ByteBuffer>> copies) {
+    return area().mayOmitPages()
+        && index != ChecksumArea.leaderOf(index)
+        && copies.stream().flatMap(Optional::stream).anyMatch(BlankDiskScanner::isZero);
   }
 
   /**
    * Writes at most {@link #MAX_BLOCKS} checksum pages, without flushing. The pages are written to
-   * each writable member that satisfies the predicate {@code to}.
+   * each writable member that satisfies the predicate {@code to}. If the area may omit pages, an
+   * absent page becomes a blank block.
    */
   void writePages(int first, List<Page> pages, Predicate<MirrorLeg> to) throws IOException {
+    var blank = new BitSet();
+    for (int i = 0; i < pages.size() && area().mayOmitPages(); i++) {
+      blank.set(i, pages.get(i).isAbsent());
+    }
     write(
         area(),
         area().pageOffset(first),
         pages.size(),
+        blank,
         (block, i) -> ChecksumCodec.encodePage(block, uuid, first + i, pages.get(i)),
         to,
         false);
@@ -356,6 +377,7 @@ final class ChecksumStorage {
           into,
           into.markBlockOffset(slot, first),
           count,
+          new BitSet(),
           (block, i) ->
               ChecksumCodec.encodeMarks(block, uuid, slot, first + i, blocks.get(first + i)),
           to,
@@ -476,10 +498,12 @@ final class ChecksumStorage {
     void encode(ByteBuffer block, int number);
   }
 
+  /** Writes adjacent blocks. Those in {@code blank} become zeroes, and the others are encoded. */
   private void write(
       ChecksumArea into,
       long at,
       int count,
+      BitSet blank,
       Encoder encoder,
       Predicate<MirrorLeg> to,
       boolean durable)
@@ -489,7 +513,11 @@ final class ChecksumStorage {
     try {
 
       for (int i = 0; i < count; i++) {
-        encoder.encode(image.slice(i * BLOCK_BYTES, BLOCK_BYTES), i);
+        if (blank.get(i)) {
+          image.put(i * BLOCK_BYTES, BLANK_BLOCK);
+        } else {
+          encoder.encode(image.slice(i * BLOCK_BYTES, BLOCK_BYTES), i);
+        }
       }
       writes.runOnWritableMembers(leg -> {
         // This is checked inside the I/O gate, because a former checksum area may now hold client
@@ -497,9 +525,15 @@ final class ChecksumStorage {
         boolean isCurrent = !closed && into.equals(area());
         if (isCurrent && !into.equals(abandoned) && to.test(leg)) {
           identityMonitor.check(leg);
-          leg.member()
-              .overwrite(
-                  at, image.duplicate(), durable ? WriteOption.ONLY_DURABLE : WriteOption.NONE);
+          BitSet needed = OmittedPages.blocksToWrite(leg, at, count, blank);
+          for (int from = needed.nextSetBit(0), end; from >= 0; from = needed.nextSetBit(end)) {
+            end = needed.nextClearBit(from);
+            leg.member()
+                .overwrite(
+                    at + (long) from * BLOCK_BYTES,
+                    image.slice(from * BLOCK_BYTES, (end - from) * BLOCK_BYTES),
+                    durable ? WriteOption.ONLY_DURABLE : WriteOption.NONE);
+          }
         }
       });
     } finally {

@@ -264,7 +264,7 @@ final class ChecksumWriter {
   }
 
   private int lastMergeablePage(int first, int end, IntPredicate pageFilter) {
-    int limit = Math.min(end, first + ChecksumStorage.MAX_BLOCKS);
+    int limit = Math.min(end, ChecksumArea.leaderOf(first) + ChecksumArea.PAGES_PER_GROUP);
     int last = first;
     int next = first;
     while (next >= 0) {
@@ -282,13 +282,18 @@ final class ChecksumWriter {
       }
       List<ChecksumTable.Draft> drafts = new ArrayList<>();
       List<Page> pages = new ArrayList<>();
-      for (ChecksumStorage.StoredPage found : storage.readPages(first, count)) {
+      List<ChecksumStorage.StoredPage> stored = storage.readPages(first, count);
+      for (ChecksumStorage.StoredPage found : stored) {
         Optional<ChecksumTable.Draft> draft =
             table.createDraft(first + pages.size(), found.newest());
         draft.ifPresent(drafts::add);
         pages.add(draft.map(ChecksumTable.Draft::page).orElse(found.newest()));
       }
-      storage.writePages(first, pages, _ -> true);
+      if (table.area().mayOmitPages()) {
+        OmittedPages.write(storage, first, stored, pages);
+      } else {
+        storage.writePages(first, pages, _ -> true);
+      }
       for (int i = 0; i < count; i++) {
         table.cache(first + i, pages.get(i));
         onPageChange.accept(first + i);

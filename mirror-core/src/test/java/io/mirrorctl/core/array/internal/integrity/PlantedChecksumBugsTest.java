@@ -40,6 +40,24 @@ class PlantedChecksumBugsTest {
     return Stream.of(
         new BugCase(
             bug(
+                "C28",
+                "a written checksum page stays listed as omitted",
+                "array/internal/integrity/OmittedPages",
+                "listed.set(first + i - index, omits);",
+                "listed.set(first + i - index);"),
+            "internal.integrity.OmittedPagesTest#pagesThatAllMembersHaveLostAreRecomputed",
+            FALSE_MISMATCH),
+        new BugCase(
+            bug(
+                "C29",
+                "a rebuild leaves an old page in the place of an omitted one",
+                "array/internal/integrity/OmittedPages",
+                "skippable.and(blank);",
+                "skippable = blank;"),
+            "internal.integrity.OmittedPagesTest#aRebuildOmitsThePagesAndErasesOldOnes",
+            FALSE_MISMATCH),
+        new BugCase(
+            bug(
                 "C26",
                 "a conversion gives a damaged block a valid checksum",
                 "array/internal/integrity/BackgroundChecksumUpdater",
