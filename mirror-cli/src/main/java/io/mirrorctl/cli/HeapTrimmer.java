@@ -9,7 +9,8 @@ import java.util.function.LongSupplier;
  * Keeps a server's heap in proportion to its live data. The serial collector enlarges the old
  * generation up to its maximum before it collects it, and returns memory only after such a
  * collection. This class requests one when the heap has doubled, and another when it has stopped
- * growing. A heap of constant size causes none.
+ * growing. The burst may still be running then, so an enlarged heap is collected again after delays
+ * that double. A heap that never grows causes no collection.
  *
  * <p>Threading: thread-safe.
  */
@@ -27,16 +28,19 @@ final class HeapTrimmer {
 
   private final LongSupplier heapBytes;
   private final Runnable collect;
+  private final long initial;
   private long afterCollection;
   private long previous;
   private boolean inBurst;
-  private int quietIntervals;
+  private long quietIntervals;
+  private long delay = QUIET_INTERVALS;
 
   HeapTrimmer(LongSupplier heapBytes, Runnable collect) {
     this.heapBytes = heapBytes;
     this.collect = collect;
-    afterCollection = heapBytes.getAsLong();
-    previous = afterCollection;
+    initial = heapBytes.getAsLong();
+    afterCollection = initial;
+    previous = initial;
   }
 
   static void install(Env env) {
@@ -49,15 +53,21 @@ final class HeapTrimmer {
   /** Runs once in each interval. */
   synchronized void poll() {
     long bytes = heapBytes.getAsLong();
-    quietIntervals = bytes > previous ? 0 : Math.min(QUIET_INTERVALS, quietIntervals + 1);
-    inBurst |= bytes - afterCollection >= MIN_GROWTH_BYTES;
+    quietIntervals = bytes > previous ? 0 : quietIntervals + 1;
+    if (bytes - afterCollection >= MIN_GROWTH_BYTES) {
+      inBurst = true;
+      delay = QUIET_INTERVALS;
+    }
     previous = bytes;
-    boolean isQuiet = quietIntervals == QUIET_INTERVALS;
+    boolean isQuiet = quietIntervals >= delay;
     if (inBurst && (isQuiet || bytes >= 2 * afterCollection)) {
       collect.run();
       afterCollection = heapBytes.getAsLong();
       previous = afterCollection;
-      inBurst = !isQuiet;
+      if (isQuiet) {
+        inBurst = afterCollection - initial >= MIN_GROWTH_BYTES;
+        delay *= 2;
+      }
     }
   }
 }

@@ -43,4 +43,18 @@ class HeapTrimmerTest {
     run(1000, 0);
     assertThat(collections).isEqualTo(8);
   }
+
+  @Test
+  void memoryReturnsAfterABurstThatOutlastsItsGrowth() {
+    neededMib = 120;
+    run(1, 56);
+    run(1000, 0);
+    assertThat(collections).isEqualTo(6);
+
+    neededMib = 64;
+    run(1000, 0);
+    assertThat(heapMib).isEqualTo(64);
+    run(5000, 0);
+    assertThat(collections).isEqualTo(7);
+  }
 }
