@@ -11,6 +11,7 @@ import io.mirrorctl.core.LocalMirror;
 import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.core.array.ArrayRig;
 import io.mirrorctl.core.array.ChecksumBench;
+import io.mirrorctl.core.array.Checksums;
 import io.mirrorctl.core.array.CrashBench;
 import io.mirrorctl.core.array.InProcessTestCluster;
 import io.mirrorctl.core.array.MirrorArray;
@@ -55,12 +56,14 @@ class OmittedPagesTest {
   private static final long MAX_WRITTEN_BYTES = 256 << 10;
 
   private List<SimDisk> disks = List.of();
+  private int slots;
 
   private static SimDisk disk(String name) {
     return new SimDisk(name, 3 * SIZE);
   }
 
   private void format(int slots) throws IOException {
+    this.slots = slots;
     disks = List.of(disk("a"), disk("b"));
     new NewVolume(
             "db", ARRAY, new VolumeLayout(SIZE, slots), 0, Optional.of("c").filter(_ -> slots > 1))
@@ -105,11 +108,11 @@ class OmittedPagesTest {
         .sum();
   }
 
-  private static long offsetOf(int page) {
-    return MIB + AREA.pageOffset(page);
+  private long offsetOf(int page) {
+    return MIB + new ChecksumArea(SIZE, slots, 1000).pageOffset(page);
   }
 
-  private static Optional<Page> stored(SimDisk disk, int page) {
+  private Optional<Page> stored(SimDisk disk, int page) {
     return ChecksumCodec.decodePage(ByteBuffer.wrap(disk.peek(offsetOf(page), 4096)), ARRAY, page);
   }
 
@@ -295,6 +298,53 @@ class OmittedPagesTest {
       for (long block : List.of(BLOCK, BLOCK + 1, BLOCK + 1000, BLOCK + 2000)) {
         assertVerified(node, disks.getFirst(), block);
       }
+    }
+  }
+
+  @Test
+  void aTakeoverAndAReAddLeaveNoWrittenPageListed() throws Exception {
+    format(InProcessTestCluster.SLOTS);
+    var cluster = new InProcessTestCluster(disks, CrashBench.env(Runnable::run), (disk, _) -> disk);
+    var survivor = cluster.joinIdle();
+    var victim = cluster.joinIdle();
+    MirrorArray array = survivor.array();
+    fill(array);
+    write(victim.array(), BLOCK, 1);
+    victim.array().clearIdleBits();
+    cluster.kill(victim);
+    assertThat(wrongDisks(array, BLOCK)).isEmpty();
+
+    survivor.fail(1);
+    write(array, BLOCK + 1000, 2);
+    survivor.reAdd(1);
+    CrashBench.copyAll(array);
+    array.clearIdleBits();
+    fill(array);
+
+    assertNoErrorsCounted(array);
+    for (SimDisk disk : disks) {
+      assertThat(stored(disk, LEADER).orElseThrow().omitted().stream())
+          .hasSize(253)
+          .doesNotContain(PAGE - LEADER, PAGE + 1 - LEADER);
+      for (long block : List.of(BLOCK, BLOCK + 1000, BLOCK + 2000)) {
+        assertVerified(array, disk, block);
+      }
+    }
+  }
+
+  @Test
+  void anOldListDoesNotJudgeDataThatWasWrittenWithoutChecksums() throws IOException {
+    try (MirrorArray array = create()) {
+      array.checksums().turnOff();
+      write(array, BLOCK, 1);
+      array.checksums().turnOn(Checksums.Verify.ALL);
+    }
+    try (MirrorArray array = start()) {
+      assertThat(wrongDisks(array, BLOCK)).isEmpty();
+      fill(array);
+      assertNoErrorsCounted(array);
+      assertVerified(array, disks.getFirst(), BLOCK);
+      assertThat(read(array, BLOCK)).isEqualTo(content(1));
     }
   }
 
