@@ -79,6 +79,12 @@ class VolumesBesideEarlierHostIT {
             .path("copies");
     assertThat(copies.path(0).path("addedBytes").asLong()).isBetween(4096L, 2L << 20);
     assertThat(copies.path(1).path("addedBytes").isNull()).isTrue();
+    // The earlier server reports no changes, so the check reads the second snapshot again.
+    current.mirrorctl("snapshot", "m@t").run();
+    var checked =
+        JsonMapper.shared().readTree(current.mirrorctl("check", "m", "--json").run().out());
+    assertThat(checked.findValuesAsString("result")).hasSize(4).containsOnly("intact");
+    assertThat(checked.at("/snapshots/1/checkedBytes").asLong()).isPositive();
     // The command of each release reads the node of the other.
     new Host(current.program(), old.node(), old.server()).mirrorctl("status").run();
     new Host(old.program(), current.node(), current.server()).mirrorctl("status").run();
