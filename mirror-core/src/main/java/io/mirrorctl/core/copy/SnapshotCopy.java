@@ -145,7 +145,8 @@ public final class SnapshotCopy {
   void reopenIfLost(SnapshotId id, Env env) {
     openLock.lock();
     try {
-      if (!isReadable() && env.millis() >= reopenMillis) {
+      boolean lacksManifest = manifest.isEmpty() && !isDamaged();
+      if ((!isReadable() || lacksManifest) && env.millis() >= reopenMillis) {
         closeFiles();
         open(id);
         reopenMillis = env.millis() + REOPEN_PAUSE_MILLIS;
@@ -193,9 +194,19 @@ public final class SnapshotCopy {
         return true;
       }
     } catch (IOException e) {
-      report(e);
+      // A request can fail after another thread has reopened the copy.
+      if (device.equals(image)) {
+        report(e);
+      }
     }
     return false;
+  }
+
+  /** Records the failure of a query, unless the copy has been reopened since it began. */
+  void reportQuery(Manifest queried, IOException failure) {
+    if (manifest.equals(Optional.of(queried))) {
+      report(failure);
+    }
   }
 
   /** Records the failure of a request. */

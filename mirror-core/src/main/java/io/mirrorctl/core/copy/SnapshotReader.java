@@ -331,7 +331,7 @@ public final class SnapshotReader implements ImageSource, AutoCloseable {
           return query.run(manifest.get());
         }
       } catch (IOException e) {
-        copy.report(e);
+        copy.reportQuery(manifest.orElseThrow(), e);
       }
     }
     throw ArrayException.failed(

@@ -3,7 +3,10 @@ package io.mirrorctl.core.copy;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
+import com.google.common.base.Ticker;
 import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.ForwardingDevice;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.checksum.BlockChecksums;
 import io.mirrorctl.core.checksum.SealedBlocks;
@@ -26,7 +29,11 @@ import java.util.Map;
 import java.util.SplittableRandom;
 import java.util.TreeMap;
 import java.util.UUID;
+import java.util.concurrent.atomic.AtomicLong;
+import java.util.concurrent.atomic.AtomicReference;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.ValueSource;
 
 class SnapshotReaderTest {
   private static final int BLOCK = 4096;
@@ -237,6 +244,74 @@ class SnapshotReaderTest {
       assertThat(found.flip()).isEqualTo(blocks.get(0L));
     }
     assertThat(copy.isDamaged()).isFalse();
+  }
+
+  private static Env withTicker(AtomicLong nanos) {
+    Env env = Env.system();
+    var ticker =
+        new Ticker() {
+          @Override
+          public long read() {
+            return nanos.get();
+          }
+        };
+    return new Env(ticker, env.wallClock(), env.random(), env.io(), env.timer());
+  }
+
+  private void assertReadsFirstBlock(SnapshotReader reader) throws IOException {
+    ByteBuffer found = ByteBuffer.allocate(BLOCK);
+    reader.read(0, found);
+    assertThat(found.flip()).isEqualTo(blocks.get(0L));
+  }
+
+  /** Returns a device whose server restarts during a read, which another read then overtakes. */
+  private BlockDevice overtaken(BlockDevice device, AtomicReference<SnapshotReader> next) {
+    return new ForwardingDevice(device) {
+      @Override
+      public void read(long offset, ByteBuffer into) throws IOException {
+        SnapshotReader reader = next.getAndSet(null);
+        if (reader != null) {
+          images.removeFirst().close();
+          manifests.removeFirst().close();
+          assertReadsFirstBlock(reader);
+        }
+        super.read(offset, into);
+      }
+    };
+  }
+
+  @ParameterizedTest
+  @ValueSource(booleans = {false, true})
+  void aLateFailureDoesNotAffectAReopenedCopy(boolean inManifest) throws IOException {
+    addBlocks(0, 1);
+    store(MIB, 2);
+    var next = new AtomicReference<SnapshotReader>();
+    var copy =
+        new SnapshotCopy(
+            "restarted",
+            () -> overtaken(images.getFirst(), next),
+            () -> inManifest ? overtaken(manifests.getFirst(), next) : manifests.getFirst());
+
+    try (var reader = new SnapshotReader(ID, List.of(copy), withTicker(new AtomicLong()))) {
+      next.set(reader);
+      assertReadsFirstBlock(reader);
+    }
+  }
+
+  @Test
+  void aManifestThatCouldNotBeReopenedIsTriedAgain() throws IOException {
+    addBlocks(0, 1);
+    store(MIB, 3);
+    var nanos = new AtomicLong();
+    var copy = new SnapshotCopy("restarted", images::removeFirst, manifests::getFirst);
+
+    try (var reader = new SnapshotReader(ID, List.of(copy), withTicker(nanos))) {
+      manifests.getFirst().close();
+      assertThatThrownBy(() -> assertReadsFirstBlock(reader)).isInstanceOf(ArrayException.class);
+      manifests.removeFirst();
+      nanos.set(2_000_000_000L);
+      assertReadsFirstBlock(reader);
+    }
   }
 
   private void storeWithALostWrite() throws IOException {
