@@ -25,7 +25,7 @@ import java.util.stream.LongStream;
  * member, because an ordinary read could meet the only member that already has that content. It
  * takes no locks and repairs nothing, so no client may write meanwhile.
  *
- * <p>Threading: any thread that has not entered the {@link MemberIoQuiesceGate}.
+ * <p>Threading: any thread that has not entered the {@code MemberIoQuiesceGate}.
  */
 public record ContentComparison(CommonHoles holes, Executor io) {
   private static final int ZERO_CHECKSUM = BlockChecksums.ofZeroes(sectorsOf(0, 0)).get(0);
