@@ -34,8 +34,10 @@ record DirectoryStorage(DirectoryPool pool) implements PoolStorage {
     Map<PoolImage, Instant> images = new HashMap<>();
     Map<SnapshotId, Long> allocated = new HashMap<>();
     Set<String> entries = new HashSet<>(directory.entries());
+    Map<String, ImageFileName> names = OpenMembers.of(directory).parseImageNames(entries);
+    Set<ImageFileName> parts = new HashSet<>(names.values());
     for (String entry : entries) {
-      Optional<ImageFileName> part = ImageFileName.tryParse(entry);
+      Optional<ImageFileName> part = Optional.ofNullable(names.get(entry));
       Optional<MemberFileName> member =
           part.isPresent() ? Optional.empty() : MemberFileName.tryParse(entry);
       Optional<OpenDirectory.FileSize> size =
@@ -56,7 +58,7 @@ record DirectoryStorage(DirectoryPool pool) implements PoolStorage {
                     name.temporary(),
                     size.get().bytes(),
                     pool.path().resolve(entry).toString())
-                .withDamaged(!name.temporary() && isDamaged(name.snapshot(), entries, directory)),
+                .withDamaged(!name.temporary() && isDamaged(name.snapshot(), parts, directory)),
             // A wrong clock only disorders the images, which can raise their charges but hides no
             // block.
             name.temporary() ? Instant.MAX : Instant.ofEpochMilli(size.get().modifiedMillis()));
@@ -79,12 +81,12 @@ record DirectoryStorage(DirectoryPool pool) implements PoolStorage {
             .toList());
   }
 
-  private static boolean isDamaged(SnapshotId id, Set<String> entries, OpenDirectory directory)
-      throws IOException {
-    String manifest = id.manifestFileName();
+  private static boolean isDamaged(
+      SnapshotId id, Set<ImageFileName> entries, OpenDirectory directory) throws IOException {
+    ImageFileName manifest = ImageFileName.manifest(id);
     // The entries can lack a manifest that was renamed while they were read.
-    return entries.contains(ImageFileName.damageMark(id).toString())
-        || (!entries.contains(manifest) && directory.sizeOf(manifest).isEmpty());
+    return entries.contains(ImageFileName.damageMark(id))
+        || (!entries.contains(manifest) && directory.sizeOf(manifest.toString()).isEmpty());
   }
 
   @Override

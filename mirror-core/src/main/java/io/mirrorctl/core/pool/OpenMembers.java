@@ -10,7 +10,9 @@ import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.nio.file.attribute.BasicFileAttributes;
+import java.util.Collection;
 import java.util.Collections;
+import java.util.HashMap;
 import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
@@ -38,6 +40,8 @@ public final class OpenMembers {
 
   private final Map<UUID, SpaceLedger> ledgers = new ConcurrentHashMap<>();
   private final ReentrantLock mappingLock = new ReentrantLock(true);
+
+  private volatile Map<String, ImageFileName> imageNames = Map.of();
 
   private OpenMembers() {}
 
@@ -97,6 +101,19 @@ public final class OpenMembers {
   Closeable lockMapping() {
     mappingLock.lock();
     return mappingLock::unlock;
+  }
+
+  /** Returns the entries that are files of snapshots. Only those that are new need to be parsed. */
+  Map<String, ImageFileName> parseImageNames(Collection<String> entries) {
+    Map<String, ImageFileName> known = imageNames;
+    Map<String, ImageFileName> names = HashMap.newHashMap(entries.size());
+    for (String entry : entries) {
+      Optional.ofNullable(known.get(entry))
+          .or(() -> ImageFileName.tryParse(entry))
+          .ifPresent(name -> names.put(entry, name));
+    }
+    imageNames = names;
+    return names;
   }
 
   ImageSlot slot() {
