@@ -97,7 +97,7 @@ roll_back_and_undo() {
   before=$(on h1 "$settings")
   refused h1 'stop postgresql' 'mirrorctl rollback vol@monday'
   refused h2 'h1 holds vol' 'mirrorctl rollback vol@monday --force'
-  on h1 'systemd-run --quiet --unit busy --working-directory /data sleep 600'
+  on h1 'systemd-run --quiet --unit busy env --chdir /data sleep 600'
   refused h1 'files open' 'mirrorctl rollback vol@monday --force'
   on h1 'systemctl stop busy'
   await_commits
@@ -158,7 +158,6 @@ continue_elsewhere() {
   on h2 "$automatic | xargs -n 1 mirrorctl delete --force"
   await "a scheduled snapshot" on h2 "$automatic"
   type_inline h2 backups.md 'mirrorctl snapshot vol --keep off'
-  finish
 }
 
 # Gives a host that is down the configuration and the state of a new installation.

@@ -155,7 +155,7 @@ public final class RollbackCommand extends NodeSubcommand {
                         case WRITING -> "writing";
                       },
                       100.0 * now.doneBytes() / Math.max(1, now.totalBytes()),
-                      ""));
+                      "rollback of " + name.volume()));
     }
   }
 
