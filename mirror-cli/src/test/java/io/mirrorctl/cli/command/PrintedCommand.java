@@ -84,7 +84,7 @@ final class PrintedCommand {
           "(?<![.][.])[;,.:](?=\\s|$)|[)>&#]|(?<!\\[)\\|(?= )|\\s2>|\\n|(?<=\\S) {2,}|\\bmirrorctl\\b|\\s-- ");
   private static final Pattern WORD = Pattern.compile("'[^']*'|\"[^\"]*\"|\\S+");
   private static final Pattern OPTION =
-      Pattern.compile("(?<![\\w-])--[a-z][a-z-]*[a-z](?![a-z*-])");
+      Pattern.compile("(?<![\\w-])--[a-z][a-z0-9-]*[a-z0-9](?![a-z0-9*-])");
   private static final Pattern PLACEHOLDER =
       Pattern.compile("%(?:\\d+\\$)?[sdi]|[A-Z][A-Z0-9:_-]*|\\$\\{?\\w+}?");
   // This variable is used in the unit of a disk server.
