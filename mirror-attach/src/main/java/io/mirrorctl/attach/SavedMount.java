@@ -1,14 +1,15 @@
 package io.mirrorctl.attach;
 
-import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.core.block.MountPoint;
-import java.nio.file.Path;
+import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.host.ExternalProgramRunner;
 import java.io.IOException;
+import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
-import io.mirrorctl.node.answer.CommandException;
+
 /**
  * A mount of an attached device, described so that it can be repeated on the array's next device.
  *
@@ -36,14 +37,19 @@ public record SavedMount(
       Optional<String> source = bindSource(mount, mounts.subList(0, saved.size()));
       // The options of a FUSE mount are those of the kernel, which its helper does not accept.
       boolean onlyFlags = source.isPresent() || mount.isFuseMount();
-      saved.add(new SavedMount(mount.path().toString(), partition,
-          mount.isFuseMount() ? "auto" : mount.type(),
-          onlyFlags ? mount.flags() : mount.options() + "," + mount.flags(), source));
+      saved.add(
+          new SavedMount(
+              mount.path().toString(),
+              partition,
+              mount.isFuseMount() ? "auto" : mount.type(),
+              onlyFlags ? mount.flags() : mount.options() + "," + mount.flags(),
+              source));
     }
     return saved;
   }
 
-  private static Optional<String> bindSource(MountPoint mount, List<MountPoint> earlier) throws CommandException {
+  private static Optional<String> bindSource(MountPoint mount, List<MountPoint> earlier)
+      throws CommandException {
     Path root = MountPoint.path(mount.root());
     for (MountPoint other : earlier) {
       Path otherRoot = MountPoint.path(other.root());
@@ -53,8 +59,10 @@ public record SavedMount(
     }
     boolean isSubvolume = (mount.options() + ",").contains(",subvol=" + mount.root() + ",");
     if (root.getNameCount() > 0 && !isSubvolume) {
-      throw new CommandException(ExitCode.FAILED,
-          "%s could not be mounted again, because it is a bind mount whose source is no longer mounted; unmount it first".formatted(mount.path()));
+      throw new CommandException(
+          ExitCode.FAILED,
+          "%s could not be mounted again, because it is a bind mount whose source is no longer mounted; unmount it first"
+              .formatted(mount.path()));
     }
     return Optional.empty();
   }
@@ -66,7 +74,7 @@ public record SavedMount(
       return;
     }
     if (!partition.isEmpty()) {
-      ExternalProgramRunner.run("partx", "--update", device.toString());
+      ExternalProgramRunner.run("partx", "-u", device.toString());
     }
     ExternalProgramRunner.run("mount", "-t", type, "-o", options, device + partition, directory);
   }
