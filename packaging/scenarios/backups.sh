@@ -146,6 +146,7 @@ continue_elsewhere() {
     install /dev/stdin "$work/h4/usr/local/bin/sha256sum"
   refused h1 'backup@vol.service failed' 'systemctl start backup@vol'
   rm "$work/h4/usr/local/bin/sha256sum"
+  check_backups h1 'full inc1'
 
   for host in h2 h3; do
     on $host 'printf "%s\n" OnActiveSec=1 AccuracySec=1 >>/etc/systemd/system/backup@.timer.d/test.conf; systemctl daemon-reload'
