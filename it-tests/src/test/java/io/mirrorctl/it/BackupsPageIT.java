@@ -137,6 +137,12 @@ class BackupsPageIT {
 
       shell(ControlSocketJsonSettings.MAPPER.readTree(result).get("undoCommand").asString()).run();
       assertThat(file).hasContent("unsynced");
+
+      // A failed ext4 shows an option that mount rejects, and a detach must keep the saved mounts.
+      Tool.of("xfs_io", "-x", "-c", "shutdown", data).run();
+      assertThat(rollBackWithSignal("KILL").status()).isEqualTo(137);
+      host.mirrorctl("detach", "fs").run();
+      host.mirrorctl("rollback", "fs", "--reattach").run();
       assertThat(mounts(data, bound)).isEqualTo(mounts);
       assertThat(directory.resolve("h1/run/attach/fs/suspended")).doesNotExist();
     } finally {
@@ -146,7 +152,7 @@ class BackupsPageIT {
 
   /** Runs a rollback that receives a signal when it has removed its first mount. */
   private Tool.Output rollBackWithSignal(String signal) throws IOException {
-    Path programs = Files.createDirectory(directory.resolve(signal));
+    Path programs = Files.createDirectories(directory.resolve(signal));
     Path umount =
         Files.writeString(
             programs.resolve("umount"),

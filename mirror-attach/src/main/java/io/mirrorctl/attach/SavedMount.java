@@ -42,10 +42,15 @@ public record SavedMount(
               mount.path().toString(),
               partition,
               mount.isFuseMount() ? "auto" : mount.type(),
-              onlyFlags ? mount.flags() : mount.options() + "," + mount.flags(),
+              onlyFlags ? mount.flags() : withoutErrorStates(mount.options()) + "," + mount.flags(),
               source));
     }
     return saved;
+  }
+
+  /** A failed ext4 lists its state among its options, which a new mount rejects or repeats. */
+  private static String withoutErrorStates(String options) {
+    return options.replaceAll(",(emergency_ro|shutdown|abort)(?=,|$)", "");
   }
 
   private static Optional<String> bindSource(MountPoint mount, List<MountPoint> earlier)

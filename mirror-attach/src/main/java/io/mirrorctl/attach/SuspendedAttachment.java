@@ -154,9 +154,14 @@ public record SuspendedAttachment(
     return found;
   }
 
+  /** Returns whether an array has a record, even a damaged one. */
+  public static boolean exists(String array) {
+    return Files.exists(file(array));
+  }
+
   /** Deletes the record of a command that has exited, and returns whether there was one. */
   public static boolean discard(String array) throws IOException {
-    if (!Files.exists(file(array))) {
+    if (!exists(array)) {
       return false;
     }
     try (var _ = lock(array)) {

@@ -1,7 +1,7 @@
 package io.mirrorctl.cli.attach;
 
-import io.mirrorctl.attach.SuspendedAttachment;
 import io.mirrorctl.attach.AttachmentStateRecord;
+import io.mirrorctl.attach.SuspendedAttachment;
 import io.mirrorctl.cli.command.base.DiskSubcommand;
 import io.mirrorctl.cli.command.base.DurationOptionParser;
 import io.mirrorctl.cli.host.HostSystem;
@@ -140,7 +140,10 @@ public final class DetachCommand extends DiskSubcommand {
       return printDetached(console);
     }
     var boot = new SystemdMountConfig(HostSystem.local(), array(name));
-    boolean wasSuspended = SuspendedAttachment.discard(name);
+    // Checking the data after an interrupted rollback takes an attachment, and must keep the
+    // record.
+    boolean wasSuspended =
+        (forget || AttachmentStateRecord.find(name).isEmpty()) && SuspendedAttachment.discard(name);
     boolean removesUnits = forget && boot.exists();
     var failover = new FailoverDetach(HostSystem.local(), name, notes, Env.system());
     boolean hasFailover = failover.isInstalled();
@@ -155,6 +158,11 @@ public final class DetachCommand extends DiskSubcommand {
           ExitCode.FAILED,
           name
               + ": the array is not attached on this host; mirrorctl attach --list shows the attached arrays");
+    }
+    if (SuspendedAttachment.exists(name)) {
+      console.note(
+          "to restore what a rollback has stopped, run mirrorctl rollback %s --reattach; to give that up, repeat this command",
+          name);
     }
     if (hasFailover && forget) {
       failover.forget(force);
