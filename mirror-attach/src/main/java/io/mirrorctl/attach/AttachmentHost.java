@@ -59,9 +59,12 @@ final class AttachmentHost {
     this.onDeviceLost = onDeviceLost;
     this.env = env;
     disableOomKiller();
-    var _ = SignalHandlers.install("HUP", () -> {
-      var _ = worker.reload(); // Each attachment logs and records a failure.
-    });
+    var _ =
+        SignalHandlers.install(
+            "HUP",
+            () -> {
+              var _ = worker.reload(); // Each attachment logs and records a failure.
+            });
     Future<?> _ = env.repeat("check the attached devices", CHECK_INTERVAL, this::checkDevices);
   }
 

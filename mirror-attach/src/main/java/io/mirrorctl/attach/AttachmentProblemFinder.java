@@ -1,7 +1,5 @@
 package io.mirrorctl.attach;
 
-import java.util.ArrayList;
-import java.time.Instant;
 import com.google.common.base.Ascii;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
@@ -15,6 +13,8 @@ import io.mirrorctl.node.daemon.control.ControlSocketFile;
 import io.mirrorctl.node.daemon.process.NodeDaemon;
 import java.io.IOException;
 import java.nio.file.Path;
+import java.time.Instant;
+import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
 
@@ -29,16 +29,16 @@ public final class AttachmentProblemFinder {
   public static void reportThrough(NodeDaemon node) {
     Await.Task<List<String>> arrays =
         () -> node.execute(new NodeRequest.Status()).stream().map(ArraySummary::name).toList();
-    node.watchAttachments(
-        () -> {
- List<Problem> found = new ArrayList<>(find(AttachmentStatus.ofThisHost(), node.name(), node.socket(), arrays));
- for (SuspendedAttachment left : SuspendedAttachment.abandoned()) {
-   if (node.uuidOf(left.array()).map(MdUuid::format).equals(Optional.of(left.uuid()))) {
-     found.add(problem(left, node.name()));
-   }
- }
- return found;
-});
+    node.watchAttachments(() -> {
+      List<Problem> found =
+          new ArrayList<>(find(AttachmentStatus.ofThisHost(), node.name(), node.socket(), arrays));
+      for (SuspendedAttachment left : SuspendedAttachment.abandoned()) {
+        if (node.uuidOf(left.array()).map(MdUuid::format).equals(Optional.of(left.uuid()))) {
+          found.add(problem(left, node.name()));
+        }
+      }
+      return found;
+    });
     node.watchFileSystems(() ->
         AttachmentStateRecord.allReadable().stream()
             .filter(one ->
@@ -83,12 +83,26 @@ public final class AttachmentProblemFinder {
   }
 
   private static Problem problem(SuspendedAttachment left, String node) {
- ProblemCode code = ProblemCode.ROLLBACK_DETACHED;
- String headline = "A rollback has not put %s back into use on the host of node %s.".formatted(left.array(), node);
- return new Problem(code.toString(), code.severity(), left.array(), left.array(), List.of(node), Instant.ofEpochMilli(left.sinceMillis()), headline,
-  "Repeat the rollback on that host, or give the attachment up with mirrorctl detach %s. Unless the data is incomplete, you can also use it as it is:".formatted(left.array()),
-  Optional.of("mirrorctl rollback %s --reattach".formatted(left.array())), headline, Optional.empty(), Optional.of(node), List.of());
-}
+    ProblemCode code = ProblemCode.ROLLBACK_DETACHED;
+    String headline =
+        "A rollback has not put %s back into use on the host of node %s."
+            .formatted(left.array(), node);
+    return new Problem(
+        code.toString(),
+        code.severity(),
+        left.array(),
+        left.array(),
+        List.of(node),
+        Instant.ofEpochMilli(left.sinceMillis()),
+        headline,
+        "Repeat the rollback on that host, or give the attachment up with mirrorctl detach %s. Unless the data is incomplete, you can also use it as it is:"
+            .formatted(left.array()),
+        Optional.of("mirrorctl rollback %s --reattach".formatted(left.array())),
+        headline,
+        Optional.empty(),
+        Optional.of(node),
+        List.of());
+  }
 
   private static Optional<Problem> problem(AttachmentStatus attachment, String node) {
     String fault =

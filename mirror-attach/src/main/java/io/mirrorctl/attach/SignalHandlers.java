@@ -1,10 +1,10 @@
 package io.mirrorctl.attach;
 
-import java.lang.invoke.MethodHandles;
-import java.lang.reflect.Method;
-import java.lang.invoke.MethodType;
 import java.lang.invoke.MethodHandle;
 import java.lang.invoke.MethodHandleProxies;
+import java.lang.invoke.MethodHandles;
+import java.lang.invoke.MethodType;
+import java.lang.reflect.Method;
 
 /** Handles signals that would otherwise stop the JVM. */
 public final class SignalHandlers {
@@ -27,8 +27,12 @@ public final class SignalHandlers {
               .bindTo(action);
       Method handle = signal.getMethod("handle", signal, handler);
       Object which = signal.getConstructor(String.class).newInstance(name);
-      Object previous = handle.invoke(null, which,
-              MethodHandleProxies.asInterfaceInstance(handler, MethodHandles.dropArguments(run, 0, signal)));
+      Object previous =
+          handle.invoke(
+              null,
+              which,
+              MethodHandleProxies.asInterfaceInstance(
+                  handler, MethodHandles.dropArguments(run, 0, signal)));
       return () -> {
         try {
           handle.invoke(null, which, previous);
@@ -40,7 +44,8 @@ public final class SignalHandlers {
       System.getLogger(SignalHandlers.class.getName())
           .log(
               System.Logger.Level.WARNING,
-              "SIG%s cannot be handled, and will stop this process; use a Java runtime with the module jdk.unsupported, without -Xrs".formatted(name),
+              "SIG%s cannot be handled, and will stop this process; use a Java runtime with the module jdk.unsupported, without -Xrs"
+                  .formatted(name),
               e);
       return () -> {};
     }

@@ -1,26 +1,26 @@
 package io.mirrorctl.cli.attach;
 
-import java.util.function.Consumer;
-import java.io.Closeable;
-import io.mirrorctl.node.daemon.NodeRequest;
-import java.util.Optional;
-import io.mirrorctl.attach.AttachmentStateRecord;
-import io.mirrorctl.node.answer.CommandFailure;
-import io.mirrorctl.attach.SavedMount;
-import io.mirrorctl.node.answer.ExitCode;
-import io.mirrorctl.attach.failover.FailoverConfig;
-import java.io.IOException;
-import io.mirrorctl.node.daemon.ArrayHolder;
-import io.mirrorctl.node.answer.CommandException;
 import com.google.common.io.Closer;
 import io.mirrorctl.attach.AttachmentOwner;
-import io.mirrorctl.cli.host.HostSystem;
+import io.mirrorctl.attach.AttachmentStateRecord;
+import io.mirrorctl.attach.SavedMount;
 import io.mirrorctl.attach.SuspendedAttachment;
-import io.mirrorctl.node.daemon.control.NodeClient;
-import java.util.List;
-import io.mirrorctl.core.env.Env;
 import io.mirrorctl.attach.SuspendedAttachment.Device;
 import io.mirrorctl.attach.SuspendedAttachment.Failover;
+import io.mirrorctl.attach.failover.FailoverConfig;
+import io.mirrorctl.cli.host.HostSystem;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.answer.CommandFailure;
+import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.daemon.ArrayHolder;
+import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.control.NodeClient;
+import java.io.Closeable;
+import java.io.IOException;
+import java.util.List;
+import java.util.Optional;
+import java.util.function.Consumer;
 
 /**
  * Takes a volume out of use on this host for a rollback, and puts it back. The device is removed,
@@ -71,21 +71,34 @@ public final class AttachmentSuspension implements Closeable {
 
   /** Determines what must be suspended, without stopping anything. */
   public void inspect() throws IOException, InterruptedException {
-    boolean hasFailover = new FailoverUnits(host, array).exists()
-        || node.call(new NodeRequest.Holders()).getOrDefault(array, ArrayHolder.NONE).failover().isPresent();
-    if (!hasFailover && AttachmentStateRecord.find(array).isEmpty() && SuspendedAttachment.find(array).isEmpty()) {
+    boolean hasFailover =
+        new FailoverUnits(host, array).exists()
+            || node.call(new NodeRequest.Holders())
+                .getOrDefault(array, ArrayHolder.NONE)
+                .failover()
+                .isPresent();
+    if (!hasFailover
+        && AttachmentStateRecord.find(array).isEmpty()
+        && SuspendedAttachment.find(array).isEmpty()) {
       return;
     }
     String uuid = uuid();
     lockAndLoad(uuid);
     if (state.isPresent()) {
-      notes.accept("an earlier rollback was interrupted; if it had changed any data, the state before it is in the snapshot that it took; see mirrorctl snapshot --list " + array);
+      notes.accept(
+          "an earlier rollback was interrupted; if it had changed any data, the state before it is in the snapshot that it took; see mirrorctl snapshot --list "
+              + array);
     }
-    Optional<Failover> role = hasFailover ? failover().inspect(state.flatMap(SuspendedAttachment::failover)) : Optional.empty();
+    Optional<Failover> role =
+        hasFailover
+            ? failover().inspect(state.flatMap(SuspendedAttachment::failover))
+            : Optional.empty();
     Optional<Device> device = state.flatMap(SuspendedAttachment::device);
-    Optional<AttachmentStateRecord> attached = AttachmentStateRecord.find(array)
-        .filter(one -> !one.isOtherArrayThan(uuid))
-        .filter(one -> one.service().filter(entry -> entry.owner() == AttachmentOwner.FAILOVER).isEmpty());
+    Optional<AttachmentStateRecord> attached =
+        AttachmentStateRecord.find(array)
+            .filter(one -> !one.isOtherArrayThan(uuid))
+            .filter(one ->
+                one.service().filter(entry -> entry.owner() == AttachmentOwner.FAILOVER).isEmpty());
     if (attached.isPresent()) {
       device = Optional.of(devices.inspect(attached.get(), device));
     }
@@ -107,16 +120,25 @@ public final class AttachmentSuspension implements Closeable {
    * @param detaches whether this host has the volume attached
    * @param failover whether takeovers are paused meanwhile
    */
-  public record Effects(boolean detaches, boolean failover, List<String> mounts, List<String> services) {}
+  public record Effects(
+      boolean detaches, boolean failover, List<String> mounts, List<String> services) {}
 
   public Effects effects() throws IOException {
     Optional<Failover> role = state.flatMap(SuspendedAttachment::failover);
     Optional<Device> device = state.flatMap(SuspendedAttachment::device);
     if (device.isPresent()) {
-      return new Effects(true, role.isPresent(), device.get().mounts().stream().map(SavedMount::directory).toList(), device.get().services());
+      return new Effects(
+          true,
+          role.isPresent(),
+          device.get().mounts().stream().map(SavedMount::directory).toList(),
+          device.get().services());
     }
-    Optional<FailoverConfig> held = role.filter(Failover::held).isPresent() ? new FailoverUnits(host, array).config() : Optional.empty();
-    return held.map(config -> new Effects(true, true, List.of(config.directory().toString()), config.units()))
+    Optional<FailoverConfig> held =
+        role.filter(Failover::held).isPresent()
+            ? new FailoverUnits(host, array).config()
+            : Optional.empty();
+    return held.map(config ->
+            new Effects(true, true, List.of(config.directory().toString()), config.units()))
         .orElseGet(() -> new Effects(false, role.isPresent(), List.of(), List.of()));
   }
 
@@ -150,10 +172,16 @@ public final class AttachmentSuspension implements Closeable {
       }
     } catch (FailoverSuspension.ServiceFailure e) {
       saved.delete();
-      throw new CommandException(ExitCode.FAILED, "%s is attached again, but %s; see mirrorctl status".formatted(array, e.getMessage()), e);
+      throw new CommandException(
+          ExitCode.FAILED,
+          "%s is attached again, but %s; see mirrorctl status".formatted(array, e.getMessage()),
+          e);
     } catch (IOException e) {
-      throw new CommandException(ExitCode.FAILED,
-          "%1$s is not in use again: %2$s. Correct the cause, and run mirrorctl rollback %1$s --reattach".formatted(array, CommandFailure.of(e).text()), e);
+      throw new CommandException(
+          ExitCode.FAILED,
+          "%1$s is not in use again: %2$s. Correct the cause, and run mirrorctl rollback %1$s --reattach"
+              .formatted(array, CommandFailure.of(e).text()),
+          e);
     }
     saved.delete();
   }

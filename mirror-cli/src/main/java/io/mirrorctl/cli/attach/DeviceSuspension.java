@@ -1,32 +1,33 @@
 package io.mirrorctl.cli.attach;
 
-import java.util.LinkedHashMap;
-import java.util.function.Consumer;
-import java.util.Optional;
 import io.mirrorctl.attach.AttachmentStateRecord;
 import io.mirrorctl.attach.SavedMount;
+import io.mirrorctl.attach.SuspendedAttachment.Device;
+import io.mirrorctl.cli.host.HostSystem;
+import io.mirrorctl.cli.host.SystemdUnitEscaper;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.node.daemon.control.NodeClient;
 import io.mirrorctl.node.host.SystemdUnit;
 import java.io.IOException;
-import java.util.Map;
-import java.util.ArrayList;
-import java.util.LinkedHashSet;
-import io.mirrorctl.cli.host.SystemdUnitEscaper;
-import java.time.Duration;
-import java.util.stream.Stream;
 import java.nio.file.Path;
-import io.mirrorctl.cli.host.HostSystem;
-import java.util.Set;
+import java.time.Duration;
+import java.util.ArrayList;
 import java.util.HashSet;
-import io.mirrorctl.node.daemon.control.NodeClient;
+import java.util.LinkedHashMap;
+import java.util.LinkedHashSet;
 import java.util.List;
-import io.mirrorctl.core.env.Env;
-import io.mirrorctl.attach.SuspendedAttachment.Device;
+import java.util.Map;
+import java.util.Optional;
+import java.util.Set;
+import java.util.function.Consumer;
+import java.util.stream.Stream;
 
 /**
  * Stops and restores an attachment without failover, its mounts, and the services that require
  * them. Both directions skip what has been done, so that they can follow any interruption.
  */
-record DeviceSuspension(HostSystem host, String array, NodeClient node, Consumer<String> notes, Env env) {
+record DeviceSuspension(
+    HostSystem host, String array, NodeClient node, Consumer<String> notes, Env env) {
   /** The limit for starting the attachment's unit, which would wait for a node indefinitely. */
   private static final Duration ATTACH_TIMEOUT = Duration.ofMinutes(2);
 
@@ -42,7 +43,8 @@ record DeviceSuspension(HostSystem host, String array, NodeClient node, Consumer
       device.mounts().forEach(mount -> mounts.put(mount.directory(), mount));
       services.addAll(device.services());
     }
-    return new Device(now.config(), now.unit(), List.copyOf(mounts.values()), List.copyOf(services));
+    return new Device(
+        now.config(), now.unit(), List.copyOf(mounts.values()), List.copyOf(services));
   }
 
   private List<String> activeDependents(Device device) throws IOException {
@@ -73,7 +75,9 @@ record DeviceSuspension(HostSystem host, String array, NodeClient node, Consumer
 
   private Optional<String> unitOf(SavedMount mount) {
     try {
-      return host.runsSystemd() ? Optional.of(SystemdUnitEscaper.mountUnit(Path.of(mount.directory()))) : Optional.empty();
+      return host.runsSystemd()
+          ? Optional.of(SystemdUnitEscaper.mountUnit(Path.of(mount.directory())))
+          : Optional.empty();
     } catch (IllegalArgumentException _) {
       return Optional.empty(); // The path is too long for a unit.
     }
@@ -96,8 +100,10 @@ record DeviceSuspension(HostSystem host, String array, NodeClient node, Consumer
         new AttachmentStarter(node, notes, env).startInBackground(device.request(array));
       }
     }
-    AttachmentStateRecord attached = AttachmentStateRecord.find(array).filter(one -> one.device().isPresent())
-        .orElseThrow(() -> new IOException("the device is being removed"));
+    AttachmentStateRecord attached =
+        AttachmentStateRecord.find(array)
+            .filter(one -> one.device().isPresent())
+            .orElseThrow(() -> new IOException("the device is being removed"));
     for (SavedMount mount : device.mounts()) {
       if (attached.mounts().contains(Path.of(mount.directory()))) {
         continue;
@@ -122,7 +128,8 @@ record DeviceSuspension(HostSystem host, String array, NodeClient node, Consumer
 
   private void apply(String action, List<String> units) throws IOException {
     if (!units.isEmpty()) {
-      host.systemd().run(Stream.concat(Stream.of(action, "--"), units.stream()).toArray(String[]::new));
+      host.systemd()
+          .run(Stream.concat(Stream.of(action, "--"), units.stream()).toArray(String[]::new));
     }
   }
 }

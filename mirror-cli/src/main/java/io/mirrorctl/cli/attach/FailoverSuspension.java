@@ -1,28 +1,29 @@
 package io.mirrorctl.cli.attach;
 
-import java.util.function.Consumer;
-import io.mirrorctl.nbd.failover.FailoverRequest;
-import io.mirrorctl.attach.failover.FailoverDirectory;
-import java.util.Optional;
-import io.mirrorctl.nbd.failover.FailoverView;
-import io.mirrorctl.node.answer.ExitCode;
-import io.mirrorctl.attach.failover.FailoverConfig;
-import java.io.IOException;
-import io.mirrorctl.core.env.HostName;
-import io.mirrorctl.node.answer.CommandException;
-import java.time.Duration;
-import io.mirrorctl.cli.host.HostSystem;
-import io.mirrorctl.nbd.failover.FailoverRecord;
-import io.mirrorctl.core.env.Env;
 import io.mirrorctl.attach.SuspendedAttachment.Failover;
+import io.mirrorctl.attach.failover.FailoverConfig;
+import io.mirrorctl.attach.failover.FailoverDirectory;
+import io.mirrorctl.cli.host.HostSystem;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.env.HostName;
+import io.mirrorctl.nbd.failover.FailoverRecord;
 import io.mirrorctl.nbd.failover.FailoverRecord.Candidate;
 import io.mirrorctl.nbd.failover.FailoverRecord.Holder;
+import io.mirrorctl.nbd.failover.FailoverRequest;
+import io.mirrorctl.nbd.failover.FailoverView;
+import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.answer.ExitCode;
+import java.io.IOException;
+import java.time.Duration;
+import java.util.Optional;
+import java.util.function.Consumer;
 
 /**
  * Pauses an array's failover and releases the array, and later returns it to the same host. Both
  * directions skip what has been done, so that they can follow any interruption.
  */
-record FailoverSuspension(HostSystem host, String array, FailoverCluster cluster, Consumer<String> notes, Env env) {
+record FailoverSuspension(
+    HostSystem host, String array, FailoverCluster cluster, Consumer<String> notes, Env env) {
   /** How long this host may take to stand by, and any host to acquire the lease. */
   private static final Duration LEASE_TIMEOUT = Duration.ofMinutes(2);
 
@@ -38,30 +39,39 @@ record FailoverSuspension(HostSystem host, String array, FailoverCluster cluster
       return Optional.empty();
     }
     checkNotElsewhere(view);
-    return Optional.of(new Failover(record.paused() && earlier.map(Failover::paused).orElse(true),
-        holds(record) || earlier.filter(Failover::held).isPresent()));
+    return Optional.of(
+        new Failover(
+            record.paused() && earlier.map(Failover::paused).orElse(true),
+            holds(record) || earlier.filter(Failover::held).isPresent()));
   }
 
   private void checkNotElsewhere(FailoverView view) throws IOException {
     FailoverRecord record = view.record();
     if (record.move().isPresent()) {
-      throw new CommandException(ExitCode.PROTECTED,
-          "%s is moving to %s; when it has arrived, run the command there".formatted(array, record.move().get().to()));
+      throw new CommandException(
+          ExitCode.PROTECTED,
+          "%s is moving to %s; when it has arrived, run the command there"
+              .formatted(array, record.move().get().to()));
     }
     // The node decides whether a silent holder may still write.
     if (record.holder().isPresent() && !holds(record) && !view.holderSilent()) {
-      throw new CommandException(ExitCode.PROTECTED,
-          "%s holds %s, and must stop its services; run the command there".formatted(record.holder().get().host(), array));
+      throw new CommandException(
+          ExitCode.PROTECTED,
+          "%s holds %s, and must stop its services; run the command there"
+              .formatted(record.holder().get().host(), array));
     }
   }
 
   private Optional<Candidate> self(FailoverRecord record) throws IOException {
     Optional<FailoverConfig> config = new FailoverUnits(host, array).config();
-    return config.isEmpty() ? Optional.empty() : new FailoverIdentity(host, config.get(), HostName.local()).currentEntry(record);
+    return config.isEmpty()
+        ? Optional.empty()
+        : new FailoverIdentity(host, config.get(), HostName.local()).currentEntry(record);
   }
 
   private boolean holds(FailoverRecord record) throws IOException {
-    return record.holder().isPresent() && record.holder().map(Holder::host).equals(self(record).map(Candidate::host));
+    return record.holder().isPresent()
+        && record.holder().map(Holder::host).equals(self(record).map(Candidate::host));
   }
 
   void suspend(Failover earlier) throws IOException, InterruptedException {
@@ -96,7 +106,9 @@ record FailoverSuspension(HostSystem host, String array, FailoverCluster cluster
     if (earlier.held()) {
       awaitServices();
     } else if (earlier.paused()) {
-      notes.accept("takeovers remain paused; to allow them, run mirrorctl failover %s --resume".formatted(array));
+      notes.accept(
+          "takeovers remain paused; to allow them, run mirrorctl failover %s --resume"
+              .formatted(array));
     }
   }
 
@@ -106,7 +118,9 @@ record FailoverSuspension(HostSystem host, String array, FailoverCluster cluster
       host.systemd().run("start", FailoverConfig.candidateUnit(array));
     }
     long deadline = env.millis() + LEASE_TIMEOUT.toMillis();
-    for (FailoverRecord now = cluster.read(); now.holder().isEmpty(); now = cluster.poll().record()) {
+    for (FailoverRecord now = cluster.read();
+        now.holder().isEmpty();
+        now = cluster.poll().record()) {
       checkDeadline(deadline);
       Optional<Candidate> self = self(now).filter(now.successors()::contains);
       if (self.isEmpty() || now.move().isPresent() || !now.paused()) {
@@ -117,7 +131,9 @@ record FailoverSuspension(HostSystem host, String array, FailoverCluster cluster
         pause(false);
       } else {
         long id = env.random().nextLong(1, Long.MAX_VALUE);
-        var _ = cluster.run(new FailoverRequest.Move(cluster.uuid(), id, self.map(Candidate::host), false));
+        var _ =
+            cluster.run(
+                new FailoverRequest.Move(cluster.uuid(), id, self.map(Candidate::host), false));
       }
     }
   }
@@ -136,7 +152,8 @@ record FailoverSuspension(HostSystem host, String array, FailoverCluster cluster
           notes.accept(name + " holds the array");
           return;
         }
-        Optional<FailoverRecord.Failure> failure = view.record().candidate(name).flatMap(Candidate::failure);
+        Optional<FailoverRecord.Failure> failure =
+            view.record().candidate(name).flatMap(Candidate::failure);
         if (failure.isPresent()) {
           throw new ServiceFailure("on %s, %s".formatted(name, failure.get().reason()));
         }

@@ -1,6 +1,5 @@
 package io.mirrorctl.cli.command;
 
-import io.mirrorctl.cli.command.array.RollbackCommand;
 import com.google.common.collect.ImmutableList;
 import com.google.common.collect.ImmutableSet;
 import io.mirrorctl.cli.attach.AttachCommand;
@@ -18,6 +17,7 @@ import io.mirrorctl.cli.command.array.GrowCommand;
 import io.mirrorctl.cli.command.array.MemberCommands;
 import io.mirrorctl.cli.command.array.RepairCommand;
 import io.mirrorctl.cli.command.array.ReplaceCommand;
+import io.mirrorctl.cli.command.array.RollbackCommand;
 import io.mirrorctl.cli.command.array.SnapshotCommand;
 import io.mirrorctl.cli.command.array.StatusCommand;
 import io.mirrorctl.cli.command.cluster.ClusterCommands;
@@ -60,7 +60,8 @@ public enum CommandGroup {
       StatusCommand.class,
       ArrayCommands.Detail.class,
       GrowCommand.class,
-      SnapshotCommand.class, RollbackCommand.class,
+      SnapshotCommand.class,
+      RollbackCommand.class,
       ExportCommand.class,
       DeleteCommand.class,
       CheckCommand.class,

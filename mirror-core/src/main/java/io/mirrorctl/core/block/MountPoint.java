@@ -27,7 +27,15 @@ import java.util.regex.Pattern;
  * @param root the mounted directory within the file system, as an escaped field
  */
 public record MountPoint(
-    int id, int parent, Path path, String device, String type, String source, String options, String flags, String root) {
+    int id,
+    int parent,
+    Path path,
+    String device,
+    String type,
+    String source,
+    String options,
+    String flags,
+    String root) {
   /** The mount table of this process. */
   public static final Path OWN_TABLE = Path.of("/proc/self/mountinfo");
 
@@ -61,7 +69,9 @@ public record MountPoint(
         fields[2],
         afterSeparator[0],
         new String(unescape(afterSeparator[1]), UTF_8),
-        afterSeparator.length > 2 ? afterSeparator[2] : "", fields[5].substring(0, fields[5].indexOf(' ')), fields[3]);
+        afterSeparator.length > 2 ? afterSeparator[2] : "",
+        fields[5].substring(0, fields[5].indexOf(' ')),
+        fields[3]);
   }
 
   /**

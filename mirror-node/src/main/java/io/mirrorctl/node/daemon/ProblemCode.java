@@ -322,9 +322,12 @@ public enum ProblemCode {
       null,
       "A TLS certificate has expired or expires within 30 days.",
       "Replace the file with a renewed certificate. New connections fail once it has expired."),
-  ROLLBACK_DETACHED(Severity.WARNING, Scope.NODE, null,
- "A rollback command has exited without restoring the attachment, the services or the takeovers that it had stopped.",
- "On the same host, repeat the rollback, or run mirrorctl rollback VOLUME --reattach."),
+  ROLLBACK_DETACHED(
+      Severity.WARNING,
+      Scope.NODE,
+      null,
+      "A rollback command has exited without restoring the attachment, the services or the takeovers that it had stopped.",
+      "On the same host, repeat the rollback, or run mirrorctl rollback VOLUME --reattach."),
   ATTACHMENT_OUTDATED(
       Severity.WARNING,
       Scope.NODE,

@@ -1,8 +1,9 @@
 package io.mirrorctl.cli.command.array;
 
+import io.mirrorctl.attach.SignalHandlers;
 import java.util.List;
 import java.util.concurrent.CopyOnWriteArrayList;
-import io.mirrorctl.attach.SignalHandlers;
+
 /**
  * Lets a command outlive its first Ctrl-C or SIGTERM, and the loss of its terminal. A shutdown hook
  * would not suffice, because a second Ctrl-C could not end it.
@@ -14,11 +15,14 @@ final class DeferredInterrupt implements AutoCloseable {
 
   DeferredInterrupt(Runnable onSignal) {
     for (String signal : List.of("INT", "TERM")) {
-      restorers.add(SignalHandlers.install(signal, () -> {
-        requested = true;
-        restorers.forEach(Runnable::run);
-        onSignal.run();
-      }));
+      restorers.add(
+          SignalHandlers.install(
+              signal,
+              () -> {
+                requested = true;
+                restorers.forEach(Runnable::run);
+                onSignal.run();
+              }));
     }
   }
 

@@ -1,14 +1,14 @@
 package io.mirrorctl.cli.command.array;
 
-import io.mirrorctl.node.answer.ByteSize;
-import java.time.temporal.ChronoUnit;
+import io.mirrorctl.cli.attach.AttachmentSuspension.Effects;
 import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.core.block.ShellQuoter;
+import io.mirrorctl.node.answer.ByteSize;
+import io.mirrorctl.node.daemon.VolumeRollback;
+import java.time.temporal.ChronoUnit;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
-import io.mirrorctl.cli.attach.AttachmentSuspension.Effects;
-import io.mirrorctl.node.daemon.VolumeRollback;
 
 /** Formats the plan and the result of a rollback. */
 final class RollbackFormatter {
@@ -31,13 +31,18 @@ final class RollbackFormatter {
     if (plan.takesUndo()) {
       steps.add("save the present data as %s@before-rollback-TIME".formatted(volume));
     }
-    steps.add("replace the data of %s with that of %s, taken at %s".formatted(volume, plan.snapshot(), plan.time().truncatedTo(ChronoUnit.SECONDS)));
+    steps.add(
+        "replace the data of %s with that of %s, taken at %s"
+            .formatted(volume, plan.snapshot(), plan.time().truncatedTo(ChronoUnit.SECONDS)));
     if (effects.detaches() || effects.failover()) {
       steps.add("restore everything that it has stopped");
     }
-    CommandOutputReport.Builder report = common(volume, plan, effects)
-        .data("dryRun", true).data("would", String.join("; ", steps)).data("takesUndo", plan.takesUndo())
-        .line("The rollback would:");
+    CommandOutputReport.Builder report =
+        common(volume, plan, effects)
+            .data("dryRun", true)
+            .data("would", String.join("; ", steps))
+            .data("takesUndo", plan.takesUndo())
+            .line("The rollback would:");
     for (int i = 0; i < steps.size(); i++) {
       report.line("  %d. %s".formatted(i + 1, steps.get(i)));
     }
@@ -47,28 +52,41 @@ final class RollbackFormatter {
 
   static List<String> warnings(String volume, VolumeRollback.Plan plan) {
     List<String> warnings = new ArrayList<>();
-    warnings.add("disconnected iSCSI initiators and third-party NBD clients cannot be detected; stop any that have used %s, because their caches would corrupt it".formatted(volume));
+    warnings.add(
+        "disconnected iSCSI initiators and third-party NBD clients cannot be detected; stop any that have used %s, because their caches would corrupt it"
+            .formatted(volume));
     if (!plan.luns().isEmpty()) {
-      warnings.add("initiators can reach %s as %s".formatted(volume, String.join(", ", plan.luns())));
+      warnings.add(
+          "initiators can reach %s as %s".formatted(volume, String.join(", ", plan.luns())));
     }
     if (plan.incomplete()) {
-      warnings.add("an earlier rollback is incomplete, so the present mixture of data is not saved");
+      warnings.add(
+          "an earlier rollback is incomplete, so the present mixture of data is not saved");
     } else if (!plan.takesUndo()) {
       warnings.add("the present data is not saved, so this rollback cannot be undone");
     }
     if (plan.volumeBytes() > plan.snapshotBytes()) {
-      warnings.add("%s has grown since the snapshot; it keeps its size, but everything after the first %s becomes zeroes, so its file system must be grown again".formatted(volume, ByteSize.format(plan.snapshotBytes())));
+      warnings.add(
+          "%s has grown since the snapshot; it keeps its size, but everything after the first %s becomes zeroes, so its file system must be grown again"
+              .formatted(volume, ByteSize.format(plan.snapshotBytes())));
     }
     return warnings;
   }
 
-  static CommandOutputReport result(String volume, VolumeRollback.Plan plan, Effects effects, VolumeRollback.Result result) {
+  static CommandOutputReport result(
+      String volume, VolumeRollback.Plan plan, Effects effects, VolumeRollback.Result result) {
     Optional<String> undo = result.undo().map(RollbackFormatter::command);
-    CommandOutputReport.Builder report = common(volume, plan, effects)
-        .data("undo", result.undo().orElse(null)).data("undoCommand", undo.orElse(null))
-        .data("writtenBytes", result.writtenBytes()).data("undoMillis", result.undoMillis())
-        .data("rollbackMillis", result.rollbackMillis()).data("faults", result.faults())
-        .line("%s: rolled back to %s (%s written)".formatted(volume, result.snapshot(), ByteSize.format(result.writtenBytes())));
+    CommandOutputReport.Builder report =
+        common(volume, plan, effects)
+            .data("undo", result.undo().orElse(null))
+            .data("undoCommand", undo.orElse(null))
+            .data("writtenBytes", result.writtenBytes())
+            .data("undoMillis", result.undoMillis())
+            .data("rollbackMillis", result.rollbackMillis())
+            .data("faults", result.faults())
+            .line(
+                "%s: rolled back to %s (%s written)"
+                    .formatted(volume, result.snapshot(), ByteSize.format(result.writtenBytes())));
     undo.ifPresent(command -> report.line("To undo this, run: " + command));
     return report.build();
   }
@@ -77,9 +95,14 @@ final class RollbackFormatter {
     return "mirrorctl rollback %s --force".formatted(ShellQuoter.quote(snapshot));
   }
 
-  private static CommandOutputReport.Builder common(String volume, VolumeRollback.Plan plan, Effects effects) {
-    return CommandOutputReport.builder().data("name", volume).data("snapshot", plan.snapshot())
-        .data("mounts", effects.mounts()).data("services", effects.services()).data("luns", plan.luns())
+  private static CommandOutputReport.Builder common(
+      String volume, VolumeRollback.Plan plan, Effects effects) {
+    return CommandOutputReport.builder()
+        .data("name", volume)
+        .data("snapshot", plan.snapshot())
+        .data("mounts", effects.mounts())
+        .data("services", effects.services())
+        .data("luns", plan.luns())
         .data("warnings", warnings(volume, plan));
   }
 }
