@@ -117,16 +117,18 @@ public final class RollbackCommand extends NodeSubcommand {
               console.note(
                   "finishing the current step, and restoring what was stopped; to exit immediately, interrupt the command again, and then see mirrorctl status"))) {
         VolumeRollback.Result result;
+        boolean mayBeIncomplete = plan.incomplete();
         try {
           suspension.suspend();
           if (interrupt.isRequested()) {
             throw new CommandException(
                 ExitCode.FAILED, volume + ": the rollback was cancelled, and has changed no data");
           }
+          mayBeIncomplete = true;
           result = write(console, name);
         } catch (IOException e) {
-          if (detaching.isPresent()) {
-            restoreAfterFailure(console, volume, suspension, interrupt);
+          if (detaching.isPresent() && (!mayBeIncomplete || confirmComplete(console, volume))) {
+            restoreAfterFailure(console, suspension, interrupt);
           }
           throw e;
         }
@@ -171,18 +173,23 @@ public final class RollbackCommand extends NodeSubcommand {
     }
   }
 
-  /** Reports its own failure as a note, so that the first one determines the exit status. */
-  private void restoreAfterFailure(
-      Console console, String volume, AttachmentSuspension suspension, DeferredInterrupt interrupt)
-      throws InterruptedException {
+  /** Returns whether the node reports complete data, and otherwise prints a note. */
+  private boolean confirmComplete(Console console, String volume) throws InterruptedException {
     try {
       checkComplete(console, volume);
+      return true;
     } catch (IOException _) {
       console.note(
           "%s stays detached, because its data may be incomplete; repeating the command also attaches it again",
           volume);
-      return;
+      return false;
     }
+  }
+
+  /** Reports its own failure as a note, so that the first one determines the exit status. */
+  private static void restoreAfterFailure(
+      Console console, AttachmentSuspension suspension, DeferredInterrupt interrupt)
+      throws InterruptedException {
     try {
       restore(suspension, interrupt);
     } catch (IOException e) {
