@@ -66,6 +66,12 @@ start_backups() {
   await_standbys
   type_inline h1 backups.md 'systemctl start backup@vol'
   check_backups h1 full
+
+  step "the server loses a file, and the next backup starts a new chain"
+  on h4 'rm /backup/vol/*/*.qcow2'
+  on h1 'systemctl start backup@vol'
+  check_backups h1 'full full'
+  on h4 'ls /backup/vol/*/*.sha256 | sed -n 1p | xargs rm'
 }
 
 take_snapshots() {
