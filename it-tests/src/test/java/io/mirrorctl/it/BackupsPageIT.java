@@ -18,6 +18,7 @@ import java.io.RandomAccessFile;
 import java.nio.ByteBuffer;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.util.ArrayList;
 import java.util.List;
 import java.util.Random;
 import java.util.stream.Stream;
@@ -52,7 +53,12 @@ class BackupsPageIT {
   void bothStatesSurviveEveryProcedure() throws Exception {
     HostPrerequisites.requireRoot();
     try (var cluster = new PoolHosts(directory)) {
-      host = cluster.add("h1");
+      // The node reports a killed rollback only if it shares the runtime directory of the commands.
+      List<String> program =
+          new ArrayList<>(
+              List.of("env", "MIRRORCTL_RUNTIME_DIRECTORY=" + directory.resolve("h1/run")));
+      program.addAll(Jvm.mirrorctl());
+      host = cluster.add("h1", program);
       Host other = cluster.add("h2");
       host.mirrorctl("create", "vol", "--size", SIZE).run();
       write(MONDAY);
