@@ -50,7 +50,7 @@ public final class VolumeUsers {
       return this == DELETION ? "deleted" : "rolled back";
     }
 
-    /** Returns what a new client is told. */
+    /** Returns the error message for a new client. */
     String refusal(String volume) {
       return volume
           + (this == DELETION
