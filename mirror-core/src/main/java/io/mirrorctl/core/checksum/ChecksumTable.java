@@ -75,7 +75,10 @@ public final class ChecksumTable {
   private final BitSet pendingPages = new BitSet();
   private final BitSet unknownPages = new BitSet();
 
-  /** The marked pages that only {@link #replace} has changed. They need no mark on the members. */
+  /**
+   * The pages that only {@link #replace} or {@link #scheduleRewrite} has marked. Their stored
+   * checksums are still valid, so they need no mark on the members.
+   */
   private final BitSet replacedPages = new BitSet();
 
   /**
@@ -337,7 +340,9 @@ public final class ChecksumTable {
   }
 
   /**
-   * Schedules a valid page to be stored again, because a member's copy of the page is damaged.
+   * Schedules a valid page to be stored again, because a member's copy of the page is damaged. The
+   * page gets no mark on the members. After a crash, a mark would discard the checksums that are
+   * needed to repair that member's data.
    *
    * @param needsComputation true if pages are stored only after their missing checksums have been
    *     computed; if true, this page is also queued for checksum computation
@@ -347,6 +352,7 @@ public final class ChecksumTable {
       PendingChecksumUpdates updates = getOrCreateUpdates(page);
       refreshPageState(page, updates, updates.memoryBytes());
       uncomputedPages.set(page, needsComputation);
+      replacedPages.set(page);
     }
   }
 

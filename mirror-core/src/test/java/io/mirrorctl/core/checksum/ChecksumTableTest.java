@@ -124,6 +124,17 @@ class ChecksumTableTest {
   }
 
   @Test
+  void aRewriteNeedsNoStoredMarkUntilABlockOfItsPageIsWritten() {
+    table.scheduleRewrite(0, false);
+    assertThat(table.takeMarkBlocks(true).get(0).stream()).isEmpty();
+
+    table.invalidate(blocks(1, 1));
+    table.scheduleRewrite(0, false);
+
+    assertThat(table.takeMarkBlocks(false).get(0).stream()).containsExactly(0);
+  }
+
+  @Test
   void pagesStayMarkedWhenTheirPendingChecksumsAreDiscarded() {
     table.recordWritten(values(3, 24, 25));
     table.invalidateUnstored();

@@ -163,6 +163,28 @@ class SharedChecksumsTest {
     assertCovered();
   }
 
+  @Test
+  void aCrashBeforeAPageIsRepairedKeepsItsChecksums() throws IOException {
+    SimDisk faulty = disks.getFirst();
+    byte[] oldPage = faulty.peek(DATA + AREA.pageOffset(0), BLOCK_BYTES);
+    writeAndSweep(two, 0, 1);
+    computeChecksums(two);
+    faulty.corrupt(DATA, content(0));
+    faulty.corrupt(DATA + AREA.pageOffset(0), oldPage);
+
+    // The check finds the outdated page, but its node dies before it checks the outdated block.
+    two.checksums().work().beginTurn();
+    assertThat(two.scrubbing().check(blocks(1, 1), new Correction.Mend())).isEmpty();
+    store(two);
+    cluster.kill(second);
+
+    assertThat(check(one, new Correction.Mend()))
+        .singleElement()
+        .satisfies(found -> assertThat(found.wrong()).containsExactly("disk0"));
+    assertThat(faulty.peek(DATA, BLOCK_BYTES)).isEqualTo(content(1));
+    assertCovered();
+  }
+
   /** C17: the member missed the writes that set the marks. */
   @Test
   void aRebuiltMemberGetsTheMarksOfAllSlots() throws IOException {
