@@ -154,8 +154,10 @@ final class RandomOperator {
     for (SnapshotInfo one :
         world.call(world.anyNode(), node -> node.volumes().snapshots().refresh())) {
       if (one.record().state() == SnapshotRecord.State.READY) {
-        world.execute(node ->
-            node.volumes().snapshots().delete(one.record().volume(), one.record().name(), false));
+        // A pool can return with an interrupted snapshot whose name has been used again.
+        String uuid = one.record().uuid().toString();
+        world.execute(
+            node -> node.volumes().snapshots().delete(one.record().volume(), uuid, false));
       }
     }
   }
