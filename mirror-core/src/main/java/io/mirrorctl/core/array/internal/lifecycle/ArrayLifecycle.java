@@ -192,6 +192,7 @@ public final class ArrayLifecycle {
    */
   private void checkDisks() {
     unresponsivePolicy.poll();
+    members.retryRecording();
     long now = clientRequests.getAsLong();
     isBusy = now != lastRequestCount;
     if (!isBusy) {

@@ -356,6 +356,14 @@ public final class MemberSetManager {
     recorder.await();
   }
 
+  /**
+   * Tries again to record the member failures if the last attempt has failed. Without this call,
+   * only a write would do so, and an idle array would keep listing a failed member as in sync.
+   */
+  public void retryRecording() {
+    update(recorder::retry);
+  }
+
   private void recordPendingFailures() throws IOException {
     transact(set -> set, () -> withLock(pendingFailures::isEmpty));
   }

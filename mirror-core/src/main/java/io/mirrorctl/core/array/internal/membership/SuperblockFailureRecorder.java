@@ -102,6 +102,13 @@ final class SuperblockFailureRecorder {
     }
   }
 
+  /** Starts another attempt if the last one has failed. */
+  void retry() {
+    if (failure != null) {
+      startRecording();
+    }
+  }
+
   private void attempt() {
     IOException thrown = null;
     try {
