@@ -65,6 +65,15 @@ record MemberSnapshot(
     return member(file).filter(member -> member.state() instanceof MemberState.InSync).isPresent();
   }
 
+  /** Returns whether a member is being copied to a file, or has given up its role to a copy. */
+  boolean isMoved(VolumeFile file, VolumeFile target) {
+    if (isInSync(file)) {
+      return member(target).map(MemberStatus::role).equals(member(file).map(MemberStatus::role));
+    }
+    return isInSync(target)
+        && member(file).filter(old -> old.state().equals(MemberState.Faulty.REPLACED)).isPresent();
+  }
+
   /** Returns the device numbers of the in-sync members. */
   List<Integer> inSyncNumbers() {
     return status.members().stream()

@@ -73,7 +73,7 @@ record ReplacementRules(
     for (Trash entry : record.trash()) {
       if (members.isInUse(entry.file())
           || (members.isSpare(entry.file()) && entry.reason() != Reason.REPLACED)) {
-        next = next.plus(Copy.of(entry.file()).withReplaces(displaced(next, entry.file())));
+        next = next.plus(Copy.of(entry.file()).withReplaces(predecessor(next, entry.file())));
       }
     }
     for (Copy copy : record.files()) {
@@ -158,6 +158,17 @@ record ReplacementRules(
         .limit(record.files().size())
         .flatMap(Optional::stream)
         .anyMatch(members::isInSync);
+  }
+
+  /**
+   * Returns the member that a discarded file replaces after all, because a takeover has completed
+   * the change that added the file.
+   */
+  private Optional<VolumeFile> predecessor(VolumeRecord record, VolumeFile revived) {
+    return record.memberFiles().stream()
+        .filter(file -> record.replacementOf(file).isEmpty() && members.isMoved(file, revived))
+        .findFirst()
+        .or(() -> displaced(record, revived));
   }
 
   /** Returns the lost member that a file in use has left without a role and a replacement. */

@@ -97,6 +97,22 @@ class PlantedReplacementBugsTest {
             "nothing is left over"),
         Arguments.of(
             PlantedBug.of(
+                "volume-revived-move: a move that a takeover revives leaves its old file",
+                "dlm/volume/ReplacementRules",
+                "members.isMoved(file, revived)",
+                "false"),
+            "aMoveThatATakeoverRevivesLeavesNoFile",
+            "nothing is left over"),
+        Arguments.of(
+            PlantedBug.of(
+                "volume-unrecorded-failure: only a write repeats the recording of a failure",
+                "core/array/internal/lifecycle/ArrayLifecycle",
+                "members.retryRecording();",
+                ""),
+            "anIdleVolumeRecoversAfterBothPoolsWereLost",
+            "is unreachable"),
+        Arguments.of(
+            PlantedBug.of(
                 "volume-crossed-traces: each copy counts as a snapshot of the other",
                 "core/array/MirrorArray",
                 "!crossed",

@@ -1,10 +1,13 @@
 package io.mirrorctl.node.simulation;
 
 import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatIOException;
 
 import com.google.common.collect.Iterables;
 import io.mirrorctl.core.Seeds;
+import io.mirrorctl.core.array.ArrayStatus.MemberStatus;
 import io.mirrorctl.core.array.MemberState;
+import io.mirrorctl.core.array.MirrorArray;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.format.BadBlockLog;
 import io.mirrorctl.core.format.RollbackDetectionCounter;
@@ -179,6 +182,66 @@ class ReplacementLivenessSimulationTest {
         var _ =
             node.volumes()
                 .replaceMember("v", pool(from).label(), Optional.of(pool(from + 1).label()), false);
+      }
+    });
+    assertFinishes();
+  }
+
+  @Tag("slow")
+  @Test
+  void aMoveThatATakeoverRevivesLeavesNoFile() throws IOException {
+    start(SimulatedVolumes.cluster(Seeds.first(), 3), SLOW);
+    reviveMove();
+  }
+
+  @Tag("slow")
+  @Test
+  void aRevivedMoveThatEndsBeforeItIsRecordedLeavesNoFile() throws IOException {
+    start(SimulatedVolumes.cluster(Seeds.first(), 3), SyncSpeed.DEFAULT);
+    reviveMove();
+  }
+
+  /** The maintainer gives the move up before the takeover finds it in the superblocks. */
+  private void reviveMove() throws IOException {
+    SimulatedNodeProcess mover = world.node(3);
+    var superblocks = new AtomicInteger();
+    world.setCountsFileWrites(true);
+    world.setStepListener(step -> {
+      // The first superblock initializes the new file, and the second begins the change.
+      if (step.what().equals("before a write at 4096") && superblocks.incrementAndGet() == 2) {
+        mover.process().cut();
+      } else if (step.what().equals("before update")
+          && !step.node().volumes().records().getFirst().trash().isEmpty()) {
+        step.node().sleep(Duration.ofSeconds(1)); // A fast rebuild ends in the meantime.
+      }
+    });
+    var _ =
+        world.submit(
+            mover,
+            node -> node.volumes().replaceMember("v", pool(1).label(), Optional.empty(), false));
+    world.await("the change has begun", () -> superblocks.get() >= 2);
+    world.run(Duration.ofSeconds(3));
+    pool(2).setReachable(false); // This delays the takeover.
+    world.run(Duration.ofSeconds(11));
+    mover.process().restore();
+    world.heal();
+
+    assertFinishes();
+  }
+
+  @Test
+  void anIdleVolumeRecoversAfterBothPoolsWereLost() throws IOException {
+    startSingleHost(2, SyncSpeed.DEFAULT);
+    world.run(LONG_TIME);
+    world.pools().forEach(pool -> pool.setReachable(false));
+    assertThatIOException().isThrownBy(() -> world.write("v"));
+    world.heal();
+    world.run(LONG_TIME);
+
+    world.execute(node -> {
+      MirrorArray mirror = node.running("v").orElseThrow().mirror();
+      for (MemberStatus member : mirror.status().members()) {
+        mirror.control().probe(member.devNumber());
       }
     });
     assertFinishes();
