@@ -149,8 +149,6 @@ public final class MirrorArray implements Closeable {
             context, member, membership, io, reads, metadata, integrity, sync, management, control);
 
     events.add(note::onEvent);
-    // The watchdog is already running, so it gets its handler only when all components exist.
-    watchdog.setTimeoutHandler(membership.unresponsivePolicy()::onTimeout);
   }
 
   /** Creates the metadata layer with the state that was read from the disks. */

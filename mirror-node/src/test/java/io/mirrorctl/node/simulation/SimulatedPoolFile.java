@@ -34,6 +34,7 @@ final class SimulatedPoolFile {
   private final List<Handle> handles = new ArrayList<>();
   private long size;
   private boolean defective;
+  private Runnable readListener = () -> {};
   private boolean hidesHoles;
   private long writtenBytes;
   private long surplusBytes;
@@ -221,6 +222,11 @@ final class SimulatedPoolFile {
     public void close() {}
   }
 
+  /** Sets the listener that runs before each read of a node is sent. */
+  void setReadListener(Runnable listener) {
+    readListener = listener;
+  }
+
   BlockDevice open(String name, SimulatedPool pool, PoolCaller user, boolean writable) {
     var handle = new Handle(name, pool, user, writable);
     handles.add(handle);
@@ -300,6 +306,7 @@ final class SimulatedPoolFile {
 
     @Override
     public void read(long offset, ByteBuffer into) throws IOException {
+      readListener.run();
       begin(offset, into.remaining());
       if (!unreadablePages
           .subSet(offset / PAGE, Math.ceilDiv(offset + into.remaining(), PAGE))

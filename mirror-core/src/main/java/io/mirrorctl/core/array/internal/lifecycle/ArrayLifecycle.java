@@ -220,6 +220,7 @@ public final class ArrayLifecycle {
   public void start(AssembledArrayState assembly) throws IOException {
     boolean checksumsMaintained = assembly.plan().keepsChecksums();
     if (options.readOnly()) {
+      unresponsivePolicy.enable();
       var _ =
           checksums.activate(
               checksums.readLabelAtAssembly(checksumsMaintained), checksumsMaintained);
@@ -238,6 +239,9 @@ public final class ArrayLifecycle {
       claims.ifPresent(OwnershipClaimManager::startRenewing);
       Optional<ChecksumCodec.Label> label = checksums.readLabelAtAssembly(checksumsMaintained);
       recordStart();
+      // Failing a member writes the superblocks. Any earlier, that write would bypass the checks
+      // above, clear the checksum flag, and possibly leave the cause of the failure unrecorded.
+      unresponsivePolicy.enable();
       startupWriter.run(assembly);
       notices = notices.plus(checksums.activate(label, checksumsMaintained));
       loadDamage();

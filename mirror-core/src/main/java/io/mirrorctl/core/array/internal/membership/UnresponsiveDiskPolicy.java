@@ -55,6 +55,14 @@ public final class UnresponsiveDiskPolicy {
   }
 
   /**
+   * Starts to fail the members that time out, which writes the superblocks. Until this call, the
+   * watchdog only abandons such a disk, so that its requests fail.
+   */
+  public void enable() {
+    watchdog.setTimeoutHandler(this::onTimeout);
+  }
+
+  /**
    * Handles a disk that has not responded for a long time. If the disk is the last in-sync member,
    * the array keeps waiting for it, unless the array is being closed.
    */
