@@ -107,8 +107,8 @@ class PlantedReplacementBugsTest {
             PlantedBug.of(
                 "volume-unrecorded-failure: only a write repeats the recording of a failure",
                 "core/array/internal/lifecycle/ArrayLifecycle",
-                "members.retryRecording();",
-                ""),
+                "members.hasRecordingFailed()",
+                "false"),
             "anIdleVolumeRecoversAfterBothPoolsWereLost",
             "is unreachable"),
         Arguments.of(

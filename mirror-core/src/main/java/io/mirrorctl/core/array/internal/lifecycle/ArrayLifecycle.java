@@ -192,7 +192,9 @@ public final class ArrayLifecycle {
    */
   private void checkDisks() {
     unresponsivePolicy.poll();
-    members.retryRecording();
+    if (members.hasRecordingFailed()) {
+      retryRecording();
+    }
     long now = clientRequests.getAsLong();
     isBusy = now != lastRequestCount;
     if (!isBusy) {
@@ -209,6 +211,18 @@ public final class ArrayLifecycle {
       } catch (DeviceException e) {
         LOG.log(Level.DEBUG, "{0} has failed: {1}", leg.member(), e.getMessage());
       }
+    }
+  }
+
+  /** Otherwise, an idle array would list a failed member as in sync until the next write. */
+  private void retryRecording() {
+    try {
+      for (MirrorLeg leg : members.readable()) {
+        identityMonitor.check(leg); // Without a bitmap, the superblock write has no such check.
+      }
+      members.recordRemainingFailures();
+    } catch (DeviceException e) {
+      LOG.log(Level.DEBUG, "cannot record a failure yet: {0}", e.getMessage());
     }
   }
 

@@ -356,12 +356,9 @@ public final class MemberSetManager {
     recorder.await();
   }
 
-  /**
-   * Tries again to record the member failures if the last attempt has failed. Without this call,
-   * only a write would do so, and an idle array would keep listing a failed member as in sync.
-   */
-  public void retryRecording() {
-    update(recorder::retry);
+  /** Returns whether failures are pending, and the last attempt to record them has failed. */
+  public boolean hasRecordingFailed() {
+    return hasPendingFailures() && withLock(recorder::needsRetry);
   }
 
   private void recordPendingFailures() throws IOException {

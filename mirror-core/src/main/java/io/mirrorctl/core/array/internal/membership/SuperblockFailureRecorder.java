@@ -102,11 +102,9 @@ final class SuperblockFailureRecorder {
     }
   }
 
-  /** Starts another attempt if the last one has failed. */
-  void retry() {
-    if (failure != null) {
-      startRecording();
-    }
+  /** Returns whether the last attempt has failed, and no other has begun. */
+  boolean needsRetry() {
+    return !running && failure != null;
   }
 
   private void attempt() {
