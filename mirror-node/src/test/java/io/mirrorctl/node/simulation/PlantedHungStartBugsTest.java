@@ -16,7 +16,7 @@ class PlantedHungStartBugsTest {
             "volume-early-timeout: a member is failed before the start may write",
             "core/array/MirrorArray",
             "events.add(note::onEvent);",
-            "events.add(note::onEvent); membership.unresponsivePolicy().enable();")
+            "events.add(note::onEvent); watchdog.setTimeoutHandler(membership.unresponsivePolicy()::onTimeout);")
         .assertFoundBy(
             "node.simulation.HungStartSimulationTest#aVolumeKeepsItsChecksumsAndRegainsTheCopy",
             "the checksum flag is cleared");

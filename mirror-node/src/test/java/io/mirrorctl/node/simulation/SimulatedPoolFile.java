@@ -20,6 +20,7 @@ import java.util.Set;
 import java.util.TreeMap;
 import java.util.TreeSet;
 import java.util.concurrent.CompletableFuture;
+import java.util.function.LongConsumer;
 
 /** The content of a sparse member file in a simulated pool. Every write is durable. */
 final class SimulatedPoolFile {
@@ -34,7 +35,7 @@ final class SimulatedPoolFile {
   private final List<Handle> handles = new ArrayList<>();
   private long size;
   private boolean defective;
-  private Runnable readListener = () -> {};
+  private LongConsumer readListener = _ -> {};
   private boolean hidesHoles;
   private long writtenBytes;
   private long surplusBytes;
@@ -222,8 +223,8 @@ final class SimulatedPoolFile {
     public void close() {}
   }
 
-  /** Sets the listener that runs before each read of a node is sent. */
-  void setReadListener(Runnable listener) {
+  /** Sets the listener that receives the offset of each read of a node before it is sent. */
+  void setReadListener(LongConsumer listener) {
     readListener = listener;
   }
 
@@ -306,7 +307,7 @@ final class SimulatedPoolFile {
 
     @Override
     public void read(long offset, ByteBuffer into) throws IOException {
-      readListener.run();
+      readListener.accept(offset);
       begin(offset, into.remaining());
       if (!unreadablePages
           .subSet(offset / PAGE, Math.ceilDiv(offset + into.remaining(), PAGE))

@@ -8,6 +8,8 @@ import io.mirrorctl.core.array.internal.member.Member;
 import io.mirrorctl.core.array.internal.member.MirrorLeg;
 import io.mirrorctl.core.array.internal.member.ParallelMemberIo;
 import io.mirrorctl.core.array.internal.membership.UnrecordedMemberFailures.Verdict;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BadBlockLog;
 import io.mirrorctl.core.format.MemberMetadata;
@@ -57,9 +59,21 @@ public final class UnresponsiveDiskPolicy {
   /**
    * Starts to fail the members that time out, which writes the superblocks. Until this call, the
    * watchdog only abandons such a disk, so that its requests fail.
+   *
+   * @throws DeviceException if every in-sync member has been abandoned
    */
-  public void enable() {
+  public void enable() throws DeviceException {
     watchdog.setTimeoutHandler(this::onTimeout);
+    MemberSet set = members.current();
+    if (set.inSync().stream().allMatch(leg -> leg.member().device().isAbandoned())) {
+      throw new DeviceException(IoFailure.TIMEOUT, "no in-sync disk has answered in time");
+    }
+    // The first write fails any other abandoned member, but skips a spare.
+    for (MirrorLeg leg : set.legs()) {
+      if (leg.isSpare() && leg.member().device().isAbandoned()) {
+        onTimeout(leg.member().device(), "no answer in time");
+      }
+    }
   }
 
   /**
