@@ -325,7 +325,8 @@ public final class ChecksumTable {
     }
   }
 
-  private void requireStoredMark(int page) {
+  /** Makes the next {@link #takeMarkBlocks} include the page, if it is marked in memory. */
+  public synchronized void requireStoredMark(int page) {
     if (replacedPages.get(page)) {
       replacedPages.clear(page);
       changedMarkBlocks.set(page / MARKS_PER_BLOCK);

@@ -23,6 +23,7 @@ import java.util.concurrent.locks.Lock;
 import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.IntConsumer;
 import java.util.function.IntPredicate;
+import java.util.stream.IntStream;
 import org.jspecify.annotations.Nullable;
 
 /**
@@ -76,7 +77,8 @@ final class ChecksumWriter {
 
   /**
    * The lock that is held while the bitmap of outdated checksum pages is written. The lock prevents
-   * an older version of that bitmap from overwriting a newer one.
+   * an older version of that bitmap from overwriting a newer one. It may be acquired while {@code
+   * pageWriteLock} is held, but not the other way around.
    */
   private final ReentrantLock marksLock = new ReentrantLock();
 
@@ -283,11 +285,19 @@ final class ChecksumWriter {
       List<ChecksumTable.Draft> drafts = new ArrayList<>();
       List<Page> pages = new ArrayList<>();
       List<ChecksumStorage.StoredPage> stored = storage.readPages(first, count);
+      boolean needsDurableMarks = false;
       for (ChecksumStorage.StoredPage found : stored) {
         Optional<ChecksumTable.Draft> draft =
             table.createDraft(first + pages.size(), found.newest());
         draft.ifPresent(drafts::add);
+        if (draft.isPresent() && mayExposeOutdatedCopy(found, draft.get().page())) {
+          table.requireStoredMark(first + pages.size());
+          needsDurableMarks = true;
+        }
         pages.add(draft.map(ChecksumTable.Draft::page).orElse(found.newest()));
+      }
+      if (needsDurableMarks) {
+        writeMarks(true);
       }
       if (table.area().mayOmitPages()) {
         OmittedPages.write(storage, first, stored, pages);
@@ -302,6 +312,17 @@ final class ChecksumWriter {
     } finally {
       pageWriteLock.unlock();
     }
+  }
+
+  /**
+   * Returns whether a power cut could tear the newest copy of a page and leave an outdated one to
+   * be trusted. A write that keeps all values changes only the first sector, so it cannot tear.
+   */
+  private static boolean mayExposeOutdatedCopy(ChecksumStorage.StoredPage found, Page next) {
+    return found.isDamaged()
+        && !found.newest().isAbsent()
+        && IntStream.range(0, ChecksumArea.MAX_VALUES_PER_PAGE)
+            .anyMatch(i -> next.value(i) != found.newest().value(i));
   }
 
   /**

@@ -46,19 +46,23 @@ class ChecksumConversionTest {
   private long dataStart;
 
   private void create(int members) throws IOException {
+    create(members, AREA);
+  }
+
+  private void create(int members, ChecksumArea area) throws IOException {
     disks = ArrayRig.disks(members);
     var plan =
         ArrayCreation.plan(
-            ChecksumRig.request(disks, AREA.arrayBytes()).withChecksums(Checksums.Verify.ALL),
+            ChecksumRig.request(disks, area.arrayBytes()).withChecksums(Checksums.Verify.ALL),
             Env.system());
     plan.write();
     dataStart = ArrayRig.dataStart(disks.getFirst());
     ByteBuffer label = ByteBuffer.allocate(BLOCK);
     ChecksumCodec.encodeLabel(
-        label, plan.setUuid(), new ChecksumCodec.Label(AREA, true, ChecksumKind.CRC32C));
+        label, plan.setUuid(), new ChecksumCodec.Label(area, true, ChecksumKind.CRC32C));
     for (SimDisk disk : disks) {
-      disk.corrupt(dataStart + AREA.arrayBytes(), label.array());
-      for (int block = 0; block < BLOCKS; block++) {
+      disk.corrupt(dataStart + area.arrayBytes(), label.array());
+      for (int block = 0; block < area.blocks(); block++) {
         disk.corrupt(offsetOf(block), SealedBlocks.of(block));
       }
     }
@@ -139,6 +143,51 @@ class ChecksumConversionTest {
       assertIntact(1, 5);
       assertThat(found).isNotEmpty().allMatch(mismatch -> mismatch.wrong().isEmpty());
       assertThat(array.damage().findings().differing().ranges()).containsExactly(sectorsOf(5));
+    }
+  }
+
+  @Test
+  void anOutdatedPageIsNotTrustedAfterAConversionTearsTheNewestCopy() throws IOException {
+    // The values of this area's only page span two sectors.
+    var area = new ChecksumArea(128L * BLOCK, 1, 128);
+    create(2, area);
+    long pageAt = dataStart + area.pageOffset(0);
+    byte[] outdated = disks.getLast().peek(pageAt, BLOCK);
+    try (MirrorArray array = start()) {
+      ChecksumBench.write(array, 5, 1);
+    }
+    disks.getLast().corrupt(offsetOf(5), SealedBlocks.of(5));
+    disks.getLast().corrupt(pageAt, outdated);
+    byte[] newest = disks.getFirst().peek(pageAt, BLOCK);
+
+    MirrorArray crashing = start();
+    var _ = crashing.checksums().beginConversion();
+    BackgroundChecksumUpdater work = crashing.checksums().work();
+    work.beginTurn();
+    assertThat(crashing.scrubbing().check(sectorsOf(127), new Scrubbing.Correction.Mend()))
+        .isEmpty();
+    SimDisk good = disks.getFirst();
+    var _ =
+        ChecksumBench.once(
+            good::setHook,
+            _ -> !Arrays.equals(good.peek(pageAt, BLOCK), newest),
+            () -> {
+              // The power cut loses all unflushed sectors, except the first one of this copy.
+              byte[] firstSector = good.peek(pageAt, 512);
+              disks.forEach(disk -> disk.powerCut(() -> 0));
+              good.corrupt(pageAt, firstSector);
+            });
+    assertThatThrownBy(work::endTurn).isInstanceOf(IOException.class);
+    assertThatThrownBy(crashing::close).isInstanceOf(IOException.class);
+
+    try (MirrorArray array = start()) {
+      List<Mismatch> found = mend(array);
+
+      byte[] written = disks.getFirst().peek(offsetOf(5), BLOCK);
+      assertThat(Arrays.mismatch(written, ChecksumBench.content(1)))
+          .as("first wrong byte of the written block")
+          .isNegative();
+      assertThat(found).singleElement().matches(Mismatch::differs);
     }
   }
 
