@@ -26,6 +26,8 @@ import java.util.stream.Stream;
 /** An operator who starts random commands without waiting for them, and checks their results. */
 final class RandomOperator {
   private static final List<String> SNAPSHOTS = List.of("x", "y");
+  private static final List<String> UNPROVEN_STARTS =
+      List.of("failed while joining", "no running node can confirm");
 
   private record Started(SimulatedNodeProcess node, Future<?> result) {}
 
@@ -111,8 +113,9 @@ final class RandomOperator {
   }
 
   /**
-   * From now on, resolves the two exceptions of the manual that random faults can cause: a moved
-   * file differs in uncertain sectors, or an interrupted join prevents a degraded start.
+   * From now on, resolves the exceptions of the manual that random faults can cause: a moved file
+   * differs in uncertain sectors, or a degraded start is refused because a join was interrupted or
+   * the last running node died during a change of members.
    *
    * @param restoreDisk brings back the disk for which a start waits
    */
@@ -133,8 +136,8 @@ final class RandomOperator {
                   }
                 }
                 if (node.core().arrays().table().stream()
-                    .anyMatch(entry ->
-                        entry.state().failure().toString().contains("failed while joining"))) {
+                    .map(entry -> entry.state().failure().toString())
+                    .anyMatch(why -> UNPROVEN_STARTS.stream().anyMatch(why::contains))) {
                   restoreDisk.run();
                 }
                 return true;
