@@ -377,7 +377,12 @@ public final class FailoverSimulation implements VolumeClients {
 
   @Override
   public void detach() {
-    // A real unmount waits for its writes.
+    // A real unmount waits for its writes, and therefore for a working node.
+    if (hosts.stream()
+        .anyMatch(host -> host.attachment != null && host.attachment.usesDeadNode())) {
+      run(Timeouts.NODE_REQUEST);
+      awaitService();
+    }
     await(
         "the delayed writes have ended",
         Duration.ofMinutes(1),

@@ -50,6 +50,11 @@ final class SimulatedAttachment {
     return server;
   }
 
+  /** Returns whether the attachment has yet to notice that its node has died. */
+  boolean usesDeadNode() {
+    return session != null && session.node().process().isKilled();
+  }
+
   private void connect() {
     if (ended) {
       return;
