@@ -40,7 +40,7 @@ public final class PrctlIoFlusherFlag {
   }
 
   /** Returns whether the current thread is marked as an I/O flusher. */
-  static boolean isCurrentThreadMarked() {
+  private static boolean isCurrentThreadMarked() {
     return prctl(PR_GET_IO_FLUSHER, 0) == 1;
   }
 

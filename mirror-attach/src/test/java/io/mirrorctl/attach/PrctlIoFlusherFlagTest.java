@@ -2,7 +2,6 @@ package io.mirrorctl.attach;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.core.block.HostPrerequisites;
 import io.mirrorctl.node.host.ExternalProgramRunner;
 import java.io.IOException;
 import java.net.InetAddress;
@@ -15,13 +14,9 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
+/** {@code packaging/try-guest} checks the flag itself, because setting it needs a capability. */
 @Tag("slow")
 class PrctlIoFlusherFlagTest {
-  /** The bit {@code PF_MEMALLOC_NOIO} in the kernel's task flags, which {@code /proc} shows. */
-  private static final long NO_IO = 0x80000;
-
-  private static final int FLAGS_FIELD = 9;
-
   @TempDir Path directory;
 
   /** A program that runs in its own process and re-executes itself once. */
@@ -64,15 +59,5 @@ class PrctlIoFlusherFlagTest {
     List<String> seen = Files.readAllLines(file);
     assertThat(seen).hasSize(2).allMatch(line -> line.endsWith(" two  words, and \"more\""));
     assertThat(seen.getFirst()).isEqualTo(seen.getLast());
-  }
-
-  @Test
-  @Tag("nightly")
-  void theIoFlusherMarkIsInherited() throws IOException {
-    HostPrerequisites.require(PrctlIoFlusherFlag.markCurrentThread(), "CAP_SYS_RESOURCE");
-
-    assertThat(PrctlIoFlusherFlag.isCurrentThreadMarked()).isTrue();
-    String[] childStat = ExternalProgramRunner.run("cat", "/proc/self/stat").split(" ", -1);
-    assertThat(Long.parseLong(childStat[FLAGS_FIELD - 1]) & NO_IO).isNotZero();
   }
 }
