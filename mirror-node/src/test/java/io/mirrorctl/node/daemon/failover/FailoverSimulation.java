@@ -297,7 +297,14 @@ public final class FailoverSimulation implements VolumeClients {
   void pause(SimulatedNode process, Duration time) {
     if (process.isRunning()) {
       process.pause();
-      simulation.after(time, process::resume);
+      simulation.after(
+          time,
+          () -> {
+            // A process that ran while its host's clock is stopped would later see it go back.
+            if (hosts.stream().noneMatch(host -> host.hasFrozen(process))) {
+              process.resume();
+            }
+          });
     }
   }
 

@@ -195,6 +195,11 @@ final class SimulatedCandidate implements FailoverHost {
         });
   }
 
+  /** Returns whether a process is paused together with this host, which will also resume it. */
+  boolean hasFrozen(SimulatedNode process) {
+    return frozen && processes().contains(process);
+  }
+
   void setNetwork(boolean out, boolean in) {
     sends = out;
     receives = in;
