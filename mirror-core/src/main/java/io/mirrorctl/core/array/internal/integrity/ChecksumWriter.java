@@ -304,6 +304,10 @@ final class ChecksumWriter {
       } else {
         storage.writePages(first, pages, _ -> true);
       }
+      if (stored.stream().anyMatch(ChecksumStorage.StoredPage::isDamaged)) {
+        // The next write of such a page reads equal copies, so it relies on this one being durable.
+        writes.flushWritableMembers();
+      }
       for (int i = 0; i < count; i++) {
         table.cache(first + i, pages.get(i));
         onPageChange.accept(first + i);
