@@ -217,8 +217,11 @@ public final class ArrayLifecycle {
   /** Otherwise, an idle array would list a failed member as in sync until the next write. */
   private void retryRecording() {
     try {
-      for (MirrorLeg leg : members.readable()) {
-        identityMonitor.check(leg); // Without a bitmap, the superblock write has no such check.
+      // Without a bitmap, the superblock write has no such check.
+      for (MirrorLeg leg : members.current().notFaulty()) {
+        if (!members.isFailing(leg.member())) {
+          identityMonitor.check(leg);
+        }
       }
       members.recordRemainingFailures();
     } catch (DeviceException e) {
@@ -260,6 +263,7 @@ public final class ArrayLifecycle {
       notices = notices.plus(checksums.activate(label, checksumsMaintained));
       loadDamage();
       finishAtomicWrites(assembly);
+      unresponsivePolicy.failAbandonedSpares();
       maintenance.start();
       begun = true;
     } finally {

@@ -14,6 +14,7 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BadBlockLog;
 import io.mirrorctl.core.format.MemberMetadata;
 import java.util.HashMap;
+import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
@@ -43,6 +44,9 @@ public final class UnresponsiveDiskPolicy {
    */
   private Map<Member, Long> disconnectedSince = Map.of();
 
+  /** The spares that were abandoned before {@link #enable}. Only the starting thread uses this. */
+  private List<AbandonableDevice> abandonedSpares = List.of();
+
   public UnresponsiveDiskPolicy(
       MemberSetManager members,
       MemberIoQuiesceGate gate,
@@ -64,16 +68,22 @@ public final class UnresponsiveDiskPolicy {
    */
   public void enable() throws DeviceException {
     watchdog.setTimeoutHandler(this::onTimeout);
-    MemberSet set = members.current();
-    if (set.inSync().stream().allMatch(leg -> leg.member().device().isAbandoned())) {
+    if (members.current().inSync().stream().allMatch(leg -> leg.member().device().isAbandoned())) {
       throw new DeviceException(IoFailure.TIMEOUT, "no in-sync disk has answered in time");
     }
-    // The first write fails any other abandoned member, but skips a spare.
-    for (MirrorLeg leg : set.legs()) {
-      if (leg.isSpare() && leg.member().device().isAbandoned()) {
-        onTimeout(leg.member().device(), "no answer in time");
-      }
-    }
+    abandonedSpares =
+        members.current().spares().stream()
+            .map(leg -> leg.member().device())
+            .filter(AbandonableDevice::isAbandoned)
+            .toList();
+  }
+
+  /**
+   * Fails the spares that the start has abandoned, which no write would do. This begins a change of
+   * members, so the start must have written its metadata.
+   */
+  public void failAbandonedSpares() {
+    abandonedSpares.forEach(spare -> onTimeout(spare, "no answer in time"));
   }
 
   /**
