@@ -41,7 +41,8 @@ final class CachedExclusiveLockGrant {
 
   /**
    * The version that the lock record had just after this node last obtained the lock or released a
-   * cached grant.
+   * cached grant. The value is {@link #NO_VERSION} if the next grant must not continue this node's
+   * own numbering.
    */
   private long version = NO_VERSION;
 
@@ -215,6 +216,7 @@ final class CachedExclusiveLockGrant {
    */
   void onEvicted() {
     releasedVersion = NO_VERSION;
-    version = writtenVersion;
+    // A node that has changed the record meanwhile has a number above all the reserved ones.
+    version = writtenVersion - 1 == version ? writtenVersion : NO_VERSION;
   }
 }

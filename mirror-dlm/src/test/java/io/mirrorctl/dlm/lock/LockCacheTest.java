@@ -90,6 +90,18 @@ class LockCacheTest {
   }
 
   @Test
+  void aWriteAfterAnEvictionHasAHigherGrantNumberThanAnotherNodesEarlierRead() {
+    RigNode a = member();
+    RigNode b = member();
+    Lock ours = cachedLock(a, "r");
+    long read = b.grant(b.lockspace.lock("r"), NL).version();
+    rig.settle();
+    assertThat(resource(b, "r").held()).extracting(LockTable.Held::mode).containsOnly(NL);
+    assertThat(a.grant(ours, EX).version()).isGreaterThan(read);
+    assertThat(a.grant(ours, LockRequest.to(NL).writing(VALUE)).version()).isGreaterThan(read);
+  }
+
+  @Test
   void aNoQueueRequestGetsACachedLockUnlessItIsInUse() {
     RigNode a = member();
     RigNode b = member();

@@ -62,6 +62,11 @@ class LockSimulationTest {
     runSeeds(Seeds.of(1_500));
   }
 
+  @Test
+  void everyGuaranteeHoldsForRegressionSeeds() {
+    runSeeds(LongStream.of(46_316));
+  }
+
   @Tag("slow")
   @ParameterizedTest
   @EnumSource
