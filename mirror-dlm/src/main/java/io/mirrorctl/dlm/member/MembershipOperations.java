@@ -292,9 +292,23 @@ final class MembershipOperations {
               suspect + " is already known to be unreachable and will be removed"));
     }
     return member
-        .changeView(current -> ClusterViewTransitionRules.reportUnreachable(current, self, suspect))
+        .attemptViewChange(current -> {
+          ClusterView next = ClusterViewTransitionRules.reportUnreachable(current, self, suspect);
+          return new Attempt<>(next, answerToReport(next, self, suspect));
+        })
         .thenApply(outcome ->
-            toResult(outcome, suspect + " is being checked to see whether it still responds"));
+            outcome instanceof Outcome.Done<ServiceResult>(var answer) ? answer : notMember());
+  }
+
+  /** Returns the answer to a report. Either node may have left the view since it was made. */
+  private ServiceResult answerToReport(ClusterView view, Incarnation self, Incarnation suspect) {
+    if (view.member(self).isEmpty()) {
+      return notMember();
+    }
+    return view.member(suspect).isEmpty()
+        ? new ServiceResult.NotMember(suspect + " is no longer in the view")
+        : new ServiceResult.Done(
+            view.epoch(), suspect + " is being checked to see whether it still responds");
   }
 
   CompletableFuture<ServiceResult> forceRegroup(String reason) {

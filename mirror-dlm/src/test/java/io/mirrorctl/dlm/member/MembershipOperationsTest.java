@@ -4,6 +4,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.dlm.member.Membership.Vouch;
 import io.mirrorctl.dlm.member.Membership.Wait;
+import io.mirrorctl.dlm.simulation.SimulatedStoreClient.CommitOutcome;
 import io.mirrorctl.dlm.simulation.SimulatedZooKeeper;
 import io.mirrorctl.dlm.simulation.Simulation;
 import java.time.Duration;
@@ -258,6 +259,21 @@ class MembershipOperationsTest {
     assertThat(one.awaitResult(one.membership().forceRegroup("test")).status())
         .isEqualTo(MembershipResultCode.DONE);
     assertThat(info(one).active()).containsExactly(one.id());
+  }
+
+  @Test
+  void aReportAboutANodeThatLeavesMeanwhileIsAnsweredWithNotMember() {
+    SimulatedMember one = member(1).joinNow();
+    SimulatedMember two = member(2).joinNow();
+    run(1);
+    // The first commit only makes the node catch up. The second one carries the report.
+    long last = one.store().counts().commits() + 2;
+    one.store().dropResponse(2, CommitOutcome.NOT_DONE);
+    var report = one.membership().nodeUnreachable(2);
+    assertThat(simulation.runUntil(() -> one.store().counts().commits() >= last, LONG)).isTrue();
+    two.awaitResult(two.membership().leave());
+    assertThat(report).isNotDone();
+    assertThat(one.awaitResult(report).status()).isEqualTo(MembershipResultCode.NOT_MEMBER);
   }
 
   @Test

@@ -59,6 +59,12 @@ class MembershipSimulationTest {
     new MembershipSimulation(seed).run();
   }
 
+  @ParameterizedTest
+  @ValueSource(longs = 1_248)
+  void invariantsHoldForRegressionSeedsWithPartitions(long seed) {
+    new MembershipSimulation(seed, true).run();
+  }
+
   @Test
   @Tag("nightly")
   void invariantsHoldInManyMoreRuns() {
