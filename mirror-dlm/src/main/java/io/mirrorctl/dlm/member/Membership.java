@@ -112,6 +112,8 @@ public interface Membership extends AutoCloseable {
    * regroup stage expires. If the cluster consists only of this node and the unreachable node, or
    * if half of the members have been reported unreachable, the {@link Arbiter} decides which nodes
    * keep running.
+   *
+   * @return {@link ServiceResult.NotMember} if either node is found to have left the cluster
    */
   CompletableFuture<ServiceResult> nodeUnreachable(int node);
 

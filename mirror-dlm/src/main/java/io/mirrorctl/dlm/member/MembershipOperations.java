@@ -305,8 +305,8 @@ final class MembershipOperations {
     if (view.member(self).isEmpty()) {
       return notMember();
     }
-    return view.member(suspect).isEmpty()
-        ? new ServiceResult.NotMember(suspect + " is no longer in the view")
+    return view.member(suspect).filter(m -> !m.hasDeparted()).isEmpty()
+        ? new ServiceResult.NotMember(suspect + " is no longer a member")
         : new ServiceResult.Done(
             view.epoch(), suspect + " is being checked to see whether it still responds");
   }
