@@ -11,7 +11,8 @@ import java.util.Map;
  * @param generation the generation of the lockspace's view
  * @param version a fencing token, which increases with every change of the resource. A service that
  *     the lock protects can remember the highest token that it has seen and reject lower tokens.
- *     The service is then safe from late requests of earlier lock holders.
+ *     The service is then safe from late requests of earlier lock holders. A grant from a node's
+ *     cache can have a lower token than another node's earlier grant in {@link LockMode#NL}.
  * @param notes the notes that the other owners attached to their requests, by slot
  */
 public record Grant(
