@@ -305,7 +305,7 @@ final class MembershipOperations {
     if (view.member(self).isEmpty()) {
       return notMember();
     }
-    return view.member(suspect).filter(m -> !m.hasDeparted()).isEmpty()
+    return !view.active().contains(suspect)
         ? new ServiceResult.NotMember(suspect + " is no longer a member")
         : new ServiceResult.Done(
             view.epoch(), suspect + " is being checked to see whether it still responds");
