@@ -4,6 +4,7 @@ import static io.mirrorctl.it.ChecksumArrays.MIB;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.node.daemon.ArrayDetail;
+import io.mirrorctl.tiers.Repetition;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.List;
@@ -43,6 +44,7 @@ class ChecksumsIT {
    * This test takes a minute, because nodes compute the checksums of written data only after an
    * idle period.
    */
+  @Repetition(of = "aClientReadsWhatItWroteAndTheDiskIsRepaired")
   @Test
   void dataFromTwoNodesGetsChecksumsThatACheckUsesForRepair() throws Exception {
     List<Path> disks = ChecksumArrays.create(directory, "--cluster", "c");

@@ -52,12 +52,13 @@ class ContainersIT {
     run(EXAMPLE, List.of(Fault.CRASH, Fault.PAUSE, Fault.CUT_FROM_ZOOKEEPER), Duration.ZERO);
   }
 
+  @Repetition(of = "theDocumentedExampleSurvivesContainerFaults")
   @Test
   void nodesSurviveTheLossOfTheirPathsToDiskServers() throws IOException, InterruptedException {
     run(SERVERS, List.of(Fault.CUT_FROM_A_DISK, Fault.DISK_SERVER_CRASH), Duration.ZERO);
   }
 
-  @Repetition(of = "nodesSurviveTheLossOfTheirPathsToDiskServers")
+  @Repetition(of = "theDocumentedExampleSurvivesContainerFaults")
   @Test
   void nodesWithDiskServersAlsoSurviveTheFaultsOfTheExample()
       throws IOException, InterruptedException {
@@ -78,6 +79,7 @@ class ContainersIT {
   }
 
   /** A host consists of a node, a ZooKeeper server and, on the first two hosts, a disk server. */
+  @Repetition(of = "theDocumentedExampleSurvivesContainerFaults")
   @Test
   void threeHostsAreRebootedInTurnWithoutAnErrorOrACommand()
       throws IOException, InterruptedException {

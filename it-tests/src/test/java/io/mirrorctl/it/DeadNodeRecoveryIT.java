@@ -168,6 +168,7 @@ class DeadNodeRecoveryIT {
     assertEqualAndClean(files);
   }
 
+  @Repetition(of = "anArrayThatLinuxLeftInMidWriteIsAdoptedByTwoNodes")
   @Test
   void bothNodesAreKilledInMidWriteAndNothingIsLost() throws IOException, InterruptedException {
     killBoth();

@@ -80,7 +80,7 @@ class DemoIT {
     assertThat(usersState()).doesNotExist();
   }
 
-  @Tag("slow")
+  @Repetition(of = "theDemoSucceedsAndLeavesNothingBehind")
   @Test
   void aCorruptedDiskIsRepairedAndTheClientReadsTheCorrectData() {
     var run = demo("--checksums", "--json").run();
@@ -98,7 +98,7 @@ class DemoIT {
     assertThat(usersState()).doesNotExist();
   }
 
-  @Tag("slow")
+  @Repetition(of = "theDemoSucceedsAndLeavesNothingBehind")
   @Test
   void aDiskWithTwoPathsSurvivesTheLossOfANode() throws IOException {
     var run = demo("--ha", "--size", "16M", "--json").run();

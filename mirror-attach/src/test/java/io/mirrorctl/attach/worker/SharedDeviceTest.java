@@ -7,11 +7,11 @@ import static io.mirrorctl.nbd.NbdProtocolConstants.CMD_WRITE_ZEROES;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.nbd.SharedAccess;
+import io.mirrorctl.tiers.RepetitionsAfter;
 import java.time.Duration;
 import java.util.Arrays;
 import java.util.Random;
 import org.junit.jupiter.api.AfterEach;
-import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
@@ -91,7 +91,7 @@ class SharedDeviceTest {
   }
 
   /** A host hands over as soon as its kernel has the reply, which its worker may not know yet. */
-  @Tag("slow")
+  @RepetitionsAfter(1)
   @ParameterizedTest
   @ValueSource(longs = {1, 2, 3})
   void hostsTakeTurnsWhileTheirWorkersAreKilledAtEveryStep(long seed) {

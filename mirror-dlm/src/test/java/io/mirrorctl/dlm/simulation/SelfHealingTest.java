@@ -8,6 +8,7 @@ import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.core.block.DiskServerShutdownListener.Vote;
 import io.mirrorctl.core.env.Timeouts;
 import io.mirrorctl.dlm.simulation.SimulationFaultTriggers.TriggerPoint;
+import io.mirrorctl.tiers.RepetitionsAfter;
 import java.io.IOException;
 import java.time.Duration;
 import java.util.List;
@@ -88,6 +89,7 @@ class SelfHealingTest {
     world.recoverAndVerify();
   }
 
+  @RepetitionsAfter(1)
   @ParameterizedTest
   @MethodSource("seeds")
   void redundancyReturnsAfterOverlappingReboots(long seed) throws IOException {

@@ -4,6 +4,7 @@ import io.mirrorctl.core.Seeds;
 import io.mirrorctl.core.resync.SyncSpeed;
 import io.mirrorctl.node.daemon.failover.FailoverSimulation;
 import io.mirrorctl.node.daemon.sharing.SharingSimulation;
+import io.mirrorctl.tiers.RepetitionsAfter;
 import io.mirrorctl.tiers.Shard;
 import java.io.IOException;
 import java.time.Duration;
@@ -26,7 +27,7 @@ class MixedSimulationTest {
     return Seeds.of(48);
   }
 
-  @Tag("slow")
+  @RepetitionsAfter(1)
   @ParameterizedTest
   @MethodSource("seeds")
   void noDataIsLostAndEveryVolumeRecovers(long seed) throws IOException {

@@ -16,6 +16,8 @@ import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.simulation.SectorOracle;
 import io.mirrorctl.core.simulation.SimDisk;
+import io.mirrorctl.tiers.Repetition;
+import io.mirrorctl.tiers.RepetitionsAfter;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.ArrayList;
@@ -109,6 +111,7 @@ class RedoCrashTest {
     runWorkload(kind, UnaryOperator.identity(), ForeignProgram.STRANGER, operations, _ -> true);
   }
 
+  @RepetitionsAfter(1)
   @ParameterizedTest
   @EnumSource(mode = EnumSource.Mode.EXCLUDE, names = "CLUSTERED")
   void anAtomicWriteIsAppliedEntirelyOrNotAtAll(BitmapKind kind) throws IOException {
@@ -121,6 +124,7 @@ class RedoCrashTest {
     runWorkload(BitmapKind.INTERNAL, "ATOMIC ATOMIC");
   }
 
+  @Repetition(of = "anAtomicWriteIsAppliedEntirelyOrNotAtAll")
   @Test
   void aWriteIsAtomicOnADegradedArray() throws IOException {
     runWorkload(BitmapKind.INTERNAL, "ATOMIC FAIL_1 ATOMIC");
