@@ -277,6 +277,22 @@ class MembershipOperationsTest {
   }
 
   @Test
+  void aRetriedReportAboutADepartedButListedNodeIsAnsweredWithNotMember() {
+    SimulatedMember one = member(1).joinNow();
+    SimulatedMember two = member(2).joinNow();
+    run(1);
+    two.notifications().clear();
+    // The report is stored, but its regroup waits for the disconnected reporter.
+    one.store().dropResponse(2, CommitOutcome.DONE);
+    var report = one.membership().nodeUnreachable(2);
+    assertThat(simulation.runUntil(() -> two.notifications().contains("hold REGROUP"), LONG))
+        .isTrue();
+    two.awaitResult(two.membership().leave());
+    assertThat(report).isNotDone();
+    assertThat(one.awaitResult(report).status()).isEqualTo(MembershipResultCode.NOT_MEMBER);
+  }
+
+  @Test
   void aStaleViewDoesNotPreventReleasingTheQuorum() {
     SimulatedMember one = member(1).joinNow();
     SimulatedMember two = member(2).joinNow();
