@@ -11,6 +11,7 @@ import io.mirrorctl.core.block.MountPoint;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.pool.MountedImage;
 import io.mirrorctl.node.MirrorNode;
+import io.mirrorctl.tiers.Repetition;
 import java.io.IOException;
 import java.io.UncheckedIOException;
 import java.nio.ByteBuffer;
@@ -199,6 +200,7 @@ class AttachIT {
     }
   }
 
+  @Repetition(of = "xfsSurvivesARestartOfTheOnlyNode")
   @Test
   void theNewSpaceIsReadableAfterTheArrayGrowsUnderContinuousWrites() throws Exception {
     HostPrerequisites.requirePrograms("fio");

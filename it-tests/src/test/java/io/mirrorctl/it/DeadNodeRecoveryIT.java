@@ -146,6 +146,7 @@ class DeadNodeRecoveryIT {
     assertEqualAndClean(files);
   }
 
+  @Repetition(of = "anArrayThatLinuxLeftInMidWriteIsAdoptedByTwoNodes")
   @Test
   void aMemberIsReAddedWithBitsInSeveralSlots() throws IOException, InterruptedException {
     List<Path> files =
