@@ -51,7 +51,7 @@ import java.util.UUID;
 import java.util.function.UnaryOperator;
 import java.util.regex.Pattern;
 import java.util.stream.Stream;
-import org.apache.zookeeper.KeeperException;
+import org.apache.zookeeper.ZKUtil;
 import org.apache.zookeeper.ZooKeeper;
 import org.awaitility.core.ThrowingRunnable;
 
@@ -157,25 +157,12 @@ final class VolumeHosts implements AutoCloseable {
   List<String> entries() throws Exception {
     var client = new ZooKeeper(zookeeper().connectString(), 30_000, _ -> {});
     try {
+      // Unlike listSubTreeBFS, this tolerates entries that a running node deletes meanwhile.
       List<String> paths = new ArrayList<>();
-      collectEntries(client, "/", paths);
+      ZKUtil.visitSubTreeDFS(client, "/", false, (_, path, _, _) -> paths.add(path));
       return paths;
     } finally {
       client.close();
-    }
-  }
-
-  private static void collectEntries(ZooKeeper client, String path, List<String> paths)
-      throws KeeperException, InterruptedException {
-    List<String> children;
-    try {
-      children = client.getChildren(path, false);
-    } catch (KeeperException.NoNodeException e) {
-      return; // A running node has deleted the entry since its parent was listed.
-    }
-    paths.add(path);
-    for (String child : children) {
-      collectEntries(client, (path.equals("/") ? "" : path) + "/" + child, paths);
     }
   }
 
