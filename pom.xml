@@ -67,9 +67,8 @@
     <spotless.version>3.11.0</spotless.version>
     <!-- The package java.lang is opened for simulations and interleaving tests, which schedule virtual threads
          themselves. The parallelism is set because the common pool has only one thread on two cores, so tasks that
-         tests start concurrently would run sequentially. Bytecode is not verified, because each planted bug loads its
-         own copy of the classes; the processes that the tests start do verify it. -->
-    <test.jvmArgs>${test.compiler} -XX:+UnlockDiagnosticVMOptions -XX:-BytecodeVerificationRemote --enable-native-access=ALL-UNNAMED --add-opens=java.base/java.lang=ALL-UNNAMED -Djdk.trackAllThreads=false ${test.memory} -Djava.util.concurrent.ForkJoinPool.common.parallelism=8 -Dmirrorctl.log=warn -Dtest.part=${test.part}</test.jvmArgs>
+         tests start concurrently would run sequentially. -->
+    <test.jvmArgs>${test.compiler} --enable-native-access=ALL-UNNAMED --add-opens=java.base/java.lang=ALL-UNNAMED -Djdk.trackAllThreads=false ${test.memory} -Djava.util.concurrent.ForkJoinPool.common.parallelism=8 -Dmirrorctl.log=warn -Dtest.part=${test.part}</test.jvmArgs>
     <!-- Huge pages save a few percent of the run time. The warning on systems without them is suppressed. -->
     <test.memory>-Xmx1g -Xms512m -Xmn256m -XX:MetaspaceSize=256m -XX:+UseSerialGC -XX:+UseTransparentHugePages -Xlog:pagesize=off</test.memory>
     <!-- The full seed counts are divided by this number; see Seeds. -->

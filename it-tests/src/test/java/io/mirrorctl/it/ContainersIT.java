@@ -52,13 +52,12 @@ class ContainersIT {
     run(EXAMPLE, List.of(Fault.CRASH, Fault.PAUSE, Fault.CUT_FROM_ZOOKEEPER), Duration.ZERO);
   }
 
-  @Repetition(of = "theDocumentedExampleSurvivesContainerFaults")
   @Test
   void nodesSurviveTheLossOfTheirPathsToDiskServers() throws IOException, InterruptedException {
     run(SERVERS, List.of(Fault.CUT_FROM_A_DISK, Fault.DISK_SERVER_CRASH), Duration.ZERO);
   }
 
-  @Repetition(of = "theDocumentedExampleSurvivesContainerFaults")
+  @Repetition(of = "nodesSurviveTheLossOfTheirPathsToDiskServers")
   @Test
   void nodesWithDiskServersAlsoSurviveTheFaultsOfTheExample()
       throws IOException, InterruptedException {
@@ -79,7 +78,6 @@ class ContainersIT {
   }
 
   /** A host consists of a node, a ZooKeeper server and, on the first two hosts, a disk server. */
-  @Repetition(of = "theDocumentedExampleSurvivesContainerFaults")
   @Test
   void threeHostsAreRebootedInTurnWithoutAnErrorOrACommand()
       throws IOException, InterruptedException {

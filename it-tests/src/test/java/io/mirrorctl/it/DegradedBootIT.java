@@ -6,7 +6,6 @@ import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.MountedDirectory;
 import io.mirrorctl.core.format.MdUuid;
 import io.mirrorctl.node.daemon.NodeRequest;
-import io.mirrorctl.tiers.Repetition;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -122,7 +121,6 @@ class DegradedBootIT {
     }
   }
 
-  @Repetition(of = "aStaleDiskWaitsAfterACrashWithAFullFileSystemAndAfterAnEarlierRelease")
   @Test
   void aDiskThatLastRanAloneWaitsOnceTheOtherWasForcedToStart() throws Exception {
     Host host = host("forced");

@@ -80,7 +80,7 @@ class DemoIT {
     assertThat(usersState()).doesNotExist();
   }
 
-  @Repetition(of = "theDemoSucceedsAndLeavesNothingBehind")
+  @Tag("slow")
   @Test
   void aCorruptedDiskIsRepairedAndTheClientReadsTheCorrectData() {
     var run = demo("--checksums", "--json").run();
@@ -98,7 +98,7 @@ class DemoIT {
     assertThat(usersState()).doesNotExist();
   }
 
-  @Repetition(of = "theDemoSucceedsAndLeavesNothingBehind")
+  @Tag("slow")
   @Test
   void aDiskWithTwoPathsSurvivesTheLossOfANode() throws IOException {
     var run = demo("--ha", "--size", "16M", "--json").run();

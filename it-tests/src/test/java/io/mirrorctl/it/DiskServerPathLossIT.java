@@ -10,7 +10,6 @@ import static org.assertj.core.api.Assertions.assertThat;
 import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
 import io.mirrorctl.dlm.zookeeper.TcpProxy;
 import io.mirrorctl.nbd.client.NbdDevice;
-import io.mirrorctl.tiers.Repetition;
 import java.io.IOException;
 import java.nio.file.Path;
 import java.util.ArrayList;
@@ -53,13 +52,11 @@ class DiskServerPathLossIT {
     assertThat(loseConnection(Jvm.mirrorctl(), Jvm.mirrorctl())).contains(DISCONNECTED_MESSAGE);
   }
 
-  @Repetition(of = "theOtherNodeHasTheSessionTerminated")
   @Test
   void aNodeOfAnEarlierReleaseHasNoSessionTerminated() throws Exception {
     assertThat(loseConnection(Jvm.mirrorctl(), released())).doesNotContain(DISCONNECTED_MESSAGE);
   }
 
-  @Repetition(of = "theOtherNodeHasTheSessionTerminated")
   @Test
   void aServerOfAnEarlierReleaseTerminatesNoSession() throws Exception {
     assertThat(loseConnection(released(), Jvm.mirrorctl())).doesNotContain(DISCONNECTED_MESSAGE);

@@ -5,7 +5,6 @@ import static org.assertj.core.api.Assertions.assertThat;
 import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.HostPrerequisites;
 import io.mirrorctl.core.format.BitmapKind;
-import io.mirrorctl.tiers.Repetition;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -63,7 +62,6 @@ class HostShutdownIT {
     assertFileSurvived();
   }
 
-  @Repetition(of = "duringAHostShutdownTheNodeWaitsForTheUnmount")
   @Test
   void aNodeThatStopsFirstSavesTheCachedData() throws IOException {
     try (var array = ServedArray.startWith(mirrorctl(), directory, disks);

@@ -5,7 +5,6 @@ import static org.awaitility.Awaitility.await;
 
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.targets.IscsiTargetMultipathMode;
-import io.mirrorctl.tiers.Repetition;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.nio.file.Files;
@@ -38,7 +37,6 @@ class MultiHeadIT {
     HeadFaultRounds.run(directory, Integer.getInteger("crash.rounds", 300), faults);
   }
 
-  @Repetition(of = "commandsOfAnyLengthGoThroughEachHead")
   @Test
   void aHeadWithoutTheArrayServesItByProxy() throws IOException, InterruptedException {
     try (MultiHeadFixture heads =
@@ -58,7 +56,6 @@ class MultiHeadIT {
     }
   }
 
-  @Repetition(of = "commandsOfAnyLengthGoThroughEachHead")
   @Test
   void anInitiatorAtAHeadWithoutTheArrayIsNotifiedOfAGrow()
       throws IOException, InterruptedException {
@@ -174,7 +171,6 @@ class MultiHeadIT {
     assertThat(found).isEqualTo(data);
   }
 
-  @Repetition(of = "commandsOfAnyLengthGoThroughEachHead")
   @Test
   void aDiscoveryAtOneHeadFindsBoth() throws IOException, InterruptedException {
     try (MultiHeadFixture heads =

@@ -12,7 +12,6 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import static org.awaitility.Awaitility.await;
 
 import io.mirrorctl.nbd.client.NbdDevice;
-import io.mirrorctl.tiers.Repetition;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -131,7 +130,6 @@ class PathLossIT {
     MemberFiles.assertEqualAndClean(disks);
   }
 
-  @Repetition(of = "aNodeWhosePathIsCutLeavesTheArrayAndReturnsWithoutAffectingTheOther")
   @Test
   void theNodeWithTheClientKeepsTheArrayIfEachNodeReachesOnlyItsOwnDisk() throws Exception {
     Background toSecondDisk = startDiskServer("n1");
@@ -160,7 +158,6 @@ class PathLossIT {
     assertThat(second.log()).doesNotContain("path-lost");
   }
 
-  @Repetition(of = "aNodeWhosePathIsCutLeavesTheArrayAndReturnsWithoutAffectingTheOther")
   @Test
   void withOnPathLossFailTheDiskIsFailedOnAllNodesAndTheNodeKeepsRunning() throws Exception {
     var _ = startDiskServer("n1");

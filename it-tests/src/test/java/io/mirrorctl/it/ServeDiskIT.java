@@ -15,7 +15,6 @@ import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.nbd.NodeIdentity;
 import io.mirrorctl.nbd.client.NbdClientConfig;
 import io.mirrorctl.nbd.client.NbdDevice;
-import io.mirrorctl.tiers.Repetition;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
@@ -202,7 +201,6 @@ class ServeDiskIT {
     stopAndCompareMembers(first);
   }
 
-  @Repetition(of = "allDisksRejectRequestsWithTheIdentityOfAKilledNode")
   @Test
   void aNodeIsFencedAlthoughTheServerOfOneDiskIsPermanentlyDown() throws Exception {
     serveDisks();

@@ -6,7 +6,6 @@ import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.NodeRequest;
-import io.mirrorctl.tiers.Repetition;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -60,7 +59,6 @@ class StaleDisksIT {
     }
   }
 
-  @Repetition(of = "aDiskThatAnOldNodeFailedIsRefusedUntilThatNodeReAddsIt")
   @Test
   void anOldNodeSuspendsTheAutomaticReAddUntilItStops() throws Exception {
     List<String> released = ReleasedProgram.of(ReleasedProgram.THIRD).command();
