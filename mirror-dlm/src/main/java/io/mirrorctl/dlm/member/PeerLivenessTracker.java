@@ -12,6 +12,7 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
 import java.util.stream.Collectors;
+import java.util.stream.Stream;
 
 /**
  * A tracker of the members' liveness as seen by this node. It records when each member last renewed
@@ -31,6 +32,12 @@ import java.util.stream.Collectors;
  * <p>Threading: confined to the event loop.
  */
 final class PeerLivenessTracker {
+  /**
+   * A member has missed renewals once it has been silent for its session timeout divided by this
+   * number. An outage of that length can end the session of another member.
+   */
+  private static final int SILENCE_DIVISOR = 3;
+
   private static final class PeerState {
     private long lastRenewalNanos;
 
@@ -40,13 +47,25 @@ final class PeerLivenessTracker {
      */
     private long maxSilenceNanos = Long.MAX_VALUE;
 
+    /** The end of the member's latest completed period of missed renewals. */
     private Optional<Long> lateRenewalNanos = Optional.empty();
+
     private Optional<Long> unableToRenewNanos = Optional.empty();
     private int renewals;
     private boolean readRequested;
     private boolean sessionEnded;
     private Optional<String> ejectionReason = Optional.empty();
     private Optional<NodeMembershipRecord> record = Optional.empty();
+
+    /**
+     * Returns the last time at which the member was missing renewals. That period ends when the
+     * member renews its lease or becomes unable to.
+     */
+    Optional<Long> lastMissedNanos(long now) {
+      return now - lastRenewalNanos > maxSilenceNanos
+          ? Optional.of(unableToRenewNanos.orElse(now))
+          : lateRenewalNanos;
+    }
   }
 
   private final Store store;
@@ -55,6 +74,12 @@ final class PeerLivenessTracker {
   private final Runnable onPeersChanged;
   private final LeaseVersionTracker versions;
   private final Map<Incarnation, PeerState> peers = new HashMap<>();
+
+  /**
+   * The last time at which a member that is no longer tracked was missing renewals. A node can
+   * rejoin after an outage before the session of another affected node has ended.
+   */
+  private Optional<Long> formerMemberMissedNanos = Optional.empty();
 
   /**
    * Creates a tracker that knows no members yet.
@@ -72,12 +97,22 @@ final class PeerLivenessTracker {
 
   /** Starts tracking the members of the given view. */
   void trackMembers(ClusterView view) {
-    peers.entrySet().removeIf(e -> e.getValue().sessionEnded && view.member(e.getKey()).isEmpty());
-    peers.values().forEach(peer -> peer.maxSilenceNanos = Long.MAX_VALUE);
+    long now = ticker.read();
+    for (Incarnation id : Set.copyOf(peers.keySet())) {
+      PeerState peer = stateOf(id);
+      peer.lateRenewalNanos = peer.lastMissedNanos(now);
+      peer.maxSilenceNanos = Long.MAX_VALUE;
+      if (peer.sessionEnded && view.member(id).isEmpty()) {
+        peers.remove(id);
+        if (peer.lateRenewalNanos.filter(this::isAfterFormerMembersMissed).isPresent()) {
+          formerMemberMissedNanos = peer.lateRenewalNanos;
+        }
+      }
+    }
     for (MembershipViewEntry member : view.members()) {
       if (member.isParticipating()) {
         stateOf(member.id()).maxSilenceNanos =
-            Duration.ofMillis(member.timeoutMillis()).dividedBy(2).toNanos();
+            Duration.ofMillis(member.timeoutMillis()).dividedBy(SILENCE_DIVISOR).toNanos();
       }
     }
     for (Incarnation id : view.active()) {
@@ -86,6 +121,10 @@ final class PeerLivenessTracker {
       }
     }
     versions.retain(peers.keySet());
+  }
+
+  private boolean isAfterFormerMembersMissed(long nanos) {
+    return formerMemberMissedNanos.map(missed -> nanos - missed > 0).orElse(true);
   }
 
   /**
@@ -232,8 +271,9 @@ final class PeerLivenessTracker {
   /**
    * Returns whether the given member might have died in an outage that also affected other nodes.
    * An outage is assumed if any other node has also missed lease renewals since the given member's
-   * last renewal. This node's own missed renewals count too. An outage is also assumed if this node
-   * has seen no renewal from the member since this node joined or reconnected.
+   * last renewal, even if that node has left the view since. This node's own missed renewals count
+   * too. An outage is also assumed if this node has seen no renewal from the member since this node
+   * joined or reconnected.
    */
   boolean isOutage(Incarnation id) {
     PeerState dead = peers.get(id);
@@ -241,16 +281,12 @@ final class PeerLivenessTracker {
       return true;
     }
     long now = ticker.read();
-    return peers.values().stream()
-        .filter(other -> other != dead)
-        .filter(other ->
-            other.unableToRenewNanos.filter(since -> since - dead.lastRenewalNanos < 0).isEmpty())
-        .anyMatch(other ->
-            now - other.lastRenewalNanos > other.maxSilenceNanos
-                || other
-                    .lateRenewalNanos
-                    .filter(missed -> missed - dead.lastRenewalNanos > 0)
-                    .isPresent());
+    Stream<Long> others =
+        peers.values().stream()
+            .filter(other -> other != dead)
+            .flatMap(other -> other.lastMissedNanos(now).stream());
+    return Stream.concat(others, formerMemberMissedNanos.stream())
+        .anyMatch(missed -> missed - dead.lastRenewalNanos >= 0);
   }
 
   /** Returns the members that can still renew their leases, as far as this node knows. */

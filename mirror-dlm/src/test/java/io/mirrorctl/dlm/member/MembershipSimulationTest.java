@@ -65,6 +65,16 @@ class MembershipSimulationTest {
     new MembershipSimulation(seed, true).run();
   }
 
+  /**
+   * The first three outages are brief. In the last, one node rejoins before another node's session
+   * ends.
+   */
+  @ParameterizedTest
+  @ValueSource(longs = {266, 6_843, 14_622, 17_511})
+  void noLiveNodeIsFencedForRegressionSeedsWithOutages(long seed) {
+    new OutageSimulation(seed).run();
+  }
+
   @Test
   @Tag("nightly")
   void invariantsHoldInManyMoreRuns() {

@@ -49,8 +49,18 @@ class PlantedFencingBugsTest {
         PlantedBug.of(
             "only a node that has just joined grants the others a grace period",
             "dlm/member/PeerLivenessTracker",
-            ".anyMatch(other ->",
-            ".limit(0).anyMatch(other ->"),
+            ".anyMatch(missed ->",
+            ".limit(0).anyMatch(missed ->"),
+        PlantedBug.of(
+            "an outage is forgotten when its first node rejoins",
+            "dlm/member/PeerLivenessTracker",
+            "formerMemberMissedNanos = peer.lateRenewalNanos;",
+            ""),
+        PlantedBug.of(
+            "a brief outage that ends a session does not count as an outage",
+            "dlm/member/PeerLivenessTracker",
+            "SILENCE_DIVISOR = 3;",
+            "SILENCE_DIVISOR = 2;"),
         PlantedBug.of(
             "a rejoining node does not confirm that its earlier incarnation has ended",
             "dlm/member/DeathDetector",
