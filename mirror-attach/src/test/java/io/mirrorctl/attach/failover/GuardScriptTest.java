@@ -97,6 +97,23 @@ class GuardScriptTest {
     assertThat(guard("run").waitFor()).isEqualTo(1);
   }
 
+  /** A guard that blocked SIGTERM would delay a move until systemd kills it. */
+  @Test
+  void aPauseThatEndsBeforeItBeginsBlocksNoSignals() throws Exception {
+    // A very short pause has the same effect as a process that is descheduled for a whole pause.
+    Files.writeString(
+        directory.resolve("functions"), "printf() { pause=0.000001; echo pause >>calls; }\n");
+    setDeadline(Duration.ofSeconds(1000));
+    Process guard = guard("run");
+    await().atMost(Await.DEFAULT_TIMEOUT).until(() -> calls().size() > 100);
+
+    // Bash briefly blocks some standard signals whenever it forks, but never a real-time signal.
+    assertThat(Files.readAllLines(Path.of("/proc/" + guard.pid() + "/status")))
+        .anyMatch(line -> line.startsWith("SigBlk:\t00000000"));
+    guard.destroy();
+    await().atMost(Await.DEFAULT_TIMEOUT).until(() -> !guard.isAlive());
+  }
+
   @Test
   void fencingRemovesTheAddressAndKillsTheUnits() throws Exception {
     assertThat(guard("fence").waitFor()).isZero();
@@ -130,6 +147,7 @@ class GuardScriptTest {
     builder.command().addAll(List.of(arguments));
     builder.environment().put("PATH", directory + ":/usr/bin:/bin");
     builder.environment().put("INVOCATION_ID", "run1");
+    builder.environment().put("BASH_ENV", directory.resolve("functions").toString());
     processes.add(builder.start());
     return processes.getLast();
   }
