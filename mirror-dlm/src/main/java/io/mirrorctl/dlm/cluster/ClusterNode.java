@@ -31,6 +31,7 @@ import io.mirrorctl.dlm.member.Membership;
 import io.mirrorctl.dlm.member.MembershipListener;
 import io.mirrorctl.dlm.member.PastIncarnationIoTracker;
 import io.mirrorctl.dlm.member.ServiceResult;
+import io.mirrorctl.dlm.record.NotMemberException;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.time.Duration;
@@ -189,6 +190,9 @@ public final class ClusterNode implements AutoCloseable {
 
   private Optional<String> endReason = Optional.empty();
 
+  /** Completes when the listener has been told why this incarnation halted. */
+  private final CompletableFuture<Void> haltReported = new CompletableFuture<>();
+
   private ClusterNode(
       NodeContext context,
       MemberSettings settings,
@@ -260,6 +264,10 @@ public final class ClusterNode implements AutoCloseable {
       new ClusterJoinCounter(node.lockspaceContext()).register();
       joined = true;
       return node;
+    } catch (NotMemberException e) {
+      // The node is still reading why it has to halt. Closing it now would hide the reason.
+      Await.atMost(node.haltReported, settings.stageLimit(), env);
+      throw e;
     } finally {
       if (!joined) {
         node.close();
@@ -655,6 +663,7 @@ public final class ClusterNode implements AutoCloseable {
     public CompletionStage<Void> halted(HaltCode code, String text) {
       List<ClusterArray> all = end(text);
       listener.halted(code, text);
+      haltReported.complete(null);
       return runOnAll(all, ClusterArray::closeAfterHalt)
           .thenCombine(gate.whenQuiescent(), (_, _) -> null);
     }

@@ -97,9 +97,11 @@ final class MembershipEventForwarder implements ClusterNode.Listener {
 
   /**
    * Returns the exception for a failed join. If the join failed because dead nodes have not been
-   * fenced, the exception's message tells the operator what to do.
+   * fenced, the exception's message tells the operator what to do. If this node was expelled, the
+   * message says why, because the step that failed is only a consequence.
    */
-  IOException joinFailure(IOException failure) {
+  IOException joinFailure(IOException stepFailure) {
+    IOException failure = wasExpelled() ? new IOException(halted.join(), stepFailure) : stepFailure;
     return unfenced.isEmpty()
         ? failure
         : new IOException(

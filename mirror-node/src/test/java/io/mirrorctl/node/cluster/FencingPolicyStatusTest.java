@@ -3,6 +3,7 @@ package io.mirrorctl.node.cluster;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.dlm.member.HaltCode;
 import io.mirrorctl.dlm.member.Incarnation;
 import java.io.IOException;
 import java.util.ArrayList;
@@ -33,6 +34,13 @@ class FencingPolicyStatusTest {
     assertThat(new FencingPolicyStatus(true, List.of(), List.of()).text())
         .contains(
             "power it off so that it cannot corrupt data, and then run mirrorctl eject NODE --fenced");
+  }
+
+  @Test
+  void aJoinThatAnEjectionInterruptedReportsTheEjection() {
+    var failure = new IOException("a step was refused");
+    forwarder.halted(HaltCode.EJECTED, "the reason");
+    assertThat(forwarder.joinFailure(failure)).hasMessage("the reason").hasCause(failure);
   }
 
   @Test
