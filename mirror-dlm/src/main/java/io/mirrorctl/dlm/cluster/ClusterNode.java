@@ -32,6 +32,7 @@ import io.mirrorctl.dlm.member.MembershipListener;
 import io.mirrorctl.dlm.member.PastIncarnationIoTracker;
 import io.mirrorctl.dlm.member.ServiceResult;
 import io.mirrorctl.dlm.record.NotMemberException;
+import io.mirrorctl.dlm.store.SessionLostException;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.time.Duration;
@@ -264,9 +265,11 @@ public final class ClusterNode implements AutoCloseable {
       new ClusterJoinCounter(node.lockspaceContext()).register();
       joined = true;
       return node;
-    } catch (NotMemberException e) {
-      // The node is still reading why it has to halt. Closing it now would hide the reason.
-      Await.atMost(node.haltReported, settings.stageLimit(), env);
+    } catch (IOException e) {
+      if (e instanceof NotMemberException || e.getCause() instanceof SessionLostException) {
+        // The node is about to report why it halts. Closing it now would hide the reason.
+        Await.atMost(node.haltReported, settings.stageLimit(), env);
+      }
       throw e;
     } finally {
       if (!joined) {

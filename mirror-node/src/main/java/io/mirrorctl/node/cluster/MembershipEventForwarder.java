@@ -96,12 +96,19 @@ final class MembershipEventForwarder implements ClusterNode.Listener {
   }
 
   /**
+   * Returns the exception for a failed step of the join. If this node has halted, the message says
+   * why, because the failure is only a consequence.
+   */
+  IOException withHaltReason(IOException failure) {
+    return halted.isDone() ? new IOException(halted.join(), failure) : failure;
+  }
+
+  /**
    * Returns the exception for a failed join. If the join failed because dead nodes have not been
-   * fenced, the exception's message tells the operator what to do. If this node was expelled, the
-   * message says why, because the step that failed is only a consequence.
+   * fenced, the exception's message tells the operator what to do.
    */
   IOException joinFailure(IOException stepFailure) {
-    IOException failure = wasExpelled() ? new IOException(halted.join(), stepFailure) : stepFailure;
+    IOException failure = withHaltReason(stepFailure);
     return unfenced.isEmpty()
         ? failure
         : new IOException(

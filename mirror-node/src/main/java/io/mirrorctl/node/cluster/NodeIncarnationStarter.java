@@ -188,9 +188,7 @@ final class NodeIncarnationStarter {
       logClusterSettings(Await.response(node.membership().diagnostics(), "the cluster's rules"));
     } catch (IOException e) {
       leaveImmediately(node);
-      throw onJoinFailed(
-          forwarder,
-          forwarder.halted().isDone() ? new IOException(forwarder.halted().join(), e) : e);
+      throw onJoinFailed(forwarder, forwarder.withHaltReason(e));
     }
     return new Joined(node, forwarder);
   }

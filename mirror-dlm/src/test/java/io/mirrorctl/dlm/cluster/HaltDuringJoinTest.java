@@ -10,30 +10,36 @@ import io.mirrorctl.dlm.member.MemberSettings;
 import io.mirrorctl.dlm.member.Membership.Vouch;
 import io.mirrorctl.dlm.record.NotMemberException;
 import io.mirrorctl.dlm.store.CommitResult;
+import io.mirrorctl.dlm.store.SessionLostException;
 import io.mirrorctl.dlm.store.Store;
 import io.mirrorctl.dlm.store.StoreEntry;
 import io.mirrorctl.dlm.store.StoreOp;
 import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
 import io.mirrorctl.dlm.zookeeper.LongSession;
 import io.mirrorctl.dlm.zookeeper.ZooKeeperOptions;
+import io.mirrorctl.dlm.zookeeper.ZooKeeperTestSessions;
 import java.io.IOException;
 import java.nio.file.Path;
 import java.util.List;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.concurrent.Executor;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicBoolean;
-import java.util.function.UnaryOperator;
+import java.util.function.Function;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** Tests a node that is ejected after it has entered the view, but before its join is counted. */
-class EjectionDuringJoinTest {
+/** Tests a node that halts after it has entered the view, but before its join is counted. */
+class HaltDuringJoinTest {
+  private static final Executor LATER =
+      CompletableFuture.delayedExecutor(500, TimeUnit.MILLISECONDS);
+
   private final List<HaltCode> halts = new CopyOnWriteArrayList<>();
 
   @Test
-  void theListenerLearnsTheCauseBeforeTheJoinFails(@TempDir Path directory) throws Exception {
+  void theListenerLearnsOfAnEjectionBeforeTheJoinFails(@TempDir Path directory) throws Exception {
     try (var server = EmbeddedZooKeeper.start(EmbeddedZooKeeper.Options.in(directory));
         ClusterNode survivor = join(server, 1, store -> store)) {
       assertThatThrownBy(() -> join(server, 2, store -> ejectedBy(survivor, store)).close())
@@ -43,21 +49,49 @@ class EjectionDuringJoinTest {
     }
   }
 
+  @Test
+  void theListenerLearnsOfALostSessionBeforeTheJoinFails(@TempDir Path directory) throws Exception {
+    try (var server = EmbeddedZooKeeper.start(EmbeddedZooKeeper.Options.in(directory))) {
+      assertThatThrownBy(() -> join(server, 2, session -> expiring(server, session)).close())
+          .hasCauseInstanceOf(SessionLostException.class);
+
+      assertThat(halts).containsExactly(HaltCode.SESSION_LOST);
+    }
+  }
+
+  /** Fails the commit that counts the join before the node is told that its session has ended. */
+  private static Store expiring(EmbeddedZooKeeper server, LongSession session) {
+    return new ForwardingStore(session) {
+      @Override
+      public CompletableFuture<CommitResult> commit(List<StoreOp> ops) {
+        if (!countsTheJoin(ops)) {
+          return super.commit(ops);
+        }
+        LATER.execute(
+            () -> ZooKeeperTestSessions.expire(session.session(), server.connectString()));
+        return CompletableFuture.failedFuture(new SessionLostException("a test"));
+      }
+    };
+  }
+
+  private static boolean countsTheJoin(List<StoreOp> ops) {
+    return ops.getLast().path().endsWith("joins/2");
+  }
+
   /** Ejects node 2 just before it counts its join, and then delays its reads. */
   private static Store ejectedBy(ClusterNode survivor, Store store) {
     var ejected = new AtomicBoolean();
-    var later = CompletableFuture.delayedExecutor(500, TimeUnit.MILLISECONDS);
     return new ForwardingStore(store) {
       @Override
       public CompletableFuture<Optional<StoreEntry>> read(String path) {
         return ejected.get()
-            ? CompletableFuture.runAsync(() -> {}, later).thenCompose(_ -> super.read(path))
+            ? CompletableFuture.runAsync(() -> {}, LATER).thenCompose(_ -> super.read(path))
             : super.read(path);
       }
 
       @Override
       public CompletableFuture<CommitResult> commit(List<StoreOp> ops) {
-        if (ops.getLast().path().endsWith("joins/2") && !ejected.getAndSet(true)) {
+        if (countsTheJoin(ops) && !ejected.getAndSet(true)) {
           var _ = survivor.membership().eject(2, Vouch.NO, "a test").join();
         }
         return super.commit(ops);
@@ -65,7 +99,8 @@ class EjectionDuringJoinTest {
     };
   }
 
-  private ClusterNode join(EmbeddedZooKeeper server, int number, UnaryOperator<Store> wrapper)
+  private ClusterNode join(
+      EmbeddedZooKeeper server, int number, Function<LongSession, Store> wrapper)
       throws IOException {
     var options = ZooKeeperOptions.of(server.connectString(), "/cluster");
     return ClusterNode.join(
