@@ -3,6 +3,7 @@ package io.mirrorctl.dlm.cluster;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
+import io.mirrorctl.core.env.Loop;
 import io.mirrorctl.core.env.StallTolerantClock;
 import io.mirrorctl.dlm.lock.ForwardingStore;
 import io.mirrorctl.dlm.member.HaltCode;
@@ -27,7 +28,7 @@ import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.Executor;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicBoolean;
-import java.util.function.Function;
+import java.util.function.BiFunction;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
@@ -41,8 +42,9 @@ class HaltDuringJoinTest {
   @Test
   void theListenerLearnsOfAnEjectionBeforeTheJoinFails(@TempDir Path directory) throws Exception {
     try (var server = EmbeddedZooKeeper.start(EmbeddedZooKeeper.Options.in(directory));
-        ClusterNode survivor = join(server, 1, store -> store)) {
-      assertThatThrownBy(() -> join(server, 2, store -> ejectedBy(survivor, store)).close())
+        ClusterNode survivor = join(server, 1, (store, _) -> store)) {
+      assertThatThrownBy(
+              () -> join(server, 2, (store, loop) -> ejectedBy(survivor, store, loop)).close())
           .isInstanceOf(NotMemberException.class);
 
       assertThat(halts).containsExactly(HaltCode.EJECTED);
@@ -52,7 +54,7 @@ class HaltDuringJoinTest {
   @Test
   void theListenerLearnsOfALostSessionBeforeTheJoinFails(@TempDir Path directory) throws Exception {
     try (var server = EmbeddedZooKeeper.start(EmbeddedZooKeeper.Options.in(directory))) {
-      assertThatThrownBy(() -> join(server, 2, session -> expiring(server, session)).close())
+      assertThatThrownBy(() -> join(server, 2, (session, _) -> expiring(server, session)).close())
           .hasCauseInstanceOf(SessionLostException.class);
 
       assertThat(halts).containsExactly(HaltCode.SESSION_LOST);
@@ -78,14 +80,15 @@ class HaltDuringJoinTest {
     return ops.getLast().path().endsWith("joins/2");
   }
 
-  /** Ejects node 2 just before it counts its join, and then delays its reads. */
-  private static Store ejectedBy(ClusterNode survivor, Store store) {
+  /** Ejects node 2 just before it counts its join, and holds its reads until that has failed. */
+  private static Store ejectedBy(ClusterNode survivor, Store store, Loop loop) {
     var ejected = new AtomicBoolean();
+    var released = new CompletableFuture<Boolean>();
     return new ForwardingStore(store) {
       @Override
       public CompletableFuture<Optional<StoreEntry>> read(String path) {
         return ejected.get()
-            ? CompletableFuture.runAsync(() -> {}, LATER).thenCompose(_ -> super.read(path))
+            ? released.thenComposeAsync(_ -> super.read(path), loop)
             : super.read(path);
       }
 
@@ -93,6 +96,8 @@ class HaltDuringJoinTest {
       public CompletableFuture<CommitResult> commit(List<StoreOp> ops) {
         if (countsTheJoin(ops) && !ejected.getAndSet(true)) {
           var _ = survivor.membership().eject(2, Vouch.NO, "a test").join();
+          return super.commit(ops)
+              .whenComplete((_, _) -> LATER.execute(() -> released.complete(true)));
         }
         return super.commit(ops);
       }
@@ -100,13 +105,16 @@ class HaltDuringJoinTest {
   }
 
   private ClusterNode join(
-      EmbeddedZooKeeper server, int number, Function<LongSession, Store> wrapper)
+      EmbeddedZooKeeper server, int number, BiFunction<LongSession, Loop, Store> wrapper)
       throws IOException {
     var options = ZooKeeperOptions.of(server.connectString(), "/cluster");
     return ClusterNode.join(
         new ClusterNode.NodeContext("c", "node" + number, new LateWriteRegistry()),
         MemberSettings.of(number),
-        loop -> timeout -> LongSession.connect(options, timeout, loop).thenApply(wrapper),
+        loop ->
+            timeout ->
+                LongSession.connect(options, timeout, loop)
+                    .thenApply(session -> wrapper.apply(session, loop)),
         ClusterNode.FailurePolicy.NONE,
         PathPolicy.LEAVE,
         StallTolerantClock.env(),
