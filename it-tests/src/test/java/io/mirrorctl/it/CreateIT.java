@@ -137,13 +137,15 @@ class CreateIT {
   private Map<String, String> kernelOn(String options) throws IOException {
     Path first = disk("a");
     Path second = disk("b");
-    if (!options.contains("--assume-clean")) {
+    if (options.contains("--assume-clean")) {
+      create(options, first, second);
+    } else {
       try (var data = new RandomAccessFile(second.toFile(), "rw")) {
         data.seek(10 << 20);
         data.write(new byte[] {1, 2, 3});
       }
+      create(options + " --force", first, second); // The disk is no longer empty.
     }
-    create(options, first, second);
     return KernelCheck.of(first, second).run();
   }
 
