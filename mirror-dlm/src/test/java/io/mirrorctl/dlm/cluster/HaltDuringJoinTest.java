@@ -61,7 +61,7 @@ class HaltDuringJoinTest {
     }
   }
 
-  /** Fails the commit that counts the join before the node is told that its session has ended. */
+  /** Fails the commit that counts the join before the node is notified that its session ended. */
   private static Store expiring(EmbeddedZooKeeper server, LongSession session) {
     return new ForwardingStore(session) {
       @Override
