@@ -132,7 +132,7 @@ record NodeSurvey(
 
   private static boolean isServed(ArraySummary summary) {
     return summary.inSync() > 0
-        && Stream.of(OfArray.FAILED, OfArray.HALTED, OfArray.PATH_LOST)
+        && Stream.of(OfArray.FAILED, OfArray.HALTED, OfArray.PATH_LOST, OfArray.WAITING)
             .noneMatch(state -> state.matches(summary.state()));
   }
 

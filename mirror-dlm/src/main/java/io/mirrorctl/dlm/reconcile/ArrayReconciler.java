@@ -344,14 +344,17 @@ public final class ArrayReconciler<A extends StartedArray> {
       }
       change.schedule(array.get());
       DesiredArray restart =
-          transitions.takeOffline(row, array.get(), OfflineCause.PATH_LOST, reason).restart();
-      table.update(() -> {
-        row.activity = Activity.ASSEMBLING;
-        starter.scheduleRestart(row);
-      });
+          transitions.takeOffline(row, array.get(), OfflineCause.CHANGING, reason).restart();
+      table.update(() -> row.activity = Activity.ASSEMBLING);
       return Optional.of(
           transitions.start(row, restart, host.findDisks(restart), StartPermission.NONE));
     } finally {
+      table.update(() -> {
+        if (row.state instanceof Offline<A> offline && offline.cause() == OfflineCause.CHANGING) {
+          row.enter(offline.failed(OfflineCause.PATH_LOST, Optional.empty()));
+          starter.scheduleRestart(row);
+        }
+      });
       table.release(row);
     }
   }

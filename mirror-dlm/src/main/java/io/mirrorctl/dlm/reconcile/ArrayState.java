@@ -35,7 +35,12 @@ public sealed interface ArrayState<A> {
       String reason,
       long sinceMillis,
       Optional<StartFailure> failure)
-      implements ArrayState<A> {}
+      implements ArrayState<A> {
+    /** Returns this state after a restart has failed. */
+    Offline<A> failed(OfflineCause next, Optional<StartFailure> why) {
+      return new Offline<>(last, restart, next, reason, sinceMillis, why);
+    }
+  }
 
   /** The array does not run, and the reconciler does not start it. */
   record Stopped<A>() implements ArrayState<A> {}
@@ -45,7 +50,9 @@ public sealed interface ArrayState<A> {
     /** The node has lost its cluster membership. The array restarts when the node has rejoined. */
     HALTED,
     /** The array's disks are unavailable. The restart is retried with a backoff. */
-    PATH_LOST
+    PATH_LOST,
+    /** A command is restarting the array. If the restart fails, the cause is {@link #PATH_LOST}. */
+    CHANGING
   }
 
   /**

@@ -240,12 +240,8 @@ final class AutomaticStarter<A extends StartedArray> {
     private void fail(StartFailure failure) {
       ArrayState<A> next =
           state instanceof Offline<A> offline
-              ? new Offline<>(
-                  offline.last(),
-                  offline.restart(),
+              ? offline.failed(
                   host.isClusterMember() ? OfflineCause.PATH_LOST : offline.cause(),
-                  offline.reason(),
-                  offline.sinceMillis(),
                   Optional.of(failure))
               : new Waiting<>(Optional.of(failure));
       boolean isRecorded =

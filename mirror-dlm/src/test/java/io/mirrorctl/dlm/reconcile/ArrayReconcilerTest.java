@@ -92,8 +92,14 @@ class ArrayReconcilerTest extends ReconcilerFixture {
     switch (cause) {
       case HALTED -> run(() -> reconciler.onHalted("expired"));
       case PATH_LOST -> losePath(VOL);
+      case CHANGING -> {
+        host.block(Step.ASSEMBLE, VOL);
+        var _ = submit(() -> reconciler.restart(VOL, "change", _ -> {}));
+      }
     }
+    assertOffline(VOL, cause);
     run(() -> reconciler.stop(VOL));
+    run(() -> host.heal(Step.ASSEMBLE, VOL));
     assertStaysStopped();
     assertThat(host.seconds(Step.CANCEL, VOL)).hasSize(1);
   }

@@ -229,6 +229,18 @@ class AutomaticStartTest extends ReconcilerFixture {
   }
 
   @Test
+  void aSlowRestartForAChangeIsNoLostPath() {
+    boot(REMEMBERED);
+    host.block(Step.ASSEMBLE, VOL);
+    CompletableFuture<Void> changed = submit(() -> reconciler.restart(VOL, "change", _ -> {}));
+    pass(10);
+    assertOffline(VOL, OfflineCause.CHANGING);
+    run(() -> host.heal(Step.ASSEMBLE, VOL));
+    assertThat(changed).isCompleted();
+    assertState(VOL, Running.class);
+  }
+
+  @Test
   void aFailedRestartForAChangeIsRetried() {
     boot(REMEMBERED);
     var _ = host.fail(Step.ASSEMBLE, VOL);

@@ -1,5 +1,6 @@
 package io.mirrorctl.node.daemon;
 
+import com.fasterxml.jackson.annotation.JsonIgnore;
 import com.fasterxml.jackson.annotation.JsonInclude;
 import com.google.common.collect.ImmutableSet;
 import io.mirrorctl.node.answer.ReportedState.OfArray;
@@ -12,7 +13,7 @@ import java.util.Optional;
  * @param setName the name in the superblocks, or empty if it is unknown
  * @param state one of the states of {@link ArrayDetail}, or one of three others: halted (the node
  *     is out of its cluster), path-lost (the node cannot reach the array's disks) or waiting (the
- *     array is configured but has not been started yet)
+ *     array is configured but has not been started yet, or is restarting)
  * @param inSync the number of roles that have an in-sync member
  * @param slots the bitmap slots that are in use
  * @param map one character per role: U if the role has an in-sync member, otherwise _
@@ -30,12 +31,13 @@ public record ArraySummary(
     List<ArrayDetail.Slot> slots,
     @JsonInclude(JsonInclude.Include.ALWAYS) Optional<SyncState> sync,
     @JsonInclude(JsonInclude.Include.NON_ABSENT) Optional<String> namesake) {
-  /**
-   * The states in which this node's clients cannot use an array. The state {@code waiting} need not
-   * be listed: such an array has no members, so {@link #hasAllMembers} is false anyway.
-   */
+  /** The states in which this node's clients cannot use an array. */
   private static final ImmutableSet<String> UNAVAILABLE_STATES =
-      ImmutableSet.of(OfArray.FAILED.word(), OfArray.HALTED.word(), OfArray.PATH_LOST.word());
+      ImmutableSet.of(
+          OfArray.FAILED.word(),
+          OfArray.HALTED.word(),
+          OfArray.PATH_LOST.word(),
+          OfArray.WAITING.word());
 
   /**
    * Returns the summary of a configured array that has not started yet. Only the name of such an
@@ -54,6 +56,12 @@ public record ArraySummary(
         List.of(),
         Optional.empty(),
         Optional.empty());
+  }
+
+  /** Returns whether a command has stopped the array to change it, and will start it again. */
+  @JsonIgnore
+  public boolean isRestarting() {
+    return OfArray.WAITING.matches(state) && raidDisks > 0;
   }
 
   /** Returns whether the array is running on this node and every role has an in-sync member. */
@@ -79,7 +87,7 @@ public record ArraySummary(
 
   /**
    * Returns a copy of this summary for an array that is unavailable. The copy has the given state,
-   * which is {@code halted} or {@code path-lost}.
+   * which is {@code halted}, {@code path-lost} or {@code waiting}.
    */
   public ArraySummary unavailable(String newState) {
     return new ArraySummary(

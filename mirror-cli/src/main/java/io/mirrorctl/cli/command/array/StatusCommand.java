@@ -122,6 +122,9 @@ public final class StatusCommand extends NodeSubcommand {
     report.addAll(console.isHumanReadable() ? older.text() : older.data());
     console.print(report.build());
     console.checkOutputWritten();
+    if (arrays.stream().anyMatch(ArraySummary::isRestarting)) {
+      return false;
+    }
     // Nodes of earlier releases have no list of problems.
     return health
         .map(known ->

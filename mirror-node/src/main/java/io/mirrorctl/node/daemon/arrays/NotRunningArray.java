@@ -27,7 +27,9 @@ public record NotRunningArray(String array, String reason, Cause cause, Optional
     /** The array has not run since it was declared, usually because disks are missing. */
     NEVER_IN_USE("waiting"),
     /** A volume has been created while the node was running, and its first start is in progress. */
-    STARTING("waiting");
+    STARTING("waiting"),
+    /** A command is restarting the array to change a setting. */
+    RESTARTING("waiting");
 
     private final String state;
 
@@ -44,6 +46,7 @@ public record NotRunningArray(String array, String reason, Cause cause, Optional
       return switch (cause) {
         case HALTED -> HALTED;
         case PATH_LOST -> PATH_LOST;
+        case CHANGING -> RESTARTING;
       };
     }
   }
@@ -110,6 +113,8 @@ public record NotRunningArray(String array, String reason, Cause cause, Optional
       case NEVER_IN_USE, STARTING ->
           "%s has not been started yet (assembly is retried until you run stop %s): %s"
               .formatted(array, array, reason);
+      case RESTARTING ->
+          "%s is restarting on this node because %s; try again".formatted(array, reason);
     };
   }
 

@@ -350,6 +350,11 @@ public final class RunningArray implements StartedArray {
     return lastSummary.orElseThrow();
   }
 
+  /** Returns whether this node has lost access to the disks, and must stop the array. */
+  public boolean isLost() {
+    return lost;
+  }
+
   /** Returns whether the array is no longer usable, even if it has not stopped completely. */
   public boolean isStoppedOrLost() {
     return stopped || lost;

@@ -27,6 +27,8 @@ final class ArrayHealthChecker {
   /** The time after which a waiting request counts as stalled. */
   static final long STALL_THRESHOLD_MILLIS = 5_000;
 
+  static final String RESTART_REMEDY = "The node starts the array again automatically";
+
   private final RunningArray array;
   private final String name;
   private final MemberDiskHealthCheck members;
@@ -73,9 +75,13 @@ final class ArrayHealthChecker {
     }
     if (array.isStoppedOrLost()) {
       out.accept(
-          finding(
-              ProblemCode.PATH_LOST,
-              name + " is out of service, and the node is waiting for its disks to close"));
+          array.isLost()
+              ? finding(
+                  ProblemCode.PATH_LOST,
+                  name + " is out of service, and the node is waiting for its disks to close")
+              : finding(ProblemCode.ARRAY_WAITING, name + " is being stopped for a restart")
+                  .automatic(RESTART_REMEDY)
+                  .planned(true));
       return;
     }
     ArrayStatus status = array.status();

@@ -471,6 +471,10 @@ public final class NodeHealthMonitor implements AutoCloseable {
         return Optional.of(NotRunningArray.Cause.HALTED.state());
       } else if (lasting && affected && ProblemCode.PATH_LOST.matches(problem)) {
         return Optional.of(NotRunningArray.Cause.PATH_LOST.state());
+      } else if (array.isStoppedOrLost()
+          && affected
+          && ProblemCode.ARRAY_WAITING.matches(problem)) {
+        return Optional.of(NotRunningArray.Cause.RESTARTING.state());
       }
     }
     return Optional.empty();
@@ -619,16 +623,20 @@ public final class NodeHealthMonitor implements AutoCloseable {
   }
 
   private HealthFinding notRunningFinding(NotRunningArray array) {
-    return new HealthFinding(
-            array.cause() == NotRunningArray.Cause.PATH_LOST
-                ? ProblemCode.PATH_LOST
-                : ProblemCode.ARRAY_WAITING,
-            array.array(),
-            array.array(),
-            "%s is not running on node %s".formatted(array.array(), name))
-        .cause(array.reason())
-        .planned(array.cause() == NotRunningArray.Cause.STARTING)
-        .age(array.millis().orElse(0));
+    HealthFinding finding =
+        new HealthFinding(
+                array.cause() == NotRunningArray.Cause.PATH_LOST
+                    ? ProblemCode.PATH_LOST
+                    : ProblemCode.ARRAY_WAITING,
+                array.array(),
+                array.array(),
+                "%s is not running on node %s".formatted(array.array(), name))
+            .cause(array.reason())
+            .planned(array.cause() == NotRunningArray.Cause.STARTING)
+            .age(array.millis().orElse(0));
+    return array.cause() == NotRunningArray.Cause.RESTARTING
+        ? finding.automatic(ArrayHealthChecker.RESTART_REMEDY).planned(true)
+        : finding;
   }
 
   @Override

@@ -165,6 +165,7 @@ final class WaitChainBuilder {
       case NEVER_IN_USE, STARTING ->
           timed.advising(
               "the node keeps retrying; run mirrorctl assemble --scan to retry immediately");
+      case RESTARTING -> timed;
     };
   }
 }
