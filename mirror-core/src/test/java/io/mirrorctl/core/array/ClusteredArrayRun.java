@@ -311,6 +311,10 @@ final class ClusteredArrayRun {
       node.die("it could not leave: " + e.getMessage());
     }
     node.die("left");
+    if (!cluster.nodes().contains(node)) {
+      // A takeover may hold the token in its name, and recoverDeadNodes sees only members.
+      cluster.recoverFrom(node);
+    }
   }
 
   private void breakDisk(TestNode node, int disk) {
